@@ -34,15 +34,17 @@ fn timing_kinds_that_are_installed_later_are_found() -> anyhow::Result<()> {
 
 #[test]
 fn forbidden_kind_does_not_block_other_kinds() -> anyhow::Result<()> {
-    for (property, level, status) in [
-        (ALL, "WARN", "forbids listing Gateway"),
-        ("", "INFO", "All is well"),
+    for (property, level, status, unknown) in [
+        (ALL, "WARN", "forbids listing Gateway", "SERVFAIL"),
+        ("", "INFO", "All is well", "NXDOMAIN"),
     ] {
         let api = api(&[service("web", A1)])?;
         api.fail("Gateway", ApiFault::Status(403));
-        let server = KubernetesFixture::ready(&api, &directive(property))?;
-        server.ensure_answer("web.prod", A1)?;
+        let server = KubernetesFixture::start(&api.kubeconfig(), &directive(property))?;
+        server.await_answer("web.prod", A1)?;
         server.await_output("status", &[status])?;
+        server.ensure_answer("www", unknown)?;
+        ensure!(server.is_ready() == property.is_empty());
         let line = server.site.process.wait_for_line("may not list a kind")?;
         ensure!(
             line.contains(level) && line.contains("resources: [gateways]"),
@@ -169,7 +171,7 @@ fn a_reload_keeps_the_objects_and_without_the_directive_nothing_runs() -> anyhow
     server.await_answer("web.prod", A1)?;
     api.fail("*", ApiFault::HalfOpen);
     server.reload(&directive("ttl 7"))?;
-    ensure!(server.query("web.prod")?.answers[0].ttl == 7 && api.requests("").len() == 12);
+    ensure!(server.query("web.prod")?.answers[0].ttl == 7 && api.requests("limit").len() == 6);
     server.await_metric("names", "", 1)?;
     server.reload("")?;
     server.ensure_answer("web.prod", UPSTREAM)?;

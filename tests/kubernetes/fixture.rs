@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use hickory_proto::op::{Message, ResponseCode};
+use portolan_proto::Rcode;
 use portolan_testkit::exposition::sum;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::upstream::ReplyBuilder;
@@ -19,7 +20,7 @@ pub(super) const A2: &str = "192.0.2.2";
 /// `A1` and `A2` as one expected answer.
 pub(super) const BOTH: &str = "192.0.2.1 192.0.2.2";
 
-/// The address that the upstream returns for every name.
+/// The address that the upstream returns for every name but `missing.example.org`.
 pub(super) const UPSTREAM: &str = "198.51.100.1";
 
 /// A `resources` property with every kind that provides names.
@@ -67,9 +68,11 @@ pub(super) fn until(what: &str, holds: impl Fn() -> bool) -> anyhow::Result<()> 
 impl KubernetesFixture {
     /// Starts a server with `directives`.
     pub(super) fn start(kubeconfig: &str, directives: &str) -> anyhow::Result<Self> {
-        let upstream = ScriptedUpstream::start(|query| {
-            ReplyBuilder::to(query).a([198, 51, 100, 1], 60).send()
-        })?;
+        let upstream =
+            ScriptedUpstream::start(|query| match query.qname.to_name().to_string().as_str() {
+                "missing.example.org." => ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send(),
+                _ => ReplyBuilder::to(query).a([198, 51, 100, 1], 60).send(),
+            })?;
         let site = TestServer::start_with(&corefile(directives, &upstream), |launch, _| {
             launch.file("kubeconfig", kubeconfig).file("token", TOKEN)
         })?;

@@ -7,7 +7,7 @@ use portolan_testkit::kubernetes::ApiFault;
 use portolan_testkit::kubernetes::objects::{dns_endpoint, service};
 use portolan_testkit::wait::{clock, pause, time_limit};
 
-use super::fixture::{A1, A2, ALL, KubernetesFixture, api, directive, start, until};
+use super::fixture::{A1, A2, ALL, KubernetesFixture, UPSTREAM, api, directive, start, until};
 use crate::publish::fixture::soak_time;
 
 #[test]
@@ -66,7 +66,7 @@ fn timing_no_name_is_missing_or_wrong_while_the_api_is_unreachable() -> anyhow::
     Ok(())
 }
 
-#[ignore = "takes eight minutes: just test-long"]
+#[ignore = "takes a minute: just test-long"]
 #[test]
 fn half_open_connection_times_out() -> anyhow::Result<()> {
     let objects = [service("web", A1)];
@@ -76,22 +76,46 @@ fn half_open_connection_times_out() -> anyhow::Result<()> {
     pause(Duration::from_secs(5));
     api.recover();
     api.put(&service("web", A2));
-    pause(Duration::from_mins(8));
     server.await_answer("web.prod", A2)?;
     server.await_metric("errors_total", "timeout", 1)
 }
 
 #[ignore = "takes a minute: just test-long"]
 #[test]
-fn the_first_list_and_a_kind_that_is_gone_are_awaited_for_a_minute() -> anyhow::Result<()> {
+fn a_kind_that_is_gone_is_awaited_for_a_minute() -> anyhow::Result<()> {
     let api = api(&[dns_endpoint("a", "A", &[A1])])?;
-    api.fail("Service", ApiFault::Status(500));
     let server = KubernetesFixture::start(&api.kubeconfig(), &directive(ALL))?;
     server.await_answer("a", A1)?;
     api.install("DNSEndpoint", None);
     pause(Duration::from_secs(50));
     server.ensure_answer("a", A1)?;
-    server.ensure_answer("www", "SERVFAIL")?;
-    server.await_answer("a", "NXDOMAIN")?;
-    until("ready", || server.is_ready())
+    server.await_answer("a", "NXDOMAIN")
+}
+
+#[test]
+#[ignore = "takes a minute: just test-long"]
+fn no_name_is_denied_however_long_the_first_list_takes() -> anyhow::Result<()> {
+    let api = api(&[service("web", A1)])?;
+    api.fail("*", ApiFault::Disconnect);
+    let launch = |directives: String| KubernetesFixture::start(&api.kubeconfig(), &directives);
+    let servers = [
+        launch(directive(""))?,
+        launch(directive("").replace("example.org", "."))?,
+        launch(directive("fallthrough"))?,
+    ];
+    pause(Duration::from_secs(55));
+    servers[2].await_answer("www", UPSTREAM)?;
+    ensure!(servers[2].query("www")?.answers[0].ttl <= 5);
+    servers[0].ensure_answer("example.net.", UPSTREAM)?;
+    for server in &servers {
+        server.ensure_answer("missing", "SERVFAIL")?;
+        server.await_output("status --json", &["degraded"])?;
+        ensure!(!server.is_ready());
+    }
+    api.recover();
+    for server in &servers {
+        until("ready", || server.is_ready())?;
+        server.ensure_answer("missing", "NXDOMAIN")?;
+    }
+    Ok(())
 }

@@ -1,7 +1,9 @@
 //! Tests of the problems that `k8s_gateway` reports.
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::objects::{dns_endpoint, ingress, object, service};
+use portolan_testkit::kubernetes::objects::{
+    ObjectEditExt as _, dns_endpoint, ingress, object, service,
+};
 use portolan_testkit::kubernetes::{ApiFault, FakeKubernetes};
 use portolan_testkit::process::Signal;
 use portolan_testkit::wait::eventually;
@@ -78,6 +80,24 @@ fn more_objects_than_are_read_are_a_problem() -> anyhow::Result<()> {
     await_raised(&site, "kubernetes_too_many_objects", "Ingress")?;
     reload(&site, "resources Service")?;
     await_cleared(&site, "kubernetes_too_many_objects")
+}
+
+#[test]
+fn an_unsupported_annotation_is_reported_until_it_is_removed() -> anyhow::Result<()> {
+    let api = FakeKubernetes::start()?;
+    let web = ingress("web", "web.example.org", "192.0.2.1");
+    let keys = ["cloudflare-record-comment", "cloudflare-tags"];
+    api.put(
+        &keys
+            .iter()
+            .fold(web.clone(), |object, key| object.annotated(key, "text")),
+    );
+    let site = start(&api, "resources Ingress; publish_only")?;
+    for key in keys {
+        await_raised(&site, "kubernetes_annotation_ignored", key)?;
+    }
+    api.put(&web);
+    await_cleared(&site, "kubernetes_annotation_ignored")
 }
 
 fn start(api: &FakeKubernetes, properties: &str) -> anyhow::Result<TestServer> {

@@ -91,9 +91,9 @@ impl ServerBlockPipeline {
             counters,
             tasks,
         })?;
-        if let Some(pools) = pools {
+        for filter in pools.into_iter().chain(gateways.response_filter()) {
             handlers.add_listener_response_filter(ResponseFilterPhase::Edit, move |_| {
-                Arc::clone(&pools)
+                Arc::clone(&filter)
             });
         }
         Ok(Self {

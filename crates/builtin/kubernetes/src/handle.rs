@@ -31,16 +31,18 @@ pub struct KubernetesHandle {
     pub(crate) records: watch::Sender<Arc<ZoneRecords>>,
     /// Whether the source is ready, or queries have waited long enough for it.
     pub(crate) has_begun: watch::Sender<bool>,
-    /// Whether every resource kind is listed, not installed or forbidden (unless all are
-    /// forbidden), or a minute has passed.
+    /// Whether the source is ready, or a minute has passed.
+    pub(crate) is_wait_over: watch::Sender<bool>,
+    /// Whether the API server has listed the objects, apart from kinds that may be forbidden.
     pub(crate) is_ready: watch::Sender<bool>,
     /// Whether every resource kind is listed or not installed, so that publishers may delete
     /// records.
     pub(crate) is_complete: watch::Sender<bool>,
-    /// Whether queries for unknown names in the zones fail, because the initial lists from the API
-    /// server are still pending.
+    /// The opposite of `is_ready`, which queries read without a lock.
+    pub(crate) is_unlisted: AtomicBool,
+    /// Whether unknown names do not fall through yet.
     pub(crate) holds_zones: AtomicBool,
-    /// Whether `holds_zones` also applies to the root zone.
+    /// Whether unknown names of the root zone do not fall through yet.
     pub(crate) holds_root: AtomicBool,
 }
 
@@ -66,8 +68,10 @@ impl KubernetesHandle {
             errors: Mutex::default(),
             records: watch::Sender::default(),
             has_begun: watch::Sender::new(false),
+            is_wait_over: watch::Sender::new(false),
             is_ready: watch::Sender::new(false),
             is_complete: watch::Sender::new(false),
+            is_unlisted: AtomicBool::new(true),
             holds_zones: AtomicBool::new(true),
             holds_root: AtomicBool::new(true),
         }
@@ -95,8 +99,12 @@ impl KubernetesHandle {
         self.has_begun.subscribe()
     }
 
-    /// Returns a receiver that becomes `true` once every kind is listed, not installed or forbidden
-    /// (unless all are forbidden), or after a minute.
+    /// Returns a receiver that becomes `true` once the source is ready, or after a minute.
+    pub fn is_wait_over(&self) -> watch::Receiver<bool> {
+        self.is_wait_over.subscribe()
+    }
+
+    /// Returns a receiver that becomes `true` once the API server has listed the objects.
     pub fn is_ready(&self) -> watch::Receiver<bool> {
         self.is_ready.subscribe()
     }
@@ -110,10 +118,31 @@ impl KubernetesHandle {
     /// Returns whether `qname` must not get a negative answer yet, because the initial lists from
     /// the API server are pending and may contain it.
     pub fn awaits(&self, qname: &Qname) -> bool {
-        let holds = |zone: &Name| {
-            qname.is_within(zone) && (!zone.is_root() || self.holds_root.load(Ordering::Acquire))
-        };
-        self.holds_zones.load(Ordering::Acquire) && self.config.zones.iter().any(holds)
+        self.is_pending(qname, |zone| {
+            !zone.is_root() || self.holds_root.load(Ordering::Acquire)
+        })
+    }
+
+    /// Returns whether a query for `qname` fails if the name is unknown, instead of going on.
+    pub(crate) fn holds_back(&self, qname: &Qname) -> bool {
+        self.awaits(qname) && self.is_pending(qname, |_| self.holds_zones.load(Ordering::Acquire))
+    }
+
+    /// Returns whether the lists are pending for a zone of `qname`. For a name that falls through,
+    /// only the zones that `is_held` selects count.
+    fn is_pending(&self, qname: &Qname, is_held: impl Fn(&Name) -> bool) -> bool {
+        if !self.is_unlisted.load(Ordering::Acquire) {
+            return false;
+        }
+        let falls_through = self
+            .config
+            .fallthrough
+            .as_ref()
+            .is_some_and(|fallthrough| fallthrough.covers(&qname.to_name()));
+        self.config
+            .zones
+            .iter()
+            .any(|zone| qname.is_within(zone) && (!falls_through || is_held(zone)))
     }
 
     /// Returns the errors that currently prevent watching the objects.

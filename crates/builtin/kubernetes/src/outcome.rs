@@ -20,6 +20,8 @@ pub(crate) struct ObjectDnsRecords {
     pub(crate) records: Vec<ZoneRecord>,
     /// The names and values that were skipped, with the reasons.
     pub(crate) omissions: Vec<SkippedNamesReport>,
+    /// The object's external-dns annotations that have no effect, without their prefix.
+    pub(crate) ignored_annotations: Vec<&'static str>,
     /// Whether the object has opted out of publishing.
     pub(crate) is_withheld: bool,
     /// The publishers that the object is restricted to. An empty list means all.

@@ -13,6 +13,8 @@ pub(crate) const TOO_MANY: ProblemKind = ProblemKind::warning("kubernetes_too_ma
 pub(crate) const KIND_MISSING: ProblemKind = ProblemKind::notice("kubernetes_kind_missing");
 pub(crate) const ADDRESS_LOST: ProblemKind = ProblemKind::notice("kubernetes_address_lost");
 pub(crate) const BAD_OBJECTS: ProblemKind = ProblemKind::notice("bad_objects");
+pub(crate) const ANNOTATION_IGNORED: ProblemKind =
+    ProblemKind::info("kubernetes_annotation_ignored");
 
 pub(crate) fn unreachable(cluster: &str, error: &str, hint: &str) -> Problem {
     let title = format!("Kubernetes ({cluster}) cannot be queried.");
@@ -77,6 +79,19 @@ pub(crate) fn bad_object(
     problem(BAD_OBJECTS, subject(cluster, object), title)
         .with_detail(format!("In {object}, {}.", omission.why))
         .with_remedy(omission.remedy)
+}
+
+pub(crate) fn annotation_ignored(cluster: &str, annotation: &str, example: &ObjectKey) -> Problem {
+    let title = format!("The annotation {annotation} is ignored.");
+    problem(
+        ANNOTATION_IGNORED,
+        format!("{annotation} ({cluster})"),
+        title,
+    )
+    .with_detail(format!(
+        "Objects that have it, such as {example}, are published without it."
+    ))
+    .with_remedy("Remove it. The 'comment' property of publish gives all records one comment.")
 }
 
 /// Returns the text that identifies a Kubernetes object in problem reports.

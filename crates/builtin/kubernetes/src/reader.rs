@@ -48,6 +48,14 @@ const MAX_PUBLISHERS: usize = 16;
 /// The maximum number of characters of an invalid value that a message quotes.
 const MAX_QUOTED: usize = 80;
 
+/// The annotations of external-dns for Cloudflare that publishers do not support.
+const IGNORED_ANNOTATIONS: [&str; 4] = [
+    "cloudflare-record-comment",
+    "cloudflare-tags",
+    "cloudflare-custom-hostname",
+    "cloudflare-region-key",
+];
+
 /// Derives the names, records and omissions of `object`, resolving its references in `objects`.
 pub(crate) fn read(
     object: &KubeObject,
@@ -108,6 +116,8 @@ impl ObjectRecordBuilder<'_> {
         }
         self.template.proxied = self.proxied(annotations);
         self.read_webhook_annotations();
+        let is_set = |key: &&str| annotations.external(self.config, key).is_some();
+        self.outcome.ignored_annotations = IGNORED_ANNOTATIONS.into_iter().filter(is_set).collect();
         if let Some(text) = annotations.external(self.config, "ttl") {
             let time = || Some(humantime::parse_duration(text).ok()?.as_secs());
             match text.parse().ok().or_else(time) {

@@ -4,8 +4,10 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_proto::{DecodedReply, ExtendedDnsError, Name, Qname, Rcode, Rtype, Section};
-use portolan_server::{DnsRequest, QueryStage, QueryStageResult, SourceStartupProgress};
+use portolan_proto::{DecodedReply, ExtendedDnsError, Message, Name, Qname, Rcode, Rtype, Section};
+use portolan_server::{
+    DnsRequest, QueryStage, QueryStageResult, ResponseFilter, SourceStartupProgress,
+};
 use portolan_table::{LayerLookupResult, RecordTable, TableLayerId};
 
 use crate::directive::PLUGIN;
@@ -27,6 +29,14 @@ pub struct K8sGatewayQueryStage {
     /// zones.
     zones: Option<Arc<dyn QueryStage>>,
 }
+
+/// The filter for names that fall through although the objects have not been listed. It keeps a
+/// caching client from remembering that such a name is missing, or its public address.
+#[derive(Debug)]
+struct UnlistedNameFilter(Vec<Arc<KubernetesHandle>>);
+
+/// The maximum TTL in a zone whose objects have not been listed, in seconds.
+const UNLISTED_TTL: u32 = 5;
 
 impl K8sGatewayQueryStage {
     /// Creates the stage for a block that searches `layers` of the table. `sources` are those of
@@ -51,6 +61,11 @@ impl K8sGatewayQueryStage {
             layers,
             zones: None,
         }
+    }
+
+    /// Returns the response filter that the block needs, if a `k8s_gateway` of it answers queries.
+    pub fn response_filter(&self) -> Option<Arc<dyn ResponseFilter>> {
+        (!self.sources.is_empty()).then(|| Arc::new(UnlistedNameFilter(self.sources.clone())) as _)
     }
 
     /// Wraps `zones`, the stage that answers from zones, or returns it unchanged if no
@@ -110,7 +125,7 @@ impl QueryStage for K8sGatewayQueryStage {
     fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let (qname, qtype) = (&request.query.qname, request.query.qtype);
         // Read this before the zones, which already contain the names by the time it turns false.
-        let is_awaited = self.sources.iter().any(|source| source.awaits(qname));
+        let is_awaited = self.sources.iter().any(|source| source.holds_back(qname));
         match self
             .zones
             .as_ref()
@@ -133,6 +148,32 @@ impl QueryStage for K8sGatewayQueryStage {
                 QueryStageResult::Reply(reply, None)
             }
             result => result,
+        }
+    }
+}
+
+impl ResponseFilter for UnlistedNameFilter {
+    fn may_apply(&self, request: &DnsRequest<'_>) -> bool {
+        let qname = &request.query.qname;
+        self.0
+            .iter()
+            .any(|source| source.awaits(qname) && !source.holds_back(qname))
+    }
+
+    fn finish(&self, request: &DnsRequest<'_>, response: &mut Message) {
+        if !self.may_apply(request) {
+            return;
+        }
+        response.map_ttls(|ttl| ttl.min(UNLISTED_TTL));
+        let failure = DecodedReply {
+            rcode: Rcode::SERVFAIL,
+            flags: response.flags(),
+            records: Vec::new(),
+        };
+        if response.rcode() == Rcode::NXDOMAIN
+            && let Some(failure) = failure.to_message(request.query.question)
+        {
+            *response = failure;
         }
     }
 }

@@ -54,7 +54,7 @@ struct KubernetesTask {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum InitialListProgress {
     /// The API server has not yet answered the list request for some resource kind, or forbids all
-    /// kinds.
+    /// kinds or one that `resources` asks for.
     Waiting,
     /// The API server has answered the list requests for all resource kinds, but forbids at least
     /// one.
@@ -70,11 +70,12 @@ const MIN_UPDATE_INTERVAL: Duration = Duration::from_millis(10);
 /// resource kind is served until all are listed.
 const QUERY_HOLD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The time for which unknown names in the root zone fail while the first lists are pending.
+/// The time for which unknown names in the root zone do not fall through while the first lists are
+/// pending.
 const ROOT_HOLD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time for which unknown names in other zones fail, and readiness is delayed, while the first
-/// lists are pending.
+/// The same time for other zones. It is limited, because their public names must keep working, and
+/// the API server's own name may be among them.
 const ZONE_HOLD_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Starts the task of a Kubernetes source, which runs until `tasks` is cancelled.
@@ -160,6 +161,7 @@ impl KubernetesTask {
             let knows_any = self.watches.iter().any(|it| it.listing.borrow().is_known);
             let (mut listed, mut awaited) = (0, 0);
             for watch in &self.watches {
+                let is_lacking = self.lacks_configured(watch.kind);
                 let listing = watch.listing.borrow();
                 objects.0.extend_from_slice(&listing.objects.0);
                 progress = progress.min(match listing.state {
@@ -172,7 +174,9 @@ impl KubernetesTask {
                         listed |= watch.kind.bit();
                         InitialListProgress::Complete
                     }
-                    WatcherState::Forbidden if knows_any => InitialListProgress::Settled,
+                    WatcherState::Forbidden if knows_any && !is_lacking => {
+                        InitialListProgress::Settled
+                    }
                     _ => {
                         awaited |= watch.kind.bit();
                         InitialListProgress::Waiting
@@ -232,6 +236,15 @@ impl KubernetesTask {
             || kind != ResourceKind::Gateway && !config.kinds().contains(&kind)
     }
 
+    /// Returns whether `resources` asks for a kind that has not been listed in any namespace. One
+    /// forbidden namespace among several may just have been deleted, together with its Role.
+    fn lacks_configured(&self, kind: ResourceKind) -> bool {
+        let configured = self.handle.config().resources.as_ref();
+        let mut watches = self.watches.iter().filter(|watch| watch.kind == kind);
+        configured.is_some_and(|kinds| kind == ResourceKind::Gateway || kinds.contains(&kind))
+            && watches.all(|watch| !watch.listing.borrow().is_known)
+    }
+
     /// Sends the changed records, and waits until they are visible to queries.
     async fn send(&mut self) {
         let (handle, sink, mut changes) = (&self.handle, &self.sink, Vec::new());
@@ -251,6 +264,7 @@ impl KubernetesTask {
             }
         });
         self.clear_lost_addresses();
+        self.report_ignored_annotations();
         if let Some(all) = sink
             .desired
             .as_ref()
@@ -293,9 +307,13 @@ impl KubernetesTask {
         if age >= ROOT_HOLD_TIMEOUT {
             handle.holds_root.store(false, Ordering::Release);
         }
+        if is_settled {
+            handle.is_unlisted.store(false, Ordering::Release);
+            raise(&handle.is_ready);
+        }
         if is_settled || age >= ZONE_HOLD_TIMEOUT {
             handle.holds_zones.store(false, Ordering::Release);
-            raise(&handle.is_ready);
+            raise(&handle.is_wait_over);
         }
         raise(&handle.has_begun);
         if is_settled && !std::mem::replace(&mut self.has_settled, true) {

@@ -115,7 +115,7 @@ impl RecordSourceConfig for K8sGatewaySourceConfig {
             );
             let load = SourceLoadProgress {
                 is_finished: handle.has_begun(),
-                is_complete: handle.is_ready(),
+                is_complete: handle.is_wait_over(),
                 reachable: None,
             };
             Ok(RecordSourceHandles {

@@ -1,6 +1,6 @@
 //! Raises and clears the problems of one directive.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_problems::ProblemReporter;
 use portolan_runtime::clock::wall_time;
@@ -34,6 +34,23 @@ impl KubernetesTask {
         let missing = missing.map(|watch| problems::kind_missing(cluster, watch.kind));
         self.reporter
             .replace_with(problems::KIND_MISSING, missing, |_| {});
+    }
+
+    /// Reports each unsupported annotation once, however many published objects have it.
+    pub(super) fn report_ignored_annotations(&self) {
+        let (inventory, mut examples) = (self.handle.inventory(), BTreeMap::new());
+        let is_published = |entry: &&TrackedKubeObject| {
+            !entry.outcome.is_withheld && !entry.outcome.names.is_empty()
+        };
+        for entry in inventory.entries().iter().filter(is_published) {
+            for annotation in &entry.outcome.ignored_annotations {
+                examples.entry(*annotation).or_insert(entry.key());
+            }
+        }
+        let ignored = examples.into_iter().map(|(annotation, object)| {
+            problems::annotation_ignored(self.handle.cluster(), annotation, object)
+        });
+        self.reporter.replace(problems::ANNOTATION_IGNORED, ignored);
     }
 
     /// Clears the problems of objects that have an address again, or are deleted.

@@ -126,7 +126,7 @@ async fn load_desired_state(
             continue;
         }
         if let Some(handle) = source.kubernetes() {
-            drop(handle.is_ready().wait_for(|is| *is).await);
+            drop(handle.is_wait_over().wait_for(|is| *is).await);
             ensure!(
                 *handle.is_complete().borrow(),
                 "Kubernetes has not listed every kind of object that 'resources' names: see the \
