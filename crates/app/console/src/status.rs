@@ -26,6 +26,7 @@ use self::summary::{ServerStatus, ServerStatusOverview};
 use self::traffic::TrafficHistory;
 use self::upstreams::upstreams;
 use crate::Console;
+use crate::sources::kubernetes;
 use crate::text::{elapsed_since, format_timestamp};
 
 impl Console {
@@ -71,7 +72,9 @@ impl Console {
         let (problems, omitted_problems) = self.all_problems(is_authorized);
         let overview = ServerStatusOverview {
             is_stopping: readiness == Readiness::ShuttingDown,
-            is_starting: matches!(readiness, Readiness::Unready(_)) && !is_docker_unreachable,
+            is_starting: matches!(readiness, Readiness::Unready(_))
+                && !is_docker_unreachable
+                && kubernetes::handles(&layout).all(|source| source.errors().is_empty()),
             awaits_containers: is_docker_unreachable,
             problems,
             omitted_problems,
@@ -96,7 +99,11 @@ impl Console {
                 .iter()
                 .map(|it| it.keys)
                 .reduce(usize::saturating_add),
-            is_publishing: layout.blocks.iter().any(|block| block.publishes),
+            published_names: layout
+                .blocks
+                .iter()
+                .any(|block| block.publishes)
+                .then_some(status.published_names),
             upstreams: upstreams.len(),
             unconfirmed_upstreams: unanswered().count(),
             has_unanswered_queries: unanswered().any(|it| it.last_failure.is_some()),

@@ -7,8 +7,8 @@ use portolan_console::http::parameters::{UrlParameterError, paginated};
 use portolan_console::http::{get, respond};
 use portolan_console::page::render;
 use portolan_console::{
-    BoxFuture, Console, ConsolePlugin, ExplainContext, ListPage, Operation, QueryExplanation,
-    ServerStatus,
+    ActiveConfigSnapshot, BoxFuture, Console, ConsolePlugin, ExplainContext, ListPage, Operation,
+    QueryExplanation, ServerStatus,
 };
 use portolan_proto::Name;
 use portolan_telemetry::admin::{AdminRoute, RouteAccessLevel, RouteMethod};
@@ -102,6 +102,10 @@ impl ConsolePlugin for PublisherManager {
         };
         explanation.publications = self.explain(&query.request.qname, &unwanted);
         Box::pin(async {})
+    }
+
+    fn fill_status(&self, status: &mut ServerStatus, _: &ActiveConfigSnapshot) {
+        status.published_names = self.published_name_count();
     }
 
     fn home_section(&self, _: &ServerStatus) -> Option<String> {

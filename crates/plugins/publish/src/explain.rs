@@ -164,9 +164,10 @@ fn remedy(publisher: &str, state: &str) -> Option<String> {
     Some(match state {
         "held" => format!("To allow the deletion, run portolan publish confirm {publisher}"),
         "foreign" => "Choose another name, or take it over with adopt.".to_owned(),
-        "waiting" => "Give the name an address (for a container, set HOSTIP), or restart the \
-                      missing cluster member."
-            .to_owned(),
+        "waiting" => {
+            "Give the source of the name an address, or restart the missing cluster member."
+                .to_owned()
+        }
         "refused" | "unstable" => "See the log of the DNS server that hosts the zone.".to_owned(),
         "contested" => CONTESTED_REMEDY.to_owned(),
         _ => return None,

@@ -90,6 +90,9 @@ pub struct ServerStatus {
     /// The number of dynamic records in all zones.
     #[serde(default)]
     pub dynamic_records: usize,
+    /// The number of names that are published to other servers, for `text`.
+    #[serde(skip)]
+    pub published_names: usize,
     /// The copies of keys that `etcd` directives serve.
     #[serde(default)]
     pub etcd: Vec<EtcdSourceItem>,
@@ -151,8 +154,8 @@ pub(crate) struct ServerStatusOverview {
     pub(crate) zones: usize,
     /// The number of keys from etcd, or `None` without an `etcd` directive.
     pub(crate) etcd_keys: Option<usize>,
-    /// Whether names are published to other servers.
-    pub(crate) is_publishing: bool,
+    /// The number of names that are published to other servers, or `None` without a publisher.
+    pub(crate) published_names: Option<usize>,
     /// The number of upstreams.
     pub(crate) upstreams: usize,
     /// The number of upstreams that have never answered.
@@ -324,7 +327,7 @@ impl ServerStatusOverview {
         self.names == 0
             && self.zones == 0
             && self.etcd_keys.is_none()
-            && !self.is_publishing
+            && self.published_names.is_none()
             && (self.label.is_some() || self.upstreams == 0)
     }
 
@@ -358,6 +361,9 @@ impl ServerStatusOverview {
         let rest = etcd.unwrap_or_default() + &upstreams;
         match (self.names, self.zones) {
             (0, 0) if self.etcd_keys.is_some() => rest.trim_start().to_owned(),
+            (0, 0) if let Some(published) = self.published_names => {
+                format!("{} published.{rest}", count(published, "name"))
+            }
             (_, 0) => format!("{names}{from_sources}.{rest}"),
             (0, _) => format!("{zones}.{rest}"),
             _ => format!("{names}{from_sources}, and {zones}.{rest}"),

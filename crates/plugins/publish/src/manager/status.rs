@@ -1,6 +1,6 @@
 //! Reports the state of publishers for the API, `status` and `explain`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use portolan_console::api::NamePublishExplanation;
 use portolan_console::text::format_timestamp;
@@ -81,6 +81,18 @@ impl PublisherManager {
             }
         });
         summaries.collect()
+    }
+
+    /// Returns the number of different names that the publishers have published.
+    pub(crate) fn published_name_count(&self) -> usize {
+        let reports = self.0.reports.all();
+        let names: HashSet<&Name> = reports
+            .values()
+            .flat_map(|report| report.names.all())
+            .filter(|(_, status)| status.state == NamePublishStatusKind::Published)
+            .map(|(name, _)| name)
+            .collect();
+        names.len()
     }
 
     /// Returns the state of a name in each publisher that has its zone or should publish it.

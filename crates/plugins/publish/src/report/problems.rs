@@ -107,8 +107,8 @@ pub(crate) fn remedy(
              out with 'exclude'."
         }
         NamePublishStatusKind::Waiting => {
-            "Give the source of the name an address. For a container, set HOSTIP; for the public \
-             address, run portolan wan."
+            "Give the source of the name an address. portolan explain NAME shows why it has none; \
+             for the public address, run portolan wan."
         }
         NamePublishStatusKind::Manual => {
             "If another program manages the records of one type, leave that type out of 'types'. \
