@@ -50,7 +50,11 @@ spec:
             periodSeconds: 10
           readinessProbe:
             httpGet: {path: /ready, port: 8181}
-            periodSeconds: 5
+            # A stopping pod must fail this within its lameduck time. Until it does, kube-proxy
+            # keeps sending it the queries of each UDP port that has reached it before.
+            periodSeconds: 1
+            failureThreshold: 2
+            timeoutSeconds: 5
           resources:
             requests: {cpu: 50m, memory: 32Mi}
             limits: {memory: 128Mi}

@@ -122,11 +122,19 @@ fn optional_values_reach_the_manifests() -> anyhow::Result<()> {
         "gateway": {"service": {
             "loadBalancerClass": "example.org/class",
             "loadBalancerSourceRanges": ["192.0.2.0/24"],
+            "ipFamilyPolicy": "PreferDualStack",
+            "clusterIP": "10.96.0.53",
+            "externalIPs": ["192.0.2.53"],
+            "labels": {"a": "label"},
+            "nodePort": 30053,
         }},
         "publisher": {"corefile": own, "pod": pod},
         "rbac": {"create": false},
         "serviceAccount": {"create": false, "name": "existing"},
-        "networkPolicy": {"egress": [{"ports": [{"port": 6443}]}]},
+        "networkPolicy": {
+            "egress": [{"ports": [{"port": 6443}]}],
+            "publisherEgress": [{"to": [{"ipBlock": {"cidr": "192.0.2.1/32"}}]}],
+        },
         "podMonitor": {"enabled": true, "labels": {"release": "prometheus"}},
     }))?;
     ensure!(corefile(&objects, PUBLISHER)? == own);
@@ -137,8 +145,13 @@ fn optional_values_reach_the_manifests() -> anyhow::Result<()> {
             "annotation label node taint nodeAffinity high variable files /extra sidecar pull \
              existing registry.example.org:5000/portolan:edge",
         ),
-        ("Service", GATEWAY, "example.org/class 192.0.2.0/24"),
+        (
+            "Service",
+            GATEWAY,
+            "example.org/class 192.0.2.0/24 PreferDualStack 10.96.0.53 192.0.2.53 label nodePort",
+        ),
         ("NetworkPolicy", GATEWAY, "Egress egress"),
+        ("NetworkPolicy", PUBLISHER, "Egress 192.0.2.1/32"),
         ("PodMonitor", "portolan", "prometheus metrics"),
     ] {
         let object = named(&objects, kind, name)?.to_string();

@@ -119,6 +119,12 @@ fn cache_gateway_and_publisher_run_beside_each_other() -> anyhow::Result<()> {
         spec["replicas"] == 1 && spec["strategy"] == json!({"type": "Recreate"}),
         "{spec}"
     );
+    ensure!(spec["template"]["spec"]["dnsPolicy"] == "ClusterFirst");
+    ensure!(publisher("NetworkPolicy")?["spec"]["policyTypes"] == json!(["Ingress"]));
+    ensure!(
+        !spec.to_string().contains("8080")
+            && !publisher("ConfigMap")?.to_string().contains(":8080")
+    );
     ensure!(publisher("Service").is_err());
     ensure!(publisher("ConfigMap")?.to_string().contains("target wan4"));
     Ok(())

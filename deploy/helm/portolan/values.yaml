@@ -38,6 +38,12 @@ gateway:
     # upstreams. Keep Local if the Service is reachable from the Internet.
     externalTrafficPolicy: Local
     annotations: {}
+    labels: {}
+    # The node port for both UDP and TCP. With 0, Kubernetes chooses it.
+    nodePort: 0
+    clusterIP: ""
+    externalIPs: []
+    ipFamilyPolicy: ""
     loadBalancerClass: ""
     loadBalancerSourceRanges: []
   # Keeps the state directory on a PersistentVolumeClaim: custom and dynamic records,
@@ -90,6 +96,8 @@ networkPolicy:
   metricsNamespace: monitoring
   # Egress rules. Without any, outgoing connections are not restricted.
   egress: []
+  # Rules that only the publisher gets in addition to `egress`, such as one for a router.
+  publisherEgress: []
 
 # Creates a PodMonitor for the Prometheus Operator.
 podMonitor:

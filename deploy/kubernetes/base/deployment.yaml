@@ -49,7 +49,11 @@ spec:
           # existing names do not get errors during a rollout.
           readinessProbe:
             httpGet: {path: /ready, port: 8181}
-            periodSeconds: 5
+            # A stopping pod must fail this within its lameduck time. Until it does, kube-proxy
+            # keeps sending it the queries of each UDP port that has reached it before.
+            periodSeconds: 1
+            failureThreshold: 2
+            timeoutSeconds: 5
           resources:
             requests: {cpu: 50m, memory: 32Mi}
             limits: {memory: 128Mi}

@@ -66,7 +66,8 @@ fn the_publisher_publishes_with_the_token_of_its_secret() -> anyhow::Result<()> 
     let objects = render(&publishing_to(&mock))?;
     let api = FakeKubernetes::start()?;
     api.put(&ingress("web", "web.example.org", "192.0.2.1"));
-    let _server = start(&objects, PUBLISHER, &api)?;
+    let server = start(&objects, PUBLISHER, &api)?;
+    server.await_output("status", &["1 name published."])?;
     mock.await_values("cloudflare", "web", "A 192.0.2.1")
 }
 
@@ -116,13 +117,19 @@ fn start(objects: &Value, name: &str, api: &FakeKubernetes) -> anyhow::Result<Te
         .replace("bind 127.0.0.1\n", "\n")
         .replace(".:1053 {", ".:@dns {\nbind 127.0.0.1")
         .replace(&format!(" :{}", health["port"]), " 127.0.0.1:@health")
+        .replace(" :7979", " 127.0.0.1:@health")
         .replace(&format!(" :{}", ready["port"]), " 127.0.0.1:@ready")
         .replace(" :9153", " 127.0.0.1:@metrics");
     let command = portolan()
         .file("kubeconfig", &api.kubeconfig())
         .file("secret", TOKEN);
     let server = TestServer::launch(command, &corefile)?;
-    for (port, probe) in [(server.ports.health, health), (server.ports.ready, ready)] {
+    let mut probes = vec![(server.ports.ready, ready)];
+    match container["livenessProbe"]["exec"]["command"][1].as_str() {
+        Some(command) => drop(server.await_output(command, &[])?),
+        None => probes.push((server.ports.health, health)),
+    }
+    for (port, probe) in probes {
         let path = probe["path"].as_str().context("no path")?;
         eventually(|| {
             let (status, body) = http::get(port, path)?;

@@ -67,9 +67,12 @@
         {{- include "portolan.properties" $provider.properties }}
     }
     {{- end }}
-    health :8080
+    # Webhooks use the ports 8080 and 8888.
+    health :7979
     ready :8181
     prometheus :9153
+    # Take up a changed Secret.
+    reload
 }
 {{- end }}
 {{- end }}

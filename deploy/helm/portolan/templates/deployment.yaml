@@ -96,11 +96,26 @@ spec:
           securityContext:
             {{- toYaml $.Values.securityContext | nindent 12 }}
           livenessProbe:
+            {{- if $isGateway }}
             httpGet: {path: /health, port: 8080}
             periodSeconds: 10
+            {{- else }}
+            # This works with any health port, so that a webhook can have port 8080.
+            exec: {command: [/bin/portolan, health]}
+            periodSeconds: 30
+            timeoutSeconds: 10
+            {{- end }}
           readinessProbe:
             httpGet: {path: /ready, port: 8181}
+            {{- if and $isGateway (ne $state "claim") }}
+            # A stopping pod must fail this within its lameduck time. Until it does, kube-proxy
+            # keeps sending it the queries of each UDP port that has reached it before.
+            periodSeconds: 1
+            failureThreshold: 2
+            timeoutSeconds: 5
+            {{- else }}
             periodSeconds: 5
+            {{- end }}
           resources:
             {{- toYaml $.Values.resources | nindent 12 }}
           volumeMounts:

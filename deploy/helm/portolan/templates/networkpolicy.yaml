@@ -29,6 +29,9 @@ spec:
   {{- with $.Values.networkPolicy.egress }}
   egress:
     {{- toYaml . | nindent 4 }}
+    {{- with and (eq $component "publisher") $.Values.networkPolicy.publisherEgress }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
   {{- end }}
 {{- end }}
 {{- end }}

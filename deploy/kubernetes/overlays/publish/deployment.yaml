@@ -16,8 +16,16 @@ spec:
       labels:
         app.kubernetes.io/name: portolan-gateway-publish
     spec:
+      # The provider may be a Service of this cluster.
+      dnsPolicy: ClusterFirst
       containers:
         - name: portolan
+          # This works with any health port, so that a webhook can have port 8080.
+          livenessProbe:
+            httpGet: null
+            exec: {command: [/bin/portolan, health]}
+            periodSeconds: 30
+            timeoutSeconds: 10
           env:
             # The token or key of the publisher that the Corefile names "public".
             - {name: PORTOLAN_PUBLIC_SECRET, value: "file:/etc/provider/token"}

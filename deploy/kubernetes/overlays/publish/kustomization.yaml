@@ -18,9 +18,12 @@ generatorOptions:
   disableNameSuffixHash: true
 patches:
   - path: deployment.yaml
+  # Outgoing connections are not restricted, because a webhook or a router may use any port.
   - target: {kind: NetworkPolicy}
     patch: |
       - {op: remove, path: /spec/ingress/0}
+      - {op: remove, path: /spec/egress}
+      - {op: replace, path: /spec/policyTypes, value: [Ingress]}
       - {op: replace, path: /spec/podSelector/matchLabels, value: {app.kubernetes.io/name: portolan-gateway-publish}}
   - patch: |
       $patch: delete

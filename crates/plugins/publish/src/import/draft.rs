@@ -114,7 +114,10 @@ impl CorefileDraft {
         }
         lines.push("    }\n".to_owned());
         lines.extend(self.directives.iter().map(|it| format!("    {it}")));
-        lines.push("    ready :8181\n    prometheus :9153\n    reload\n}".to_owned());
+        // Webhooks use port 8080.
+        lines.push(
+            "    health :7979\n    ready :8181\n    prometheus :9153\n    reload\n}".to_owned(),
+        );
         lines.join("\n")
     }
 }

@@ -31,7 +31,6 @@ pub(super) fn translate(
     draft.provider.push(name);
     if provider != PublishProviderKind::Webhook {
         draft.publish.add("name", [PUBLISHER]);
-        draft.directives.push("health :8080");
     }
     match provider {
         PublishProviderKind::Rfc2136 => rfc2136(flags, draft)?,
@@ -143,10 +142,6 @@ fn webhook(flags: &mut ExternalDnsFlags, draft: &mut CorefileDraft) -> anyhow::R
         "--webhook-provider-url: a user, a password or a query is not supported; remove it"
     );
     draft.provider.extend(url);
-    draft.directives.push("health :7979");
-    draft.note(
-        "Move the container of the webhook into Portolan's pod. Since webhooks use port 8080, the \
-         'health' directive listens on port 7979: change the port of the liveness probe.",
-    );
+    draft.note("Move the container of the webhook into Portolan's pod.");
     Ok(())
 }
