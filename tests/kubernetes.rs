@@ -11,6 +11,7 @@ mod import;
 mod ingresses;
 mod kubectl;
 mod outage;
+mod pods;
 mod provider_specific;
 mod proxy;
 mod publish;

@@ -129,7 +129,7 @@ pub(crate) fn ensure_declared(need: &str) -> anyhow::Result<()> {
 fn missing(name: &str) -> String {
     let command = match name {
         "docker" | "dockerd" | "containerd" => "apt-get install docker.io",
-        "kube-apiserver" => "scripts/setup long",
+        "kube-apiserver" | "kubelet" => "scripts/setup long",
         _ => "scripts/setup test",
     };
     format!(
