@@ -149,6 +149,7 @@ fn unknown_names_fail_until_the_first_list() -> anyhow::Result<()> {
         server.ensure_answer("web.prod", "SERVFAIL")?;
         server.ensure_answer("example.org.", "SERVFAIL")?;
         server.ensure_answer("nas", A2)?;
+        ensure!(server.query("nas")?.answers[0].ttl <= 5);
         server.ensure_answer("a.example.net.", UPSTREAM)?;
         server.await_output(
             "explain www.example.org",
@@ -206,6 +207,7 @@ fn the_automatic_name_of_a_service_hides_no_wildcard() -> anyhow::Result<()> {
         ingress("all", "*.example.org app.example.org", A1),
         service("gitea/ssh", A2),
         service("notes/ssh", A2),
+        dns_endpoint("git", "CNAME", &["gitea.example.org"]),
         dns_endpoint("notes", "TXT", &["text"]),
     ])?;
     let hosts = "hosts /dev/null {; 192.0.2.1 *.example.org app.example.org; fallthrough; }";
@@ -218,6 +220,7 @@ fn the_automatic_name_of_a_service_hides_no_wildcard() -> anyhow::Result<()> {
         for (question, answer) in [
             ("ssh.gitea", A2),
             ("gitea", A1),
+            ("git", "192.0.2.1 gitea.example.org."),
             ("www.gitea", A1),
             ("gitea AAAA", "NODATA"),
             ("www.gitea AAAA", "NODATA"),

@@ -185,12 +185,13 @@ impl QueryStage for ZoneQueryStage {
         let zones = self.zones.current();
         let qname = query.qname.to_name();
         let mut answer = zones.answer(&qname, query.qtype, query.dnssec_ok());
-        if let Some(implied) = &self.implied
-            && answer.as_ref().is_some_and(has_no_records)
-        {
-            answer = implied
-                .wildcard_answer(&zones, &qname, query.qtype)
-                .or(answer);
+        let implied_answer = |name: &Name| {
+            self.implied
+                .as_ref()?
+                .wildcard_answer(&zones, name, query.qtype)
+        };
+        if answer.as_ref().is_some_and(has_no_records) {
+            answer = implied_answer(&qname).or(answer);
         }
         if let (Some(selector), Some(answer)) = (&self.selector, &mut answer) {
             // In a signed zone, select only among the addresses that the client may get.
@@ -230,7 +231,10 @@ impl QueryStage for ZoneQueryStage {
                 );
             }
             // Another stage may have the CNAME's target.
-            LookupOutcome::Denied { .. } if let Some(target) = missing_target(&reply) => {
+            LookupOutcome::Denied { .. }
+                if let Some(target) =
+                    missing_target(&reply, |target| implied_answer(target).is_some()) =>
+            {
                 (target, PartialResponseKind::Alias)
             }
             LookupOutcome::Denied { passes: true } if self.falls_through(&reply, request) => {
@@ -303,11 +307,11 @@ fn add_name_servers(
     }
 }
 
-/// Returns the target of the last CNAME in an NXDOMAIN response. Returns `None` for a signed
-/// response, because a signed zone has only its own names.
-fn missing_target(reply: &DecodedReply) -> Option<Name> {
+/// Returns the target of the last CNAME in a negative response, if the target does not exist or
+/// `is_implied`. Returns `None` for a signed response, because a signed zone has only its own names.
+fn missing_target(reply: &DecodedReply, is_implied: impl Fn(&Name) -> bool) -> Option<Name> {
     let is_signed = reply.records.iter().any(|r| r.rtype == Rtype::RRSIG);
-    if is_signed || reply.rcode != Rcode::NXDOMAIN {
+    if is_signed {
         return None;
     }
     let mut answers = reply
@@ -317,5 +321,7 @@ fn missing_target(reply: &DecodedReply) -> Option<Name> {
     let last = answers
         .next_back()
         .filter(|last| last.rtype == Rtype::CNAME)?;
-    Name::from_wire(&last.rdata).ok()
+    Name::from_wire(&last.rdata)
+        .ok()
+        .filter(|target| reply.rcode == Rcode::NXDOMAIN || is_implied(target))
 }

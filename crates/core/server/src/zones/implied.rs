@@ -1,4 +1,4 @@
-//! Keeps a zone's wildcard answering for names that exist only because Kubernetes has names below them.
+//! Keeps a zone's wildcard answering for the empty non-terminals above names from Kubernetes.
 //!
 //! A Service is named `NAME.NAMESPACE.ZONE` without anybody asking for that. By RFC 4592 §2.2.2, this
 //! would take `NAMESPACE.ZONE` and its subdomains away from `*.ZONE`.
@@ -19,8 +19,8 @@ pub struct ImpliedNames {
 }
 
 impl ImpliedNames {
-    /// Returns the answer of the wildcard that only these layers' empty non-terminals keep from
-    /// matching `qname`, which has no records.
+    /// Returns the answer of the wildcard that an empty non-terminal of these layers keeps from
+    /// matching `qname`.
     pub(super) fn wildcard_answer(
         &self,
         zones: &ZoneMap,
