@@ -56,6 +56,18 @@ fn forbidden_kind_does_not_block_other_kinds() -> anyhow::Result<()> {
 }
 
 #[test]
+fn no_name_is_denied_while_ingresses_are_forbidden() -> anyhow::Result<()> {
+    let api = api(&[ingress("app", "app.example.org", A1)])?;
+    api.fail("Ingress", ApiFault::Status(403));
+    let server = KubernetesFixture::start(&api.kubeconfig(), &directive(""))?;
+    server.await_output("status", &["forbids listing Ingress"])?;
+    server.await_metric("connected", "", 5)?;
+    server.ensure_answer("app", "SERVFAIL")?;
+    ensure!(!server.is_ready());
+    Ok(())
+}
+
+#[test]
 fn no_name_is_denied_while_every_kind_is_forbidden() -> anyhow::Result<()> {
     let api = api(&[service("web", A1)])?;
     api.fail("*", ApiFault::Status(403));

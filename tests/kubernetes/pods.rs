@@ -155,7 +155,7 @@ fn ensure_no_query_is_lost(
             }
             pause(Duration::from_millis(100));
         }
-        println!("All {count} queries were answered.");
+        ensure!(count > 0, "the change ended before the first query");
         changing
             .join()
             .map_err(|_| anyhow!("the change panicked"))?

@@ -31,7 +31,7 @@ pub struct KubernetesHandle {
     pub(crate) records: watch::Sender<Arc<ZoneRecords>>,
     /// Whether the source is ready, or queries have waited long enough for it.
     pub(crate) has_begun: watch::Sender<bool>,
-    /// Whether the source is ready, or a minute has passed.
+    /// Whether the source is ready, lacks a permission for one kind, or a minute has passed.
     pub(crate) is_wait_over: watch::Sender<bool>,
     /// Whether the API server has listed the objects, apart from kinds that may be forbidden.
     pub(crate) is_ready: watch::Sender<bool>,
@@ -99,7 +99,8 @@ impl KubernetesHandle {
         self.has_begun.subscribe()
     }
 
-    /// Returns a receiver that becomes `true` once the source is ready, or after a minute.
+    /// Returns a receiver that becomes `true` once the source is ready or lacks a permission for one
+    /// kind, or after a minute.
     pub fn is_wait_over(&self) -> watch::Receiver<bool> {
         self.is_wait_over.subscribe()
     }
@@ -118,19 +119,20 @@ impl KubernetesHandle {
     /// Returns whether `qname` must not get a negative answer yet, because the initial lists from
     /// the API server are pending and may contain it.
     pub fn awaits(&self, qname: &Qname) -> bool {
-        self.is_pending(qname, |zone| {
+        self.is_in_unlisted_zone(qname, |zone| {
             !zone.is_root() || self.holds_root.load(Ordering::Acquire)
         })
     }
 
     /// Returns whether a query for `qname` fails if the name is unknown, instead of going on.
-    pub(crate) fn holds_back(&self, qname: &Qname) -> bool {
-        self.awaits(qname) && self.is_pending(qname, |_| self.holds_zones.load(Ordering::Acquire))
+    pub(crate) fn must_fail_if_unknown(&self, qname: &Qname) -> bool {
+        self.awaits(qname)
+            && self.is_in_unlisted_zone(qname, |_| self.holds_zones.load(Ordering::Acquire))
     }
 
     /// Returns whether the lists are pending for a zone of `qname`. For a name that falls through,
     /// only the zones that `is_held` selects count.
-    fn is_pending(&self, qname: &Qname, is_held: impl Fn(&Name) -> bool) -> bool {
+    fn is_in_unlisted_zone(&self, qname: &Qname, is_held: impl Fn(&Name) -> bool) -> bool {
         if !self.is_unlisted.load(Ordering::Acquire) {
             return false;
         }

@@ -91,7 +91,7 @@ pub(crate) fn annotation_ignored(cluster: &str, annotation: &str, example: &Obje
     .with_detail(format!(
         "Objects that have it, such as {example}, are published without it."
     ))
-    .with_remedy("Remove it. The 'comment' property of publish gives all records one comment.")
+    .with_remedy("Remove it, unless another program reads it.")
 }
 
 /// Returns the text that identifies a Kubernetes object in problem reports.

@@ -30,8 +30,8 @@ pub struct K8sGatewayQueryStage {
     zones: Option<Arc<dyn QueryStage>>,
 }
 
-/// The filter for names that fall through although the objects have not been listed. It keeps a
-/// caching client from remembering that such a name is missing, or its public address.
+/// The filter for the responses in a zone whose objects have not been listed. It keeps a caching
+/// client from remembering a denial, a public address or a wildcard that an object will replace.
 #[derive(Debug)]
 struct UnlistedNameFilter(Vec<Arc<KubernetesHandle>>);
 
@@ -125,7 +125,10 @@ impl QueryStage for K8sGatewayQueryStage {
     fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let (qname, qtype) = (&request.query.qname, request.query.qtype);
         // Read this before the zones, which already contain the names by the time it turns false.
-        let is_awaited = self.sources.iter().any(|source| source.holds_back(qname));
+        let is_awaited = self
+            .sources
+            .iter()
+            .any(|source| source.must_fail_if_unknown(qname));
         match self
             .zones
             .as_ref()
@@ -155,9 +158,7 @@ impl QueryStage for K8sGatewayQueryStage {
 impl ResponseFilter for UnlistedNameFilter {
     fn may_apply(&self, request: &DnsRequest<'_>) -> bool {
         let qname = &request.query.qname;
-        self.0
-            .iter()
-            .any(|source| source.awaits(qname) && !source.holds_back(qname))
+        self.0.iter().any(|source| source.awaits(qname))
     }
 
     fn finish(&self, request: &DnsRequest<'_>, response: &mut Message) {

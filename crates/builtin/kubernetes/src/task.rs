@@ -54,8 +54,10 @@ struct KubernetesTask {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum InitialListProgress {
     /// The API server has not yet answered the list request for some resource kind, or forbids all
-    /// kinds or one that `resources` asks for.
+    /// kinds.
     Waiting,
+    /// The API server has answered all list requests, but forbids an essential kind.
+    Refused,
     /// The API server has answered the list requests for all resource kinds, but forbids at least
     /// one.
     Settled,
@@ -74,8 +76,8 @@ const QUERY_HOLD_TIMEOUT: Duration = Duration::from_secs(1);
 /// pending.
 const ROOT_HOLD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The same time for other zones. It is limited, because their public names must keep working, and
-/// the API server's own name may be among them.
+/// The time for which unknown names in other zones do not fall through. It is limited, because
+/// their public names must keep working, and the API server's own name may be among them.
 const ZONE_HOLD_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Starts the task of a Kubernetes source, which runs until `tasks` is cancelled.
@@ -161,7 +163,7 @@ impl KubernetesTask {
             let knows_any = self.watches.iter().any(|it| it.listing.borrow().is_known);
             let (mut listed, mut awaited) = (0, 0);
             for watch in &self.watches {
-                let is_lacking = self.lacks_configured(watch.kind);
+                let is_lacking = self.lacks_essential(watch.kind);
                 let listing = watch.listing.borrow();
                 objects.0.extend_from_slice(&listing.objects.0);
                 progress = progress.min(match listing.state {
@@ -174,9 +176,10 @@ impl KubernetesTask {
                         listed |= watch.kind.bit();
                         InitialListProgress::Complete
                     }
-                    WatcherState::Forbidden if knows_any && !is_lacking => {
-                        InitialListProgress::Settled
+                    WatcherState::Forbidden if knows_any && is_lacking => {
+                        InitialListProgress::Refused
                     }
+                    WatcherState::Forbidden if knows_any => InitialListProgress::Settled,
                     _ => {
                         awaited |= watch.kind.bit();
                         InitialListProgress::Waiting
@@ -232,17 +235,25 @@ impl KubernetesTask {
             return self.sink.desired.is_some();
         }
         config.resources.is_some()
+            || self.is_essential(kind)
             || self.sink.desired.is_some()
             || kind != ResourceKind::Gateway && !config.kinds().contains(&kind)
     }
 
-    /// Returns whether `resources` asks for a kind that has not been listed in any namespace. One
-    /// forbidden namespace among several may just have been deleted, together with its Role.
-    fn lacks_configured(&self, kind: ResourceKind) -> bool {
-        let configured = self.handle.config().resources.as_ref();
+    /// Returns whether an essential kind has not been listed in any namespace. One forbidden
+    /// namespace among several may just have been deleted, together with its Role.
+    fn lacks_essential(&self, kind: ResourceKind) -> bool {
         let mut watches = self.watches.iter().filter(|watch| watch.kind == kind);
-        configured.is_some_and(|kinds| kind == ResourceKind::Gateway || kinds.contains(&kind))
-            && watches.all(|watch| !watch.listing.borrow().is_known)
+        self.is_essential(kind) && watches.all(|watch| !watch.listing.borrow().is_known)
+    }
+
+    /// Returns whether the source cannot be ready without a kind.
+    fn is_essential(&self, kind: ResourceKind) -> bool {
+        match &self.handle.config().resources {
+            Some(kinds) => kind == ResourceKind::Gateway || kinds.contains(&kind),
+            // The roles that were written for CoreDNS's plugin cover only its defaults.
+            None => matches!(kind, ResourceKind::Ingress | ResourceKind::Service),
+        }
     }
 
     /// Sends the changed records, and waits until they are visible to queries.
@@ -298,7 +309,7 @@ impl KubernetesTask {
 
     /// Updates the readiness signals from `progress` and the time `age` since the start.
     fn announce(&mut self, progress: InitialListProgress, age: Duration) {
-        let (handle, is_settled) = (&self.handle, progress > InitialListProgress::Waiting);
+        let (handle, is_settled) = (&self.handle, progress >= InitialListProgress::Settled);
         let raise =
             |flag: &watch::Sender<bool>| flag.send_if_modified(|is| !std::mem::replace(is, true));
         if progress == InitialListProgress::Complete {
@@ -311,8 +322,10 @@ impl KubernetesTask {
             handle.is_unlisted.store(false, Ordering::Release);
             raise(&handle.is_ready);
         }
-        if is_settled || age >= ZONE_HOLD_TIMEOUT {
+        if age >= ZONE_HOLD_TIMEOUT {
             handle.holds_zones.store(false, Ordering::Release);
+        }
+        if progress > InitialListProgress::Waiting || age >= ZONE_HOLD_TIMEOUT {
             raise(&handle.is_wait_over);
         }
         raise(&handle.has_begun);
