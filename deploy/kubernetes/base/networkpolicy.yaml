@@ -26,5 +26,5 @@ spec:
         # Allow DNS provider APIs, and the Kubernetes API server at its port after NAT.
         - {port: 443, protocol: TCP}
         - {port: 6443, protocol: TCP}
-        # Allow STUN, which detects the public address.
+        # Allow STUN, in case the Corefile has wan-address.
         - {port: 3478, protocol: UDP}

@@ -51,7 +51,7 @@ pub async fn connect_tcp(
     connector.set_nodelay(true);
     connector.set_keepalive(Some(KEEPALIVE_IDLE));
     connector.set_keepalive_interval(Some(KEEPALIVE_INTERVAL));
-    // This limits the probes too, in place of their count.
+    // This timeout overrides the count of keepalive probes.
     connector.set_tcp_user_timeout(Some(SILENCE_TIMEOUT));
     // Without a port in the URI, the connector uses the ports of the addresses.
     let error = match connector.call(Uri::from_static("http://server")).await {

@@ -71,7 +71,7 @@
     health :7979
     ready :8181
     prometheus :9153
-    # Take up a changed Secret.
+    # Reload when a Secret changes.
     reload
 }
 {{- end }}

@@ -114,7 +114,9 @@ impl CorefileDraft {
         }
         lines.push("    }\n".to_owned());
         lines.extend(self.directives.iter().map(|it| format!("    {it}")));
-        // Webhooks use port 8080.
+        lines.push(
+            "    # Webhooks use port 8080. An HTTP liveness probe needs this port.".to_owned(),
+        );
         lines.push(
             "    health :7979\n    ready :8181\n    prometheus :9153\n    reload\n}".to_owned(),
         );
