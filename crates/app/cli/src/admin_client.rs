@@ -12,9 +12,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use hyper::Request;
 use hyper::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, HOST};
+use portolan_admin::{RouteMethod, SOCKET_PREFIX};
 use portolan_client::{ByteStream, HttpError, exchange, look_up_blocking};
 use portolan_daemon::{ConfigOrigin, ServerOptions};
-use portolan_telemetry::admin::{RouteMethod, SOCKET_PREFIX};
 
 use self::local::{START_TIMEOUT, names_file, retry_while_starting, running_socket};
 

@@ -3,9 +3,9 @@
 use std::io::IsTerminal as _;
 
 use anyhow::Context as _;
+use portolan_admin::RouteMethod;
 use portolan_console::escaped;
 use portolan_daemon::ServerOptions;
-use portolan_telemetry::admin::RouteMethod;
 use portolan_telemetry::log;
 use serde::de::DeserializeOwned;
 

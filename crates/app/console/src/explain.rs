@@ -9,9 +9,9 @@ pub(crate) mod similar;
 mod steps;
 mod unsigned;
 
+use portolan_admin::AdminRequest;
 use portolan_proto::Rtype;
 use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
-use portolan_telemetry::admin::AdminRequest;
 
 use self::client::SimulatedClient;
 use self::diagnose::diagnose;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 use portolan_household::change::Draft;
 use portolan_household::merge::MAX_LOST_CHANGES;
 use portolan_household::{ChangeError, Conflict, Household, Moment};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_runtime::clock::{now, time_of_day};
 use portolan_state::{SettingsError, SharedSettings, StoredNotice};
-use portolan_telemetry::admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

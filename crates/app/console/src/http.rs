@@ -14,7 +14,7 @@ pub mod url;
 
 use std::future::ready;
 
-use portolan_telemetry::admin::{
+use portolan_admin::{
     AdminRequest, AdminResponse, AdminRoute, EndpointKind, FALLBACK_PATH, NamedTokenAccess,
     RouteAccessLevel, RouteHandler, RouteMethod,
 };

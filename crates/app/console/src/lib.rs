@@ -53,11 +53,11 @@ use portolan_clients::ClientDirectory;
 use portolan_cluster::ActiveClusters;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
+use portolan_runtime::readiness::Readiness;
 use portolan_server::{FailedNameLog, Server};
 use portolan_state::{MemberRequests, SharedSettings, StoredNotice};
 use portolan_table::writer::TableBuilderHandle;
 use portolan_telemetry::metrics::MetricsRegistry;
-use portolan_telemetry::readiness::Readiness;
 use portolan_wan::WanMonitor;
 
 pub use self::active::block::ActiveServerBlock;

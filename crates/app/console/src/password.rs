@@ -8,11 +8,11 @@
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _};
 use argon2::{Algorithm, Argon2, Params, Version};
-use portolan_runtime::clock::now;
-use portolan_state::{SettingEdits, SettingsError, SettingsSnapshot, SharedSettings};
-use portolan_telemetry::admin::{
+use portolan_admin::{
     AdminCredentials, AdminRequest, ChangeAuthor, LOGIN_LIFETIME, MAX_LOGINS, RequestIdentity,
 };
+use portolan_runtime::clock::now;
+use portolan_state::{SettingEdits, SettingsError, SettingsSnapshot, SharedSettings};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;

@@ -5,9 +5,9 @@ use std::future::ready;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use portolan_admin::{AdminRequest, AdminRoute, ServerSentEvent};
 use portolan_clients::ClientIdentity;
 use portolan_server::{QueryTrace, QueryTraceRequest};
-use portolan_telemetry::admin::{AdminRequest, AdminRoute, ServerSentEvent};
 use tokio::sync::mpsc;
 
 use crate::active::ActiveConfigSnapshot;

@@ -12,9 +12,9 @@ mod zones;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_proto::{Name, Rdata};
 use portolan_table::{RecordServingStatus, TableRecordListing, TableSnapshot};
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
 use self::filter::{RecordFilter, RecordPageBuilder};
 use self::hidden::TableRecordsOfName;

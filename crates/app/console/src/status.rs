@@ -15,11 +15,11 @@ pub(crate) mod wan;
 
 use std::collections::BTreeSet;
 
+use portolan_admin::AdminRequest;
 use portolan_cluster::MemberStatus;
 use portolan_forward::UpstreamStatus;
+use portolan_runtime::readiness::ReadinessStatus as Readiness;
 use portolan_table::{NameCounts, RecordSourceGroup};
-use portolan_telemetry::admin::AdminRequest;
-use portolan_telemetry::readiness::ReadinessStatus as Readiness;
 
 use self::series::series;
 use self::summary::{ServerStatus, ServerStatusOverview};

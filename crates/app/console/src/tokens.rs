@@ -6,9 +6,9 @@ mod routes;
 
 use std::str::FromStr;
 
+use portolan_admin::{AdminCredentials, NamedToken, RequestIdentity};
 use portolan_runtime::clock::now;
 use portolan_state::{SettingEdits, SettingsSnapshot, SharedSettings};
-use portolan_telemetry::admin::{AdminCredentials, NamedToken, RequestIdentity};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -4,10 +4,10 @@ mod members;
 pub(crate) mod reload;
 mod version;
 
+use portolan_admin::AdminRoute;
 use portolan_console::{wan_page_route, wan_raw_route};
-use portolan_telemetry::admin::AdminRoute;
+use portolan_runtime::readiness::Readiness;
 use portolan_telemetry::metrics::MetricsRegistry;
-use portolan_telemetry::readiness::Readiness;
 use tokio::sync::mpsc;
 
 use crate::console;

@@ -15,7 +15,7 @@ use portolan_cluster as cluster;
 use portolan_config::{DockerClusterSettings, ServerBlock};
 use portolan_corefile::location::ConfigLocation;
 use portolan_runtime::Tasks;
-use portolan_telemetry::readiness::Readiness;
+use portolan_runtime::readiness::Readiness;
 use tokio::sync::watch;
 
 /// A running cluster member and the configuration that it was requested with.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use portolan_console::page::notice::PendingNotices;
 use portolan_console::{Console, ConsoleHandles, MemberReports, TrafficHistory};
 use portolan_runtime::clock::wall_time;
+use portolan_runtime::readiness::Readiness;
 use portolan_telemetry::metrics::MetricsRegistry;
-use portolan_telemetry::readiness::Readiness;
 
 use crate::services::SharedServices;
 

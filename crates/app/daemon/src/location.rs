@@ -6,11 +6,11 @@ use std::fmt;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
+use portolan_admin::AdminBindError;
 use portolan_corefile::location::ConfigLocation;
 use portolan_problems::CorefileAdvice;
 use portolan_proto::Name;
 use portolan_server::ListenAddr;
-use portolan_telemetry::admin;
 
 /// The configuration location that requested each listen address, used to explain bind errors.
 #[derive(Debug, Default)]
@@ -72,11 +72,11 @@ impl ListenerConfigLocations {
 
     /// Builds the error for an admin endpoint that cannot be opened, with its location and a
     /// remedy.
-    pub(crate) fn admin_error(&self, error: admin::AdminBindError) -> anyhow::Error {
+    pub(crate) fn admin_error(&self, error: AdminBindError) -> anyhow::Error {
         let addr = error.addr().unwrap_or_default();
         let location = self.endpoints.get(addr).cloned();
         let remedy = match &error {
-            admin::AdminBindError::Listen { addr, source } => {
+            AdminBindError::Listen { addr, source } => {
                 let port = addr.rsplit(':').next().unwrap_or_default();
                 let variable = match &**addr {
                     ":8080" => {

@@ -4,11 +4,10 @@ use std::io;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use portolan_admin::{self, AdminBindError, AdminEndpoint, EndpointKind};
 use portolan_corefile::key::ServerBlockScheme;
 use portolan_problems::CorefileAdvice;
 use portolan_server::{BindError, ListenAddr, Server};
-use portolan_telemetry::admin;
-use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
 
 use crate::location::ListenerConfigLocations;
 
@@ -26,7 +25,7 @@ const PROC_NET_UDP: &str = "/proc/thread-self/net/udp";
 pub(crate) fn check<'a>(
     endpoints: &[AdminEndpoint],
     listeners: impl Iterator<Item = &'a ListenAddr> + Clone,
-) -> Result<(), admin::AdminBindError> {
+) -> Result<(), AdminBindError> {
     // The server can run without the version endpoint.
     let needed = endpoints
         .iter()
@@ -39,7 +38,7 @@ pub(crate) fn check<'a>(
                 && endpoint.overlaps((ip, dns.port).into())
         };
         if listeners.clone().any(is_here) {
-            return Err(admin::AdminBindError::Listen {
+            return Err(AdminBindError::Listen {
                 addr: endpoint.addr.clone(),
                 source: io::Error::other(
                     "this server already uses that port for DNS: choose another port",

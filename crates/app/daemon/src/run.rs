@@ -17,14 +17,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use portolan_admin::{AdminServer, AdminServices};
 use portolan_config::{LoadedConfig, ValidatedConfig};
 use portolan_problems::ProblemReporter;
+use portolan_runtime::readiness::Readiness;
 use portolan_state::StateDirectory;
-use portolan_telemetry::admin::{AdminServer, AdminServices};
 use portolan_telemetry::errors::GoDuration;
 use portolan_telemetry::log::LogGuard;
 use portolan_telemetry::metrics::MetricsRegistry;
-use portolan_telemetry::readiness::Readiness;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};
 

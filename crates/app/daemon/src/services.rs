@@ -14,6 +14,7 @@ use portolan_health::HealthProber;
 use portolan_metrics::Metric as _;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
+use portolan_runtime::readiness::Readiness;
 use portolan_server::{ClientLimits, FailedNameLog, InheritedSockets, RefusedClientLog, Server};
 use portolan_state::{
     MemberRequests, RECOVERY_DIRECTORY, SettingsPolicy, SharedSettings, StateDirectory,
@@ -21,7 +22,6 @@ use portolan_state::{
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{RecordTable, TableBuilder};
 use portolan_telemetry::metrics::MetricsRegistry;
-use portolan_telemetry::readiness::Readiness;
 use portolan_wan::WanMonitor;
 use prometheus::{IntGaugeVec, Registry};
 use tokio::runtime::Handle;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use portolan_config::{ServerBlock, ValidatedConfig};
+use portolan_runtime::readiness::Readiness;
 use portolan_server::{InheritedSockets, ServerBlockId};
 use portolan_state::StateDirectory;
-use portolan_telemetry::readiness::Readiness;
 use tokio::runtime::Handle;
 
 use crate::load::ConfigOrigin;

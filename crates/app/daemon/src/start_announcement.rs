@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram, UnixListener};
 use std::{env, io};
 
-use portolan_telemetry::admin::STARTING_SOCKET_PREFIX;
+use portolan_admin::STARTING_SOCKET_PREFIX;
 
 /// The announcement that this server is starting. Commands wait for as long as it exists.
 #[derive(Debug)]

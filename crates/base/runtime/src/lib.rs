@@ -6,6 +6,7 @@
 mod backoff;
 pub mod clock;
 mod pool;
+pub mod readiness;
 mod tasks;
 
 pub use self::backoff::Backoff;

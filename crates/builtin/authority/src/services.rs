@@ -9,6 +9,7 @@ use portolan_corefile::position::Located;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_kubernetes::directive::K8sGateway;
 use portolan_runtime::Tasks;
+use portolan_runtime::readiness::Readiness;
 use portolan_server::bind::BindDirective;
 use portolan_server::view::ViewDirective;
 use portolan_server::{
@@ -19,7 +20,6 @@ use portolan_server::{
 use portolan_state::StateDirectory;
 use portolan_table::RecordTable;
 use portolan_table::writer::TableBuilderHandle;
-use portolan_telemetry::readiness::Readiness;
 use portolan_tsig::TsigKeyring;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;

@@ -1,8 +1,8 @@
 //! Calls to the routes of this server's own API.
 
+use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 use portolan_console::Console;
 use portolan_state::MEMBER_REPLY_TIMEOUT;
-use portolan_telemetry::admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

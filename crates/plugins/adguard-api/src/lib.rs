@@ -13,11 +13,11 @@ mod status;
 
 use std::sync::{Arc, OnceLock};
 
+use portolan_admin::RouteMethod::{self, Delete, Get, Patch, Post, Put};
+use portolan_admin::{AdminResponse, AdminRoute};
 use portolan_cli::PluginDefinition;
 use portolan_console::http::handler;
 use portolan_console::{Console, ConsolePlugin};
-use portolan_telemetry::admin::RouteMethod::{self, Delete, Get, Patch, Post, Put};
-use portolan_telemetry::admin::{AdminResponse, AdminRoute};
 use serde_json::{Value, json};
 
 use self::api::{ApiClient, ApiError, ApiResult};

@@ -18,6 +18,7 @@ pub(crate) mod text;
 use std::sync::Arc;
 
 use askama::Template;
+use portolan_admin::{AdminRequest, AdminRoute, NamedTokenAccess, RouteMethod};
 use portolan_clients::ClientIdentity;
 use portolan_console::backup::BackupPart;
 use portolan_console::clients::devices::Device;
@@ -33,7 +34,6 @@ use portolan_console::{
 };
 use portolan_household::catalog::CATALOG;
 use portolan_runtime::clock::now;
-use portolan_telemetry::admin::{AdminRequest, AdminRoute, NamedTokenAccess, RouteMethod};
 
 use self::actions::ROUTES;
 use self::allow::AllowControls;

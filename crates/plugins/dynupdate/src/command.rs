@@ -3,12 +3,12 @@
 use std::io::Write as _;
 
 use anyhow::Context as _;
+use portolan_admin::RouteMethod;
 use portolan_cli::PluginCommand;
 use portolan_cli::admin_client::AdminApiAddress;
 use portolan_cli::api::{ServerConnectionArgs, fetch, parse_response, show};
 use portolan_console::escaped;
 use portolan_daemon::ServerOptions;
-use portolan_telemetry::admin::RouteMethod;
 use serde_json::json;
 
 use crate::console::recover::ZoneRecoveryReport;

@@ -12,6 +12,7 @@ mod zones;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
+use portolan_admin::{AdminRoute, RouteMethod};
 use portolan_console::backup::BackupPart;
 use portolan_console::http::error::RequestError;
 use portolan_console::http::{get, handler};
@@ -23,7 +24,6 @@ use portolan_console::{
     Operation, QueryExplanation, ServerStatus,
 };
 use portolan_proto::{Name, Rtype};
-use portolan_telemetry::admin::{AdminRoute, RouteMethod};
 
 use self::zones::{ListedDynamicZone, dynamic_zone};
 

@@ -8,7 +8,7 @@ use portolan_console::ConsolePlugin;
 use portolan_corefile::location::ConfigLocation;
 use portolan_daemon::{LoadDeadlines, Plugin, PluginBlock, PluginServices};
 use portolan_runtime::Tasks;
-use portolan_telemetry::readiness::Readiness;
+use portolan_runtime::readiness::Readiness;
 
 use crate::console::DynupdateConsole;
 use crate::directive::DynupdateSettings;

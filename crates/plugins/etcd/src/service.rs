@@ -8,10 +8,10 @@ use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
 use portolan_daemon::{LoadDeadlines, Plugin, PluginBlock, PluginServices};
 use portolan_etcd_client::ConnectionSettings;
+use portolan_runtime::readiness::Readiness;
 use portolan_runtime::{Tasks, UsagePool};
 use portolan_server::{LocalRecordLayer, QueryStage};
 use portolan_table::RecordTable;
-use portolan_telemetry::readiness::Readiness;
 use tokio::sync::watch;
 use tokio::time::timeout_at;
 

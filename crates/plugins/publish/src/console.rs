@@ -1,6 +1,7 @@
 //! Publishers in the API, in explanations and on the home page.
 
 use askama::Template;
+use portolan_admin::{AdminRoute, RouteAccessLevel, RouteMethod};
 use portolan_console::api::NamePublishExplanation;
 use portolan_console::http::fields::{self, Fields};
 use portolan_console::http::parameters::{UrlParameterError, paginated};
@@ -11,7 +12,6 @@ use portolan_console::{
     QueryExplanation, ServerStatus,
 };
 use portolan_proto::Name;
-use portolan_telemetry::admin::{AdminRoute, RouteAccessLevel, RouteMethod};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -16,6 +16,9 @@ mod top;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use portolan_admin::{
+    AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod, ServerSentEvent,
+};
 use portolan_clients::ClientIdentity;
 use portolan_console::clients::devices::{ActivityReport, Device, RECENT_HOURS};
 use portolan_console::clients::selection::typed_label;
@@ -29,9 +32,6 @@ use portolan_console::text::age::age;
 use portolan_console::{
     BoxFuture, ClientSections, Console, ConsolePlugin, ExplainContext, Operation, OverviewSection,
     PageLink, PluginEvents, QueryExplanation,
-};
-use portolan_telemetry::admin::{
-    AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod, ServerSentEvent,
 };
 use tokio::sync::mpsc;
 

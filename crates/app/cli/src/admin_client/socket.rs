@@ -7,7 +7,7 @@ use std::os::unix::net::{SocketAddr, UnixStream};
 use std::{env, fs, io};
 
 use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, UnixAddr, sockopt};
-use portolan_telemetry::admin::{SOCKET_PREFIX, STARTING_SOCKET_PREFIX};
+use portolan_admin::{SOCKET_PREFIX, STARTING_SOCKET_PREFIX};
 
 /// The kernel's list of Unix sockets (proc(5)).
 const PROC_NET_UNIX: &str = "/proc/net/unix";

@@ -5,11 +5,11 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
+use portolan_admin::RouteMethod;
 use portolan_console::backup::{Backup, BackupError, MAX_FILE_BYTES};
 use portolan_console::text::count;
 use portolan_daemon::ServerOptions;
 use portolan_state::write_private_file;
-use portolan_telemetry::admin::RouteMethod;
 
 use crate::admin_client::AdminApiAddress;
 use crate::api::parse_response;

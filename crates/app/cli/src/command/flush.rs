@@ -1,9 +1,9 @@
 //! `portolan flush`: removes entries from the caches of all members.
 
 use anyhow::Context as _;
+use portolan_admin::RouteMethod;
 use portolan_console::{CacheFlushReport, flush_path};
 use portolan_daemon::ServerOptions;
-use portolan_telemetry::admin::RouteMethod;
 
 use crate::admin_client::{AdminApiAddress, HealthAddressArgs};
 use crate::terminal::{print, print_error};

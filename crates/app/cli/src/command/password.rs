@@ -4,9 +4,9 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 
 use anyhow::Context as _;
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
+use portolan_admin::RouteMethod;
 use portolan_console::password::PasswordChange;
 use portolan_daemon::ServerOptions;
-use portolan_telemetry::admin::RouteMethod;
 use serde_json::json;
 
 use crate::admin_client::AdminApiAddress;

@@ -1,10 +1,10 @@
 //! `portolan record`: changes custom and dynamic records. Plugins may add subcommands.
 
 use clap::Subcommand;
+use portolan_admin::RouteMethod;
 use portolan_console::escaped;
 use portolan_console::records::editor::RecordChangeReport;
 use portolan_daemon::ServerOptions;
-use portolan_telemetry::admin::RouteMethod;
 use serde_json::json;
 
 use crate::admin_client::AdminApiAddress;

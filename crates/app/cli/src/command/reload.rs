@@ -1,8 +1,8 @@
 //! `portolan reload`: makes the server apply its configuration file, and reports the result.
 
+use portolan_admin::RouteMethod;
 use portolan_console::escaped;
 use portolan_daemon::{RELOAD_PATH, ReloadReport, ServerOptions, full_path};
-use portolan_telemetry::admin::RouteMethod;
 
 use crate::admin_client::AdminApiAddress;
 use crate::api::{ServerConnectionArgs, parse_response, show};

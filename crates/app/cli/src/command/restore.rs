@@ -5,9 +5,9 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, ensure};
+use portolan_admin::RouteMethod;
 use portolan_console::backup::{BackupError, MAX_FILE_BYTES, RestoreReport};
 use portolan_daemon::ServerOptions;
-use portolan_telemetry::admin::RouteMethod;
 
 use crate::admin_client::{AdminApiAddress, RequestRefusedError, is_unanswered};
 use crate::api::{ServerConnectionArgs, parse_response, show};

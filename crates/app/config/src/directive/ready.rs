@@ -6,7 +6,7 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_endpoint;
-pub use portolan_telemetry::readiness::ReadinessMode;
+pub use portolan_runtime::readiness::ReadinessMode;
 
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("ready [ADDRESS]")
     .arguments(&[ArgumentSyntax::word("address")])

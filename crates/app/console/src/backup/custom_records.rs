@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use portolan_admin::AdminRequest;
 use portolan_household::SettingKind;
-use portolan_telemetry::admin::AdminRequest;
 
 use super::{Backup, BackupPart, RestoreReport, RestoreStep};
 use crate::http::error::RequestError;

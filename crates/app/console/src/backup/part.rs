@@ -2,7 +2,7 @@
 
 use std::future::ready;
 
-use portolan_telemetry::admin::AdminRequest;
+use portolan_admin::AdminRequest;
 
 use super::{Backup, BackupZone, RestoreReport};
 use crate::BoxFuture;

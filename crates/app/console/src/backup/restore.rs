@@ -6,12 +6,12 @@
 
 use std::sync::Arc;
 
+use portolan_admin::{AdminRequest, UploadError};
 use portolan_household::SettingKind;
 use portolan_memory::ensure_room;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_runtime::clock::{now, unix_time};
 use portolan_state::{StateDirectory, StoredNotice};
-use portolan_telemetry::admin::{AdminRequest, UploadError};
 
 use super::settings::RestoredSettings;
 use super::{

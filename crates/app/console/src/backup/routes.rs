@@ -5,10 +5,8 @@ use std::time::Duration;
 
 use askama::Template;
 use parking_lot::Mutex;
+use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod};
 use portolan_runtime::clock::wall_time;
-use portolan_telemetry::admin::{
-    AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod,
-};
 use schemars::JsonSchema;
 use serde::Deserialize;
 

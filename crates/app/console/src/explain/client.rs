@@ -2,9 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use portolan_admin::AdminRequest;
 use portolan_clients::{ClientIdentity, NamedClient};
 use portolan_household::Household;
-use portolan_telemetry::admin::AdminRequest;
 
 use crate::Console;
 use crate::api::SecondaryAnswerCause;

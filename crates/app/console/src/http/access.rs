@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use portolan_admin::{AdminAccessPolicy, AdminCredentials};
 use portolan_basic::acl::{AclRule, restricts};
 use portolan_certificates::ServerTls;
 use portolan_config::{ConsoleEndpoint, ValidatedConfig};
@@ -14,7 +15,6 @@ use portolan_proto::Name;
 use portolan_server::Server;
 use portolan_server::bind::interfaces;
 use portolan_state::SharedSettings;
-use portolan_telemetry::admin::{AdminAccessPolicy, AdminCredentials};
 
 /// The console's access rules from the active configuration. Clones share their state.
 #[derive(Clone, Debug, Default)]

@@ -1,6 +1,6 @@
 //! Routes for programs that send a token or the password in HTTP Basic credentials.
 
-use portolan_telemetry::admin::{
+use portolan_admin::{
     AdminResponse, AdminRoute, NamedTokenAccess, RequestIdentity, RouteAccessLevel, RouteHandler,
     RouteMethod, TokenRejection,
 };

@@ -2,8 +2,8 @@
 
 use std::fmt::Display;
 
+use portolan_admin::AdminResponse;
 use portolan_state::SettingsError;
-use portolan_telemetry::admin::AdminResponse;
 
 use super::parameters::UrlParameterError;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use portolan_telemetry::admin::{AdminRequest, AdminResponse, ServerSentEvent};
+use portolan_admin::{AdminRequest, AdminResponse, ServerSentEvent};
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;

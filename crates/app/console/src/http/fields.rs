@@ -10,7 +10,7 @@ mod values;
 
 use std::collections::BTreeMap;
 
-use portolan_telemetry::admin::AdminRequest;
+use portolan_admin::AdminRequest;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 

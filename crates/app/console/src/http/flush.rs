@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use portolan_admin::{AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteMethod};
 use portolan_forward::{CacheFlushSelector, ResponseCache};
 use portolan_proto::Name;
-use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteMethod,
-};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
 //! The routes for logging in to the console and out of it.
 
-use portolan_telemetry::admin::{
+use portolan_admin::{
     AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod, TokenRejection,
 };
 use serde::Deserialize;

@@ -1,7 +1,7 @@
 //! The form that sets the first password with the code from the log, or changes the password.
 
 use askama::Template;
-use portolan_telemetry::admin::{AdminRequest, AdminResponse, ChangeAuthor, TokenRejection};
+use portolan_admin::{AdminRequest, AdminResponse, ChangeAuthor, TokenRejection};
 use serde::Deserialize;
 
 use super::error::{RequestError, failure};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use askama::Template;
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
+use portolan_admin::{AdminRequest, AdminResponse};
 
 use super::Operation;
 use crate::Console;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use askama::Template;
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
+use portolan_admin::{AdminRequest, AdminResponse};
 use schemars::JsonSchema;
 use serde::Deserialize;
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_forward::UpstreamStatus;
 use portolan_table::change_history::ChangeLogEntry;
 use portolan_table::{NameCounts, RecordSource, RecordSourceGroup};
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
 use super::chart::ChartMarker;
 use super::explain::explain_page;

@@ -1,9 +1,9 @@
 //! The frame that all pages share, and the page for errors.
 
 use askama::Template;
+use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_docker::{HostIps, is_default_route_veth};
 use portolan_runtime::clock::now;
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
 use super::login::PageRights;
 use super::notice::Notice;

@@ -1,7 +1,7 @@
 //! The login page, and what other pages offer depending on the login.
 
 use askama::Template;
-use portolan_telemetry::admin::{AdminRequest, ChangeAuthor};
+use portolan_admin::{AdminRequest, ChangeAuthor};
 
 use super::render;
 use super::view::{PageLayout, link};

@@ -3,9 +3,9 @@
 use std::future::ready;
 
 use askama::Template;
+use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_cluster::MemberStatus;
 use portolan_state::{MEMBER_REPLY_TIMEOUT, MemberFailure, MemberFailureReason, MemberReplies};
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 use tokio::sync::Mutex;
 
 use super::render;

@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_runtime::clock::now;
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
 use crate::Console;
 use crate::http::url::local_page;

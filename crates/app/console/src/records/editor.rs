@@ -16,7 +16,7 @@ mod rrset;
 mod shorthand;
 mod zone;
 
-use portolan_telemetry::admin::{AdminRoute, RouteMethod};
+use portolan_admin::{AdminRoute, RouteMethod};
 
 pub use self::edit::{EditAction, RecordEdit, VersionCondition};
 pub(crate) use self::form::{RecordControls, RecordEditor};

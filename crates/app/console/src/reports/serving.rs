@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
+use portolan_admin::{AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel};
 use portolan_cluster::MemberStatus;
 use portolan_forward::Resolver;
 use portolan_runtime::clock::now;
-use portolan_telemetry::admin::{AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel};
-use portolan_telemetry::readiness::ReadinessStatus;
+use portolan_runtime::readiness::ReadinessStatus;
 use serde::{Deserialize, Serialize};
 
 use super::report::MemberFacts;

@@ -2,11 +2,11 @@
 
 use std::future::ready;
 
-use portolan_runtime::clock::wall_time;
-use portolan_telemetry::admin::{
+use portolan_admin::{
     AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteHandler,
     RouteMethod,
 };
+use portolan_runtime::clock::wall_time;
 use portolan_wan::WanMonitor;
 use schemars::JsonSchema;
 use serde::Serialize;

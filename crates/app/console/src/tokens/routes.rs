@@ -1,9 +1,7 @@
 //! The API and the page for tokens.
 
 use askama::Template;
-use portolan_telemetry::admin::{
-    AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod,
-};
+use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod};
 use schemars::JsonSchema;
 use serde::Deserialize;
 

@@ -2,11 +2,11 @@
 
 use std::future::ready;
 
-use portolan_cluster::{ActiveClusters, MemberStatus};
-use portolan_telemetry::admin::{
+use portolan_admin::{
     AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteHandler,
     RouteMethod,
 };
+use portolan_cluster::{ActiveClusters, MemberStatus};
 
 /// Returns the admin route that lists the members of `clusters`.
 pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {

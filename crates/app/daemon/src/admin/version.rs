@@ -2,7 +2,7 @@
 
 use std::future::ready;
 
-use portolan_telemetry::admin::{
+use portolan_admin::{
     AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteHandler,
     RouteMethod,
 };

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use portolan_admin::{AdminEndpoint, EndpointKind};
 use portolan_authority::LocalNameSources;
 use portolan_config as config;
 use portolan_config::{ServerBlock, ServerBlockScheme, ValidatedConfig};
@@ -10,14 +11,13 @@ use portolan_console::ActiveServerBlock;
 use portolan_corefile::location::ConfigLocation;
 use portolan_forward::{PreviousForwardStanzas, Resolver};
 use portolan_proto::Name;
+use portolan_runtime::readiness::ReadinessMode;
 use portolan_server::bind::listeners_among;
 use portolan_server::{
     ListenAddr, ListenerRouting, QueryLog, RuntimeServerBlock, ServerBlockComponents,
     ServerBlockId, ServerBlockMetrics, ServerBlockTelemetry,
 };
-use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
 use portolan_telemetry::errors::QueryErrorLogger;
-use portolan_telemetry::readiness::ReadinessMode;
 use portolan_tsig::TsigKeyring;
 
 use super::clients::ClientDirectoryPlan;

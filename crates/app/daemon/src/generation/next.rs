@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_admin::AdminEndpoint;
 use portolan_certificates::ServerTls;
 use portolan_console::ActiveServerBlock;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
+use portolan_runtime::readiness::ReadinessMode;
 use portolan_server::{ListenAddr, ListenerRouting, ServerBlockId};
 use portolan_table::TableLayerId;
 use portolan_target::WanDiscoverySettings;
-use portolan_telemetry::admin::AdminEndpoint;
 use portolan_telemetry::errors::QueryErrorLogger;
-use portolan_telemetry::readiness::ReadinessMode;
 use tokio_util::sync::CancellationToken;
 
 use super::clients::ClientDirectoryPlan;

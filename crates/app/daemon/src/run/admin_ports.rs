@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use portolan_admin::{AdminEndpoint, EndpointKind, PreparedEndpoints};
 use portolan_config::{ValidatedConfig, VersionEndpoint};
 use portolan_docker::{ReservedPorts, follow_reserved_ports};
-use portolan_telemetry::admin::{AdminEndpoint, EndpointKind, PreparedEndpoints};
 use tokio::sync::watch;
 use tokio_util::sync::DropGuard;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use portolan_admin::{AdminServer, EndpointKind};
 use portolan_corefile::key::ServerBlockScheme;
 use portolan_server::{ListenAddr, Server};
-use portolan_telemetry::admin::{AdminServer, EndpointKind};
 
 /// The listeners that have been logged, so that a reload logs only those that it opens.
 #[derive(Debug, Default)]

@@ -7,12 +7,12 @@ use portolan_docker::HostAddressContext;
 use portolan_health::HealthProber;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
+use portolan_runtime::readiness::Readiness;
 use portolan_state::{SharedSettings, StateDirectory};
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{
     RecordChangeFeed, RecordTable, TableLayerId, TableLayerOptions, WildcardDepth,
 };
-use portolan_telemetry::readiness::Readiness;
 use portolan_wan::WanMonitor;
 use tokio::sync::watch;
 

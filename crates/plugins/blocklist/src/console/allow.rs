@@ -1,10 +1,10 @@
 //! The controls with which the explain page allows a blocked name.
 
 use askama::Template;
+use portolan_admin::AdminRequest;
 use portolan_console::QueryExplanation;
 use portolan_console::page::login::PageRights;
 use portolan_console::page::view::link;
-use portolan_telemetry::admin::AdminRequest;
 
 /// The buttons that allow a name, or the link to the login that they need.
 #[derive(Template)]

@@ -12,13 +12,13 @@ mod rules;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_admin::AdminRequest;
 use portolan_console::http::error::RequestError;
 use portolan_console::http::fields::Fields;
 use portolan_console::{ChangedSetting, Console};
 use portolan_household::ChangeError;
 use portolan_household::change::Draft;
 use portolan_household::rule::RuleAction;
-use portolan_telemetry::admin::AdminRequest;
 use tokio::time::timeout;
 use tracing::info;
 

@@ -9,6 +9,7 @@ mod services;
 use std::time::Duration;
 
 use askama::Template;
+use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 use portolan_clients::{ClientId, ClientName, ClientPattern, MacAddress};
 use portolan_console::Console;
 use portolan_console::clients::selection::known_clients;
@@ -19,7 +20,6 @@ use portolan_console::text::{capitalize, count, grouped};
 use portolan_household::catalog::{CATALOG, CatalogEntry};
 use portolan_household::rule::Rule;
 use portolan_household::{Audience, Schedule};
-use portolan_telemetry::admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 
 use super::BlockingConsole;
 use super::form::{DAYS, GROUP_CHOICE};

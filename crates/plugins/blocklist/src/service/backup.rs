@@ -1,10 +1,10 @@
 //! The household's settings in a restore.
 
+use portolan_admin::AdminRequest;
 use portolan_console::BoxFuture;
 use portolan_console::backup::{Backup, BackupPart, RestoreReport, RestoreStep};
 use portolan_console::http::error::RequestError;
 use portolan_household::SettingKind;
-use portolan_telemetry::admin::AdminRequest;
 
 use super::BlocklistService;
 

@@ -6,6 +6,7 @@ mod steps;
 
 use std::sync::Arc;
 
+use portolan_admin::AdminRequest;
 use portolan_console::backup::{
     Backup, BackupPart, BackupZone, RestoreReport, RestoreStep, invalid_entry,
 };
@@ -15,7 +16,6 @@ use portolan_console::text::{display_name, join_abridged};
 use portolan_console::{ActiveConfigSnapshot, BoxFuture};
 use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rtype};
-use portolan_telemetry::admin::AdminRequest;
 use tokio::time::timeout;
 
 use self::parse::SavedNames;

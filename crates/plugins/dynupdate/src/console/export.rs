@@ -3,11 +3,11 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::http::error::RequestError;
 use portolan_console::records::editor::exact_value;
 use portolan_console::{Console, scan};
 use portolan_proto::{Name, RrsetRef, Rtype};
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 use portolan_zone::{Zone, type_name, value_text};
 
 use super::zones::{ListedDynamicZone, not_loaded};

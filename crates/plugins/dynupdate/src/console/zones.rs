@@ -2,6 +2,7 @@
 
 use std::cell::LazyCell;
 
+use portolan_admin::AdminRequest;
 use portolan_console::active::ActiveConfigSnapshot;
 use portolan_console::active::block::{ActiveServerBlock, format_location};
 use portolan_console::api::{RecordItem, RecordProvenance};
@@ -15,7 +16,6 @@ use portolan_console::sources::zones::state_at;
 use portolan_console::text::display_name;
 use portolan_proto::{Name, Rtype};
 use portolan_table::is_reverse;
-use portolan_telemetry::admin::AdminRequest;
 use portolan_zone::type_name;
 
 use crate::{DynamicRrset, DynamicZone, PLUGIN};

@@ -2,11 +2,11 @@
 
 use std::future::ready;
 
-use portolan_telemetry::admin::{
+use portolan_admin::{
     AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteHandler,
     RouteMethod,
 };
-use portolan_telemetry::readiness::{Readiness, ReadinessStatus};
+use portolan_runtime::readiness::{Readiness, ReadinessStatus};
 
 use super::PublisherManager;
 

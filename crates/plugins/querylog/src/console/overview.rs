@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use askama::Template;
+use portolan_admin::AdminRequest;
 use portolan_console::OverviewSection;
 use portolan_console::clients::devices::Device;
 use portolan_console::http::error::RequestError;
@@ -14,7 +15,6 @@ use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, link};
 use portolan_console::text::age::age;
 use portolan_console::text::grouped;
-use portolan_telemetry::admin::AdminRequest;
 use schemars::JsonSchema;
 use serde::Deserialize;
 

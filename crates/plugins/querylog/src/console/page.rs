@@ -1,12 +1,12 @@
 //! The page that searches the query log.
 
 use askama::Template;
+use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::clients::selection::{client_named, durable_selection};
 use portolan_console::http::error::RequestError;
 use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, link};
 use portolan_console::text::{capitalize, grouped};
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
 use super::QueryLogConsole;
 use super::export::MAX_EXPORTED;

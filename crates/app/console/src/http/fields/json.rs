@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use portolan_telemetry::admin::AdminRequest;
+use portolan_admin::AdminRequest;
 use serde::de::{Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;

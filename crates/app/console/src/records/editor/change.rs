@@ -1,7 +1,7 @@
 //! Changes to dynamic and custom records, for the API and for the forms of the console.
 
+use portolan_admin::AdminRequest;
 use portolan_proto::{Name, Rtype};
-use portolan_telemetry::admin::AdminRequest;
 
 use super::custom::CustomRecords;
 use super::zone::{EditableZone, no_zone};

@@ -1,7 +1,7 @@
 //! The form for a dynamic record, and the controls that the list of records has for it.
 
 use askama::Template;
-use portolan_telemetry::admin::AdminRequest;
+use portolan_admin::AdminRequest;
 use serde::Deserialize;
 
 use super::items::value_id;

@@ -1,8 +1,8 @@
 //! The page `/record`, which edits one dynamic record and receives all forms for them.
 
 use askama::Template;
+use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_proto::Rtype;
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 use portolan_zone::{type_name, value_text};
 
 use super::change::RrsetTarget;

@@ -1,7 +1,7 @@
 //! The requests for `/api/v1/records/NAME/TYPE`.
 
+use portolan_admin::{AdminRequest, AdminResponse, RouteMethod};
 use portolan_proto::{Name, Rtype};
-use portolan_telemetry::admin::{AdminRequest, AdminResponse, RouteMethod};
 use portolan_zone::type_name;
 use schemars::JsonSchema;
 use serde::Deserialize;

@@ -19,14 +19,14 @@ use tokio::time::{
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::routes::HEALTH;
+use crate::routes::HEALTH;
 
 const HEALTH_CHECK_FAILS: ProblemKind = ProblemKind::warning("health_check_fails");
 
 metrics! {
     /// The Prometheus metrics of the `/health` self-check. They exist even when it is not served.
     #[derive(Debug, Clone)]
-    pub(super) struct HealthSelfCheckMetrics {
+    pub(crate) struct HealthSelfCheckMetrics {
         duration: Histogram = (
             "coredns_health_request_duration_seconds",
             "Histogram of the time (in seconds) each request took.",
@@ -40,7 +40,7 @@ metrics! {
 }
 
 /// The task that probes this server's own `/health` endpoints at regular intervals.
-pub(super) struct HealthSelfCheck {
+pub(crate) struct HealthSelfCheck {
     metrics: HealthSelfCheckMetrics,
     /// The addresses at which `/health` is currently served.
     targets: watch::Receiver<Vec<SocketAddr>>,
@@ -48,7 +48,7 @@ pub(super) struct HealthSelfCheck {
 }
 
 impl HealthSelfCheck {
-    pub(super) fn new(
+    pub(crate) fn new(
         metrics: HealthSelfCheckMetrics,
         targets: watch::Receiver<Vec<SocketAddr>>,
     ) -> Self {
@@ -60,7 +60,7 @@ impl HealthSelfCheck {
     }
 
     /// Probes the `/health` endpoints at regular intervals until `stop` is cancelled.
-    pub(super) async fn run(self, stop: CancellationToken) {
+    pub(crate) async fn run(self, stop: CancellationToken) {
         let mut ticks = time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

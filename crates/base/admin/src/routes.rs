@@ -12,26 +12,26 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, delete, get, patch, post, put};
+use portolan_runtime::readiness::{Readiness, ReadinessStatus};
+use portolan_telemetry::metrics::{
+    MetricsRegistry, {self},
+};
 use tower_http::compression::CompressionLayer;
 use tracing::error;
 
-use super::access::{AdminAccessDenied, AdminAccessPolicy, SECURITY_HEADERS};
-use super::authorization::{authorize, is_console_level};
-use super::connection::{AdminClientLocation, HEADER_TIMEOUT};
-use super::peer::AdminConnectionInfo;
-use super::route::{AdminRequest, FALLBACK_PATH, is_api, problem};
-use super::streams::EventStreamLimiter;
-use super::{
+use crate::access::{AdminAccessDenied, AdminAccessPolicy, SECURITY_HEADERS};
+use crate::authorization::{authorize, is_console_level};
+use crate::connection::{AdminClientLocation, HEADER_TIMEOUT};
+use crate::peer::AdminConnectionInfo;
+use crate::route::{AdminRequest, FALLBACK_PATH, is_api, problem};
+use crate::streams::EventStreamLimiter;
+use crate::{
     AdminResponse, AdminRoute, AdminServices, EndpointKind, RouteAccessLevel, RouteMethod, upload,
 };
-use crate::metrics::{
-    MetricsRegistry, {self},
-};
-use crate::readiness::{Readiness, ReadinessStatus};
 
 /// Builds the HTTP router for an admin listener that offers the endpoint kinds in `serves`. Other
 /// paths get 404, and other methods 405.
-pub(super) fn router(serves: &BTreeSet<EndpointKind>, services: &AdminServices) -> Router {
+pub(crate) fn router(serves: &BTreeSet<EndpointKind>, services: &AdminServices) -> Router {
     let own = serves
         .iter()
         .filter_map(|&serves| builtin_route(serves, services));
@@ -224,4 +224,4 @@ const MAX_BODY_SIZE: usize = 8 << 10;
 const MAX_RESOURCE_SIZE: usize = 512 << 10;
 
 /// The path of the liveness endpoint.
-pub(super) const HEALTH: &str = "/health";
+pub(crate) const HEALTH: &str = "/health";

@@ -17,13 +17,13 @@ const LENGTH: usize = 12;
 const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// A random code that is kept only in memory, and appears only in the log.
-pub(super) struct SetupCode {
+pub(crate) struct SetupCode {
     letters: [u8; LENGTH],
     logged: Option<Instant>,
 }
 
 impl SetupCode {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             letters: std::array::from_fn(|_| LETTERS[rand::random_range(..LETTERS.len())]),
             logged: None,
@@ -31,7 +31,7 @@ impl SetupCode {
     }
 
     /// Logs the code, unless that was done recently. Returns whether it did.
-    pub(super) fn log(&mut self, now: Instant) -> bool {
+    pub(crate) fn log(&mut self, now: Instant) -> bool {
         let is_due = self.logged.is_none_or(|then| now >= then + LOG_INTERVAL);
         if is_due {
             self.logged = Some(now);
@@ -47,7 +47,7 @@ impl SetupCode {
     }
 
     /// Returns whether `typed` is the code, apart from letter case, spaces and punctuation.
-    pub(super) fn matches(&self, typed: &str) -> bool {
+    pub(crate) fn matches(&self, typed: &str) -> bool {
         let letters = typed.bytes().filter(u8::is_ascii_alphanumeric);
         let letters = Vec::from_iter(letters.map(|letter| letter.to_ascii_lowercase()));
         letters.ct_eq(&self.letters).into()

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use portolan_runtime::Tasks;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::readiness::{Readiness, ReadinessLatch};
+use super::{Readiness, ReadinessLatch};
+use crate::Tasks;
 
 /// The time that a source of names, such as the Docker Engine, may be unreachable before the server
 /// reports not ready.

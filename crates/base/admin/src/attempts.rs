@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::peer::AdminConnectionInfo;
+use crate::peer::AdminConnectionInfo;
 
 /// The number of wrong tokens that one client may present within `WINDOW`.
-pub(super) const MAX_FAILURES: u32 = 10;
+pub(crate) const MAX_FAILURES: u32 = 10;
 
 /// The time for which failures are counted, starting with the first.
 const WINDOW: Duration = Duration::from_secs(60);
@@ -19,11 +19,11 @@ const MAX_CLIENTS: usize = 1_024;
 
 /// The recent failures of each client.
 #[derive(Debug, Default)]
-pub(super) struct FailedAttempts(HashMap<AttemptSource, FailureWindow>);
+pub(crate) struct FailedAttempts(HashMap<AttemptSource, FailureWindow>);
 
 /// The party to which a failed attempt is attributed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum AttemptSource {
+pub(crate) enum AttemptSource {
     /// An IPv4 address, or an IPv6 /64, because one host can use every address of its /64.
     Network(IpAddr),
     /// A user on the Unix socket.
@@ -40,14 +40,14 @@ struct FailureWindow {
 
 impl FailedAttempts {
     /// Returns how long `source` must wait before its next attempt, if it has reached the limit.
-    pub(super) fn wait(&mut self, source: AttemptSource, now: Instant) -> Option<Duration> {
+    pub(crate) fn wait(&mut self, source: AttemptSource, now: Instant) -> Option<Duration> {
         self.0.retain(|_, window| window.ends > now);
         let window = self.0.get(&self.key(source))?;
         (window.failures >= MAX_FAILURES).then(|| window.ends - now)
     }
 
     /// Counts a failure, and returns whether `source` has now reached the limit.
-    pub(super) fn record(&mut self, source: AttemptSource, now: Instant) -> bool {
+    pub(crate) fn record(&mut self, source: AttemptSource, now: Instant) -> bool {
         let key = self.key(source);
         let window = self.0.entry(key).or_insert_with(|| FailureWindow {
             failures: 0,
@@ -58,7 +58,7 @@ impl FailedAttempts {
     }
 
     /// Takes back one failure.
-    pub(super) fn forgive(&mut self, source: AttemptSource) {
+    pub(crate) fn forgive(&mut self, source: AttemptSource) {
         if let Some(window) = self.0.get_mut(&self.key(source)) {
             window.failures = window.failures.saturating_sub(1);
         }

@@ -29,7 +29,7 @@ pub enum NamedTokenAccess {
 }
 
 /// The start of every secret. It distinguishes our tokens from those that are meant for a proxy.
-pub(super) const SECRET_PREFIX: &str = "portolan_";
+pub(crate) const SECRET_PREFIX: &str = "portolan_";
 
 impl NamedToken {
     /// Creates a token, and returns it with its secret.
@@ -45,6 +45,6 @@ impl NamedToken {
     }
 }
 
-pub(super) fn digest(secret: &[u8]) -> String {
+pub(crate) fn digest(secret: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode(Sha256::digest(secret))
 }

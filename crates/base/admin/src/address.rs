@@ -11,7 +11,7 @@ use thiserror::Error;
 
 /// A resolved listen address. Endpoints with equal addresses share a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum ListenAddress {
+pub(crate) enum ListenAddress {
     /// This port on all IPv4 and IPv6 addresses.
     Every(u16),
     /// One specific address.
@@ -27,14 +27,14 @@ pub struct ListenAddressError {
 }
 
 impl ListenAddressError {
-    pub(super) fn addr(&self) -> &str {
+    pub(crate) fn addr(&self) -> &str {
         &self.addr
     }
 }
 
 impl ListenAddress {
     /// Parses `host:port`, where host may be absent, an address, or a name.
-    pub(super) fn resolve(text: &str) -> Result<Self, ListenAddressError> {
+    pub(crate) fn resolve(text: &str) -> Result<Self, ListenAddressError> {
         let error = |fault: &str| ListenAddressError {
             addr: text.to_owned(),
             fault: fault.to_owned(),
@@ -53,14 +53,14 @@ impl ListenAddress {
     }
 
     /// Returns whether binding this address would conflict with a listener on `other`.
-    pub(super) fn overlaps(self, other: SocketAddr) -> bool {
+    pub(crate) fn overlaps(self, other: SocketAddr) -> bool {
         let addr = self.socket_addr();
         let any = addr.ip().is_unspecified() || other.ip().is_unspecified();
         addr.port() == other.port() && (any || addr.ip() == other.ip())
     }
 
     /// Opens a listening socket, with `SO_REUSEPORT` if `share` is set.
-    pub(super) fn open(self, share: bool) -> io::Result<Socket> {
+    pub(crate) fn open(self, share: bool) -> io::Result<Socket> {
         match self {
             Self::One(addr) => open(addr, share),
             Self::Every(port) => match open(self.socket_addr(), share) {

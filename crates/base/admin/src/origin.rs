@@ -6,7 +6,7 @@ use axum::http::HeaderMap;
 ///
 /// Browsers send `Sec-Fetch-Site` only over HTTPS and to localhost. Over plain HTTP, a foreign page
 /// can suppress `Referer`, so there a request without a matching `Referer` counts as cross-origin.
-pub(super) fn is_cross_origin(fields: &HeaderMap) -> bool {
+pub(crate) fn is_cross_origin(fields: &HeaderMap) -> bool {
     let field = |name: &str| fields.get(name).map(|it| it.to_str().unwrap_or_default());
     if let Some(site) = field("sec-fetch-site") {
         return !matches!(site, "same-origin" | "none");

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use axum::body::Body;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
+use portolan_telemetry::log::DroppedLineCounter;
+use portolan_telemetry::metrics::BuildInfo;
 
-use super::connection::{AdminClientLocation, HEADER_TIMEOUT, MAX_CONNECTIONS};
-use super::*;
-use crate::log::DroppedLineCounter;
-use crate::metrics::BuildInfo;
+use crate::connection::{AdminClientLocation, HEADER_TIMEOUT, MAX_CONNECTIONS};
+use crate::*;
 
 #[test]
 fn health_is_ok_without_a_line_end() {

@@ -21,7 +21,7 @@ const MAX_NAMES: u32 = 16;
 
 /// Listens on the abstract Unix socket named after `port`: `portolan/54`, or `portolan/54.2` if
 /// that is in use. Returns the listener and its name.
-pub(super) fn listen(port: u16) -> io::Result<(UnixListener, String)> {
+pub(crate) fn listen(port: u16) -> io::Result<(UnixListener, String)> {
     let mut name = format!("{SOCKET_PREFIX}{port}");
     for number in 2..=MAX_NAMES + 1 {
         let address = SocketAddr::from_abstract_name(&name)?;

@@ -25,17 +25,17 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use super::CLOSE_GRACE;
-use super::access::AdminTlsConfig;
-use super::peer::AdminConnectionInfo;
-use super::streams::EventStreamLimiter;
+use crate::CLOSE_GRACE;
+use crate::access::AdminTlsConfig;
+use crate::peer::AdminConnectionInfo;
+use crate::streams::EventStreamLimiter;
 
 /// The accept loop of one admin listener.
 ///
 /// At most [`MAX_CONNECTIONS`] are open. A new connection evicts the oldest, so that clients
 /// holding connections cannot lock others out. Connections with an event stream are spared, because
 /// they are long-lived and few.
-pub(super) struct AcceptLoop {
+pub(crate) struct AcceptLoop {
     listener: ListenSocket,
     /// The current routes.
     router: watch::Receiver<Router>,
@@ -50,7 +50,7 @@ pub(super) struct AcceptLoop {
 }
 
 /// A listening TCP or Unix socket of the admin server.
-pub(super) enum ListenSocket {
+pub(crate) enum ListenSocket {
     Tcp(TcpListener),
     Unix(UnixListener),
 }
@@ -63,7 +63,7 @@ enum AcceptedStream {
 
 /// The location of an admin client: on this host or remote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum AdminClientLocation {
+pub(crate) enum AdminClientLocation {
     Local,
     Remote,
 }
@@ -100,7 +100,7 @@ impl ListenSocket {
 
 impl AcceptLoop {
     /// Creates an accept loop that runs until `stop` is cancelled.
-    pub(super) fn new(
+    pub(crate) fn new(
         listener: ListenSocket,
         router: watch::Receiver<Router>,
         tls: AdminTlsConfig,
@@ -119,7 +119,7 @@ impl AcceptLoop {
     }
 
     /// Serves connections until cancelled, then gives running requests `CLOSE_GRACE` to finish.
-    pub(super) async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         loop {
             tokio::select! {
                 biased;
@@ -260,10 +260,10 @@ async fn serve(
 }
 
 /// Maximum number of open connections per listener.
-pub(super) const MAX_CONNECTIONS: usize = 64;
+pub(crate) const MAX_CONNECTIONS: usize = 64;
 
 /// Timeout for reading the request headers, and the idle timeout between requests.
-pub(super) const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time that sent data may stay unacknowledged before the connection is dropped
 /// (`TCP_USER_TIMEOUT`).

@@ -10,22 +10,22 @@ use tokio::time;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::CLOSE_GRACE;
+use crate::CLOSE_GRACE;
 
 /// The dedicated thread and tokio runtime of the admin server.
 #[derive(Debug)]
-pub(super) struct AdminThread {
+pub(crate) struct AdminThread {
     /// The handle for spawning tasks on the admin server's runtime.
-    pub(super) runtime: Handle,
+    pub(crate) runtime: Handle,
     tasks: TaskTracker,
     /// Stops the admin thread when cancelled.
-    pub(super) stop: CancellationToken,
+    pub(crate) stop: CancellationToken,
     /// The join handle of the admin thread, or `None` once it is joined.
     thread: Option<JoinHandle<()>>,
 }
 
 impl AdminThread {
-    pub(super) fn start() -> io::Result<Self> {
+    pub(crate) fn start() -> io::Result<Self> {
         let runtime = Builder::new_current_thread()
             .enable_io()
             .enable_time()
@@ -52,7 +52,7 @@ impl AdminThread {
     }
 
     /// Spawns `task` on the admin server's thread.
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.spawn_on(task, &self.runtime);
     }
 }

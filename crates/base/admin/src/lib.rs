@@ -11,6 +11,8 @@
 //! A port that another program is using does not block the other endpoints: [`AdminServer::retry`]
 //! binds it once it is free.
 
+#![forbid(unsafe_code)]
+
 mod access;
 mod address;
 mod attempts;
@@ -46,6 +48,8 @@ use std::time::Duration;
 
 use axum::Router;
 use portolan_metrics::gauge_value;
+use portolan_runtime::readiness::Readiness;
+use portolan_telemetry::metrics::{MetricsRegistry, prometheus};
 use prometheus::IntGauge;
 use socket2::Socket;
 use thiserror::Error;
@@ -70,8 +74,6 @@ pub use self::route::{
 use self::sharing::ReusePortGuard;
 pub use self::socket::{SOCKET_PREFIX, STARTING_SOCKET_PREFIX};
 pub use self::upload::UploadError;
-use crate::metrics::{MetricsRegistry, prometheus};
-use crate::readiness::Readiness;
 
 /// The HTTP server for the admin endpoints of the process: health, readiness, metrics and console.
 #[derive(Debug)]

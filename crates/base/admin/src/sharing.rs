@@ -13,13 +13,13 @@ use socket2::Socket;
 
 /// A guard that keeps `SO_REUSEPORT` enabled on some sockets until it is dropped.
 #[derive(Debug, Default)]
-pub(super) struct ReusePortGuard {
+pub(crate) struct ReusePortGuard {
     sockets: Vec<Arc<Socket>>,
 }
 
 impl ReusePortGuard {
     /// Enables `SO_REUSEPORT` on `sockets`, so that new sockets can bind their ports.
-    pub(super) fn open(&mut self, sockets: Vec<Arc<Socket>>) -> io::Result<()> {
+    pub(crate) fn open(&mut self, sockets: Vec<Arc<Socket>>) -> io::Result<()> {
         for socket in sockets {
             socket.set_reuse_port(true)?;
             self.add(socket);
@@ -28,7 +28,7 @@ impl ReusePortGuard {
     }
 
     /// Adds a socket that was opened with `SO_REUSEPORT`.
-    pub(super) fn add(&mut self, socket: Arc<Socket>) {
+    pub(crate) fn add(&mut self, socket: Arc<Socket>) {
         self.sockets.push(socket);
     }
 }

@@ -3,6 +3,8 @@
 //! Each component that must initialize first takes a [`ReadinessLatch`] and releases it when it is
 //! done. The server is ready while no latch is held, until it shuts down.
 
+mod gate;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -19,10 +19,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::attempts::{FailedAttempts, MAX_FAILURES};
-use super::named_token::{self, NamedToken, SECRET_PREFIX};
-use super::peer::AdminConnectionInfo;
-use super::setup_code::SetupCode;
+use crate::attempts::{FailedAttempts, MAX_FAILURES};
+use crate::named_token::{self, NamedToken, SECRET_PREFIX};
+use crate::peer::AdminConnectionInfo;
+use crate::setup_code::SetupCode;
 
 /// The time after which a login expires.
 pub const LOGIN_LIFETIME: Duration = Duration::from_secs(30 * 24 * 3_600);
@@ -61,7 +61,7 @@ pub enum TokenRejection {
 }
 
 /// The secret that a program has sent.
-pub(super) enum AcceptedSecret {
+pub(crate) enum AcceptedSecret {
     TokenFile,
     Named(NamedToken),
     Password,
@@ -69,7 +69,7 @@ pub(super) enum AcceptedSecret {
 
 /// The period for which a token or a login grants access.
 #[derive(Clone, Debug, Default)]
-pub(super) struct AccessPeriod {
+pub(crate) struct AccessPeriod {
     /// Cancelled when the token changes or the login is ended.
     revoked: CancellationToken,
     expires: Option<Instant>,
@@ -170,7 +170,7 @@ impl AdminCredentials {
     }
 
     /// Compares `given` with the code for the first password, under the same limit as a token.
-    pub(super) fn check_setup_code(
+    pub(crate) fn check_setup_code(
         &self,
         given: &str,
         client: AdminConnectionInfo,
@@ -182,18 +182,18 @@ impl AdminCredentials {
     }
 
     /// Returns whether a password is set.
-    pub(super) fn has_password(&self) -> bool {
+    pub(crate) fn has_password(&self) -> bool {
         self.0.lock().password_hash.is_some()
     }
 
     /// Takes back a failure, because the secret was not wrong after all.
-    pub(super) fn forgive(&self, client: AdminConnectionInfo) {
+    pub(crate) fn forgive(&self, client: AdminConnectionInfo) {
         self.0.lock().attempts.forgive(client.into());
     }
 
     /// Returns the digest and the period of the login with a password that has this ID, if it is
     /// still valid.
-    pub(super) fn find_password_login(
+    pub(crate) fn find_password_login(
         &self,
         id: &str,
         now: Instant,
@@ -205,13 +205,13 @@ impl AdminCredentials {
     }
 
     /// Returns whether a token is configured.
-    pub(super) fn has_token(&self) -> bool {
+    pub(crate) fn has_token(&self) -> bool {
         self.0.lock().token.is_some()
     }
 
     /// Compares `given` with the token, unless the client has failed too often. If there is only a
     /// password, every attempt counts as a failure.
-    pub(super) fn check_token(
+    pub(crate) fn check_token(
         &self,
         given: &[u8],
         client: AdminConnectionInfo,
@@ -227,13 +227,13 @@ impl AdminCredentials {
     }
 
     /// Returns whether a bearer token is meant for this server, and not for a proxy in front of it.
-    pub(super) fn expects(&self, given: &[u8]) -> bool {
+    pub(crate) fn expects(&self, given: &[u8]) -> bool {
         self.has_token() || given.starts_with(SECRET_PREFIX.as_bytes())
     }
 
     /// Compares `given` with all tokens, unless the client has failed too often. With
     /// `accepts_password`, it is also compared with a [remembered](Self::remember_password) password.
-    pub(super) fn check_secret(
+    pub(crate) fn check_secret(
         &self,
         given: &[u8],
         accepts_password: bool,
@@ -257,12 +257,12 @@ impl AdminCredentials {
     }
 
     /// Notes that `password` has been verified against `hash`. That holds until the hash changes.
-    pub(super) fn remember_password(&self, password: &str, hash: &str) {
+    pub(crate) fn remember_password(&self, password: &str, hash: &str) {
         self.0.lock().known_password = Some(login_digest(password, hash));
     }
 
     /// Starts a login that ends with `token_period` at the latest, and returns its ID.
-    pub(super) fn start_login(&self, token_period: &AccessPeriod, now: Instant) -> String {
+    pub(crate) fn start_login(&self, token_period: &AccessPeriod, now: Instant) -> String {
         let id = new_login_id();
         let mut state = self.0.lock();
         if state.logins.len() >= MAX_LOGINS
@@ -281,7 +281,7 @@ impl AdminCredentials {
     }
 
     /// Returns the period of the login with this ID, if it is still valid.
-    pub(super) fn find_login(&self, id: &str, now: Instant) -> Option<AccessPeriod> {
+    pub(crate) fn find_login(&self, id: &str, now: Instant) -> Option<AccessPeriod> {
         let mut state = self.0.lock();
         state.logins.retain(|login| login.period.is_valid(now));
         let mut logins = state.logins.iter();
@@ -337,13 +337,13 @@ impl CredentialState {
     }
 }
 
-pub(super) fn new_login_id() -> String {
+pub(crate) fn new_login_id() -> String {
     URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
 }
 
 /// Returns the form in which a login is stored. It does not reveal the cookie, and does not match
 /// once the password has changed.
-pub(super) fn login_digest(id: &str, password_hash: &str) -> String {
+pub(crate) fn login_digest(id: &str, password_hash: &str) -> String {
     URL_SAFE_NO_PAD.encode(Sha256::digest(format!("{password_hash} {id}")))
 }
 
@@ -355,7 +355,7 @@ impl fmt::Debug for AdminCredentials {
 
 impl AccessPeriod {
     /// Waits until the period ends.
-    pub(super) async fn ended(&self) {
+    pub(crate) async fn ended(&self) {
         match self.expires {
             Some(expires) => {
                 let _ = tokio::time::timeout_at(expires, self.revoked.cancelled()).await;
@@ -365,7 +365,7 @@ impl AccessPeriod {
     }
 
     /// Ends the period now.
-    pub(super) fn revoke(&self) {
+    pub(crate) fn revoke(&self) {
         self.revoked.cancel();
     }
 

@@ -17,9 +17,9 @@ use axum::response::{IntoResponse as _, Response};
 use portolan_problems::CorefileAdvice;
 use tokio_rustls::rustls::ServerConfig;
 
-use super::credentials::{AdminCredentials, TokenRejection};
-use super::peer::AdminConnectionInfo;
-use super::route::{AdminResponse, is_api, problem};
+use crate::credentials::{AdminCredentials, TokenRejection};
+use crate::peer::AdminConnectionInfo;
+use crate::route::{AdminResponse, is_api, problem};
 
 /// The access policy of the console and the API: client networks, host names and credentials.
 #[derive(Clone)]
@@ -45,7 +45,7 @@ pub type AdminTlsConfig = Arc<dyn Fn(IpAddr) -> Option<Arc<ServerConfig>> + Send
 
 /// The HTTP status and explanation for a denied admin request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct AdminAccessDenied {
+pub(crate) struct AdminAccessDenied {
     status: StatusCode,
     /// The reason for the denial, and the fix.
     detail: String,
@@ -55,7 +55,7 @@ pub(super) struct AdminAccessDenied {
 
 impl AdminAccessPolicy {
     /// Checks the client address and the `Host` header of a request.
-    pub(super) fn authorize(
+    pub(crate) fn authorize(
         &self,
         info: AdminConnectionInfo,
         fields: &HeaderMap,
@@ -116,7 +116,7 @@ impl fmt::Debug for AdminAccessPolicy {
 }
 
 impl AdminAccessDenied {
-    pub(super) fn new(status: StatusCode, detail: impl Into<String>) -> Self {
+    pub(crate) fn new(status: StatusCode, detail: impl Into<String>) -> Self {
         Self {
             status,
             detail: detail.into(),
@@ -125,7 +125,7 @@ impl AdminAccessDenied {
     }
 
     /// Builds the response: problem JSON for API paths, otherwise plain text.
-    pub(super) fn into_response_for(self, path: &str) -> Response {
+    pub(crate) fn into_response_for(self, path: &str) -> Response {
         let Self {
             status,
             detail,
@@ -179,7 +179,7 @@ const LOCAL_ZONES: [&str; 5] = ["local", "lan", "home", "internal", "home.arpa"]
 
 /// Security headers for console responses: the browser loads nothing from other origins and sends
 /// them no referrer.
-pub(super) static SECURITY_HEADERS: LazyLock<HeaderMap> = LazyLock::new(|| {
+pub(crate) static SECURITY_HEADERS: LazyLock<HeaderMap> = LazyLock::new(|| {
     HeaderMap::from_iter([
         (
             CONTENT_SECURITY_POLICY,

@@ -3,19 +3,19 @@
 use axum::http::header::ORIGIN;
 use axum::http::{HeaderMap, StatusCode};
 
-use super::access::{AdminAccessDenied, AdminAccessPolicy};
-use super::connection::AdminClientLocation;
-use super::identity::{ChangeAuthor, RequestIdentity};
-use super::named_token::NamedTokenAccess;
-use super::origin::is_cross_origin;
-use super::peer::AdminConnectionInfo;
-use super::route::{AdminRoute, RouteAccessLevel, RouteMethod};
+use crate::access::{AdminAccessDenied, AdminAccessPolicy};
+use crate::connection::AdminClientLocation;
+use crate::identity::{ChangeAuthor, RequestIdentity};
+use crate::named_token::NamedTokenAccess;
+use crate::origin::is_cross_origin;
+use crate::peer::AdminConnectionInfo;
+use crate::route::{AdminRoute, RouteAccessLevel, RouteMethod};
 
 /// The headers that indicate a proxied request.
-pub(super) const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "via"];
+pub(crate) const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "via"];
 
 /// Checks a request against the access level of its route, and returns the sender's identity.
-pub(super) fn authorize(
+pub(crate) fn authorize(
     route: &AdminRoute,
     location: AdminClientLocation,
     info: AdminConnectionInfo,
@@ -61,7 +61,7 @@ pub(super) fn authorize(
 
 /// Checks the sender of a request that one route passes on to another. Its network, host name and
 /// origin have been checked for the first route.
-pub(super) fn authorize_call(
+pub(crate) fn authorize_call(
     route: &AdminRoute,
     identity: &RequestIdentity,
 ) -> Result<(), AdminAccessDenied> {
@@ -92,7 +92,7 @@ fn check_named_token(
 }
 
 /// Returns whether routes with this access level are meant for browsers too.
-pub(super) fn is_console_level(access: RouteAccessLevel) -> bool {
+pub(crate) fn is_console_level(access: RouteAccessLevel) -> bool {
     matches!(
         access,
         RouteAccessLevel::AllowedNetworks | RouteAccessLevel::Authorized | RouteAccessLevel::Basic

@@ -7,15 +7,15 @@ use tokio::net::{TcpStream, UnixStream};
 /// The identity of a connection's peer: both IP addresses for TCP, or the user ID for a Unix
 /// socket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct AdminConnectionInfo {
-    pub(super) peer: Option<IpAddr>,
-    pub(super) local: Option<IpAddr>,
+pub(crate) struct AdminConnectionInfo {
+    pub(crate) peer: Option<IpAddr>,
+    pub(crate) local: Option<IpAddr>,
     /// The user ID of the peer on a Unix socket.
-    pub(super) user: Option<u32>,
+    pub(crate) user: Option<u32>,
 }
 
 impl AdminConnectionInfo {
-    pub(super) fn from_tcp(stream: &TcpStream) -> Self {
+    pub(crate) fn from_tcp(stream: &TcpStream) -> Self {
         let canonical = |addr: SocketAddr| addr.ip().to_canonical();
         Self {
             peer: stream.peer_addr().ok().map(canonical),
@@ -24,7 +24,7 @@ impl AdminConnectionInfo {
         }
     }
 
-    pub(super) fn from_unix(stream: &UnixStream) -> Self {
+    pub(crate) fn from_unix(stream: &UnixStream) -> Self {
         Self {
             user: stream.peer_cred().ok().map(|credentials| credentials.uid()),
             ..Self::default()
@@ -32,13 +32,13 @@ impl AdminConnectionInfo {
     }
 
     /// Whether the client is root, or the user that this process runs as.
-    pub(super) fn is_owner(self) -> bool {
+    pub(crate) fn is_owner(self) -> bool {
         let own = rustix::process::geteuid().as_raw();
         self.user.is_some_and(|user| user == 0 || user == own)
     }
 
     /// Returns the peer's address for a log line, or `local socket`.
-    pub(super) fn describe_peer(self) -> String {
+    pub(crate) fn describe_peer(self) -> String {
         self.peer
             .map_or_else(|| "local socket".to_owned(), |peer| peer.to_string())
     }

@@ -15,11 +15,11 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{AppendHeaders, IntoResponse};
 use tokio::sync::mpsc;
 
-use super::EndpointKind;
-use super::authorization::{PROXY_HEADERS, authorize_call};
-use super::identity::RequestIdentity;
-use super::named_token::NamedTokenAccess;
-use super::upload::UploadError;
+use crate::EndpointKind;
+use crate::authorization::{PROXY_HEADERS, authorize_call};
+use crate::identity::RequestIdentity;
+use crate::named_token::NamedTokenAccess;
+use crate::upload::UploadError;
 
 /// The path of a route that answers the unknown paths outside the API. A request with another
 /// method, or from a client that may not use the route, gets an empty 404 response.
@@ -88,7 +88,7 @@ pub enum RouteAccessLevel {
 pub struct RouteHandler {
     respond: Arc<RouteHandlerFn>,
     /// The maximum size in bytes of the file that the handler takes, if it takes one.
-    pub(super) upload_limit: Option<usize>,
+    pub(crate) upload_limit: Option<usize>,
 }
 
 /// The parts of an HTTP request that are passed to an admin route's handler.
@@ -284,7 +284,7 @@ impl fmt::Debug for RouteHandler {
 }
 
 impl AdminRequest {
-    pub(super) fn new(query: String, client: Option<IpAddr>, fields: &HeaderMap) -> Self {
+    pub(crate) fn new(query: String, client: Option<IpAddr>, fields: &HeaderMap) -> Self {
         let field = |name| {
             let value = fields.get(name)?;
             value.to_str().ok().map(str::to_owned)
@@ -329,7 +329,7 @@ impl IntoResponse for AdminResponse {
     fn into_response(self) -> axum::response::Response {
         match self {
             Self::Json(text) => {
-                let text = crate::escape::json(&text).into_owned();
+                let text = portolan_telemetry::escape::json(&text).into_owned();
                 ([(CONTENT_TYPE, "application/json")], text).into_response()
             }
             Self::Tagged { tag, text } => {
@@ -337,7 +337,7 @@ impl IntoResponse for AdminResponse {
                     (CONTENT_TYPE, "application/json".to_owned()),
                     (ETAG, format!("\"{tag}\"")),
                 ];
-                (fields, crate::escape::json(&text).into_owned()).into_response()
+                (fields, portolan_telemetry::escape::json(&text).into_owned()).into_response()
             }
             Self::Unchanged(tag) => {
                 let fields = [(ETAG, format!("\"{tag}\""))];
@@ -393,12 +393,12 @@ fn status_code(status: u16) -> StatusCode {
 }
 
 /// Returns whether a path belongs to the API, which reports errors as JSON.
-pub(super) fn is_api(path: &str) -> bool {
+pub(crate) fn is_api(path: &str) -> bool {
     path.starts_with("/api/")
 }
 
 /// Builds a problem details response (RFC 9457).
-pub(super) fn problem(
+pub(crate) fn problem(
     status: StatusCode,
     detail: &str,
     parameter: Option<&str>,
@@ -413,7 +413,7 @@ pub(super) fn problem(
         body.insert("parameter".to_owned(), parameter.into());
     }
     let kind = [(CONTENT_TYPE, "application/problem+json")];
-    let text = crate::escape::json(&body.to_string()).into_owned();
+    let text = portolan_telemetry::escape::json(&body.to_string()).into_owned();
     (status, kind, text).into_response()
 }
 

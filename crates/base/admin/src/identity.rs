@@ -10,12 +10,12 @@ use base64::engine::general_purpose::STANDARD;
 use tokio::time::Instant;
 use tracing::info;
 
-use super::credentials::{
+use crate::credentials::{
     AcceptedSecret, AccessPeriod, AdminCredentials, LOGIN_LIFETIME, TokenRejection, login_digest,
     new_login_id,
 };
-use super::named_token::SECRET_PREFIX;
-use super::peer::AdminConnectionInfo;
+use crate::named_token::SECRET_PREFIX;
+use crate::peer::AdminConnectionInfo;
 
 /// The scheme of a token (RFC 6750 §2.1).
 const BEARER: &[u8] = b"Bearer ";
@@ -71,7 +71,7 @@ struct SentPassword(String);
 impl RequestIdentity {
     /// Identifies the sender of a request. A wrong bearer token is an error, whereas an unknown
     /// cookie is ignored, because its login may simply have ended.
-    pub(super) fn new(
+    pub(crate) fn new(
         credentials: &AdminCredentials,
         connection: AdminConnectionInfo,
         fields: &HeaderMap,
@@ -236,7 +236,7 @@ impl RequestIdentity {
         self.cookie("", 0)
     }
 
-    pub(super) fn period(&self) -> AccessPeriod {
+    pub(crate) fn period(&self) -> AccessPeriod {
         self.period.clone()
     }
 

@@ -15,12 +15,12 @@ use futures_util::stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::credentials::AccessPeriod;
-use super::route::{ServerSentEvent, problem};
+use crate::credentials::AccessPeriod;
+use crate::route::{ServerSentEvent, problem};
 
 /// One connection's handle to the listener-wide limit on open server-sent event streams.
 #[derive(Clone, Debug)]
-pub(super) struct EventStreamLimiter {
+pub(crate) struct EventStreamLimiter {
     /// The permits for streams, shared by all connections of the listener.
     permits: Arc<Semaphore>,
     /// Whether this connection is currently serving a server-sent event stream.
@@ -40,7 +40,7 @@ struct EventStream {
 
 impl EventStreamLimiter {
     /// Creates the limiter of a listener. Its streams end when `stop` is cancelled.
-    pub(super) fn new(stop: CancellationToken) -> Self {
+    pub(crate) fn new(stop: CancellationToken) -> Self {
         Self {
             permits: Arc::new(Semaphore::new(MAX_STREAMS)),
             is_open: Arc::default(),
@@ -49,7 +49,7 @@ impl EventStreamLimiter {
     }
 
     /// Returns a handle for a new connection, which shares the permits.
-    pub(super) fn for_connection(&self) -> Self {
+    pub(crate) fn for_connection(&self) -> Self {
         Self {
             is_open: Arc::default(),
             ..self.clone()
@@ -58,13 +58,13 @@ impl EventStreamLimiter {
 
     /// Returns whether the connection is serving a server-sent event stream, and is therefore
     /// long-lived.
-    pub(super) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.is_open.load(Ordering::Relaxed)
     }
 
     /// Returns a response that streams `events` until they end, `period` ends or the client
     /// disconnects, or 503 if no permit is free.
-    pub(super) fn open(
+    pub(crate) fn open(
         &self,
         events: mpsc::Receiver<ServerSentEvent>,
         period: AccessPeriod,
@@ -108,7 +108,7 @@ impl EventStream {
             Some(id) => message.id(id.to_string()),
             None => message,
         };
-        Some(message.data(crate::escape::json(&event.data)))
+        Some(message.data(portolan_telemetry::escape::json(&event.data)))
     }
 }
 
@@ -119,7 +119,7 @@ impl Drop for EventStream {
 }
 
 /// Maximum number of open server-sent event streams per listener.
-pub(super) const MAX_STREAMS: usize = 16;
+pub(crate) const MAX_STREAMS: usize = 16;
 
 /// The interval of keep-alive comments, shorter than the idle timeout of proxies.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);

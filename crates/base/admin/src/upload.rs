@@ -23,7 +23,7 @@ pub enum UploadError {
 }
 
 /// The permit to receive and handle a file, so that only one is in memory.
-pub(super) static TURN: Semaphore = Semaphore::const_new(1);
+pub(crate) static TURN: Semaphore = Semaphore::const_new(1);
 
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -34,7 +34,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_mins(1);
 const FORM_OVERHEAD: usize = 16 << 10;
 
 /// Returns the first file of a form (RFC 7578), or any other body as it is.
-pub(super) async fn read(
+pub(crate) async fn read(
     fields: &HeaderMap,
     body: Body,
     limit: usize,
