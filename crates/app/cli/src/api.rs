@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 
 use anyhow::Context as _;
 use portolan_admin::RouteMethod;
-use portolan_console::escaped;
+use portolan_admin::url::escaped;
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::log;
 use serde::de::DeserializeOwned;

@@ -14,7 +14,8 @@ mod settings;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_memory::{NotEnoughMemory, ensure_room};
+use portolan_admin::error::{RequestError, failure};
+use portolan_memory::ensure_room;
 use portolan_runtime::clock::wall_time;
 use tokio::sync::Mutex;
 
@@ -23,7 +24,6 @@ pub use self::file::{Backup, BackupError, BackupSetting, BackupZone, MAX_FILE_BY
 pub use self::part::{BackupPart, ConvertedBackup, RestoreStep};
 pub use self::report::{RestoreChange, RestoreReport};
 pub use self::restore::unfinished_restore;
-use crate::http::error::{RequestError, failure};
 use crate::text::format_timestamp;
 use crate::{Console, scan};
 
@@ -130,11 +130,5 @@ impl From<BackupError> for RequestError {
             BackupError::Memory(error) => error.into(),
             _ => failure(400, error),
         }
-    }
-}
-
-impl From<NotEnoughMemory> for RequestError {
-    fn from(error: NotEnoughMemory) -> Self {
-        failure(507, error)
     }
 }

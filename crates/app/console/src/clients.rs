@@ -5,6 +5,8 @@ pub mod selection;
 
 use std::time::Duration;
 
+use portolan_admin::error::UrlParameterError;
+use portolan_admin::fields::Fields;
 use portolan_clients::{ClientNameSource, ClientSummary};
 use portolan_household::Household;
 use portolan_runtime::clock::wall_time;
@@ -12,10 +14,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Console;
-use crate::http::fields::Fields;
 use crate::http::list::{ListPage, PageRequest};
 use crate::http::parameters;
-use crate::http::parameters::{PageParameters, UrlParameterError};
+use crate::http::parameters::PageParameters;
 use crate::text::age::age;
 use crate::text::columns::table;
 use crate::text::format_timestamp;

@@ -10,6 +10,7 @@ mod steps;
 mod unsigned;
 
 use portolan_admin::AdminRequest;
+use portolan_admin::error::UrlParameterError;
 use portolan_proto::Rtype;
 use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
 
@@ -18,7 +19,7 @@ use self::diagnose::diagnose;
 use self::facts::collect::CollectedQueryFacts;
 use crate::api::{ExplainedQuery, QueryExplanation};
 use crate::http::parameters;
-use crate::http::parameters::{ExplainQueryParams, UrlParameterError};
+use crate::http::parameters::ExplainQueryParams;
 use crate::plugin::ExplainContext;
 use crate::status::problems;
 use crate::{Console, SecondaryAnswerCause};

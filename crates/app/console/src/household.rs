@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use portolan_admin::error::{RequestError, failure};
+use portolan_admin::fields::{expect_none, read_or_default};
+use portolan_admin::handler::{handler, respond};
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 use portolan_household::change::Draft;
 use portolan_household::merge::MAX_LOST_CHANGES;
@@ -12,10 +15,6 @@ use portolan_state::{SettingsError, SharedSettings, StoredNotice};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::http::error::RequestError;
-use crate::http::fields::read_or_default;
-use crate::http::parameters::expect_none;
-use crate::http::{handler, respond};
 use crate::page::notice::Notice;
 use crate::text::count;
 use crate::{Console, scan};
@@ -139,7 +138,7 @@ impl Console {
             true => Vec::new(),
             false => {
                 self.change_household(&author, |draft| {
-                    Ok::<_, RequestError>(draft.dismiss_conflicts(MAX_DESCRIPTIONS))
+                    Ok::<_, ChangeFailure>(draft.dismiss_conflicts(MAX_DESCRIPTIONS))
                 })
                 .await?
             }
@@ -188,12 +187,24 @@ impl Console {
     }
 }
 
-impl From<ChangeError> for RequestError {
+/// A failed change of the household, as the error of a request.
+pub(crate) struct ChangeFailure(pub(crate) RequestError);
+
+impl From<ChangeError> for ChangeFailure {
     fn from(error: ChangeError) -> Self {
-        Self::Server {
-            status: 409,
-            detail: error.cause,
-        }
+        Self(failure(409, error.cause))
+    }
+}
+
+impl From<SettingsError> for ChangeFailure {
+    fn from(error: SettingsError) -> Self {
+        Self(error.into())
+    }
+}
+
+impl From<ChangeFailure> for RequestError {
+    fn from(ChangeFailure(error): ChangeFailure) -> Self {
+        error
     }
 }
 

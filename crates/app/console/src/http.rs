@@ -2,26 +2,21 @@
 
 pub(crate) mod access;
 mod basic;
-pub mod error;
 mod events;
-pub mod fields;
 pub(crate) mod flush;
 pub(crate) mod list;
 mod login;
 pub mod parameters;
 mod password;
-pub mod url;
 
-use std::future::ready;
-
+use portolan_admin::error::RequestError;
+use portolan_admin::fields::{Fields, expect_none};
+use portolan_admin::handler::{asset, get, handler, json, respond, route};
 use portolan_admin::{
-    AdminRequest, AdminResponse, AdminRoute, EndpointKind, FALLBACK_PATH, NamedTokenAccess,
-    RouteAccessLevel, RouteHandler, RouteMethod,
+    AdminResponse, AdminRoute, FALLBACK_PATH, NamedTokenAccess, RouteAccessLevel, RouteHandler,
+    RouteMethod,
 };
-use serde::Serialize;
 
-use self::error::RequestError;
-use self::fields::Fields;
 use crate::Console;
 use crate::clients::ClientListParams;
 use crate::page::{HEALTHY_ICON, HOME_SCREEN_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
@@ -88,7 +83,7 @@ impl Console {
                 AdminResponse::Json(console.openapi_document().to_string())
             }),
             get("/api/v1/status", self, async |console, request| {
-                respond(match parameters::expect_none(&request.query) {
+                respond(match expect_none(&request.query) {
                     Ok(()) => Ok(console.status_with_details(Some(&request)).await.0),
                     Err(error) => Err(error),
                 })
@@ -116,9 +111,7 @@ impl Console {
                 respond(console.pools(&request.query))
             }),
             get("/api/v1/wan", self, async |console, request| {
-                respond(
-                    parameters::expect_none(&request.query).map(|()| wan::document(&console.0.wan)),
-                )
+                respond(expect_none(&request.query).map(|()| wan::document(&console.0.wan)))
             }),
             get("/api/v1/events", self, async |console, request| {
                 console
@@ -180,62 +173,4 @@ impl Console {
             ..route(path, guarded)
         }
     }
-}
-
-/// Wraps a function as a request handler that receives a clone of `state`.
-pub fn handler<S, F>(
-    state: &S,
-    handle: impl Fn(S, AdminRequest) -> F + Send + Sync + 'static,
-) -> RouteHandler
-where
-    S: Clone + Send + Sync + 'static,
-    F: Future<Output = AdminResponse> + Send + 'static,
-{
-    let state = state.clone();
-    RouteHandler::for_request(move |request| handle(state.clone(), request))
-}
-
-/// Creates a `GET` route that needs no login, with a [`handler`].
-pub fn get<S, F>(
-    path: &'static str,
-    state: &S,
-    handle: impl Fn(S, AdminRequest) -> F + Send + Sync + 'static,
-) -> AdminRoute
-where
-    S: Clone + Send + Sync + 'static,
-    F: Future<Output = AdminResponse> + Send + 'static,
-{
-    route(path, handler(state, handle))
-}
-
-/// Creates a `GET` route with the console's default access policy.
-pub(crate) fn route(path: &'static str, handler: RouteHandler) -> AdminRoute {
-    AdminRoute {
-        serves: EndpointKind::Console,
-        path,
-        method: RouteMethod::Get,
-        access: RouteAccessLevel::AllowedNetworks,
-        named_tokens: NamedTokenAccess::Full,
-        method_hint: None,
-        handler,
-    }
-}
-
-/// Creates a route for a static asset of the given media type.
-fn asset(path: &'static str, kind: &'static str, content: &'static [u8]) -> AdminRoute {
-    let handler = RouteHandler::new(move |_| ready(AdminResponse::Asset(kind, content)));
-    route(path, handler)
-}
-
-/// Converts a handler's result to a JSON response or an error response.
-pub fn respond(result: Result<impl Serialize, impl Into<RequestError>>) -> AdminResponse {
-    match result {
-        Ok(result) => AdminResponse::Json(json(&result)),
-        Err(error) => error.into().into_response(),
-    }
-}
-
-/// Serializes an API value, which cannot fail for these types.
-pub fn json(value: &impl Serialize) -> String {
-    serde_json::to_string(value).unwrap_or_default()
 }

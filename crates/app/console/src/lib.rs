@@ -74,7 +74,6 @@ pub use self::household::{DismissalReport, this_moment};
 pub use self::http::access::ConsoleAccess;
 pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path};
 pub use self::http::list::ListPage;
-pub use self::http::url::escaped;
 pub use self::member_requests::{MAX_NAMED_MEMBERS, MEMBER_TRAVEL_TIME, unreached_members};
 pub use self::openapi::Operation;
 use self::page::notice::PendingNotices;

@@ -4,11 +4,11 @@
 mod built_in;
 mod page;
 
+use portolan_admin::fields::schema::fields_of;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
-use crate::http::fields::schema::fields_of;
 use crate::http::parameters::{DEFAULT_LIMIT, MAX_LIMIT};
 use crate::records::editor;
 use crate::{Console, ListPage};

@@ -8,6 +8,7 @@
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _};
 use argon2::{Algorithm, Argon2, Params, Version};
+use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::{
     AdminCredentials, AdminRequest, ChangeAuthor, LOGIN_LIFETIME, MAX_LOGINS, RequestIdentity,
 };
@@ -17,8 +18,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
-use crate::http::error::RequestError;
-use crate::http::parameters::UrlParameterError;
 use crate::{ChangedSetting, Console};
 
 /// The body of the request that sets the password.

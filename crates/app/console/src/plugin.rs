@@ -5,6 +5,7 @@ use std::future::ready;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use portolan_admin::error::RequestError;
 use portolan_admin::{AdminRequest, AdminRoute, ServerSentEvent};
 use portolan_clients::ClientIdentity;
 use portolan_server::{QueryTrace, QueryTraceRequest};
@@ -16,7 +17,6 @@ use crate::api::{QueryExplanation, RecordSourceItem};
 use crate::backup::{BackupPart, ConvertedBackup};
 use crate::clients::devices::{ActivityReport, Device};
 use crate::explain::facts::collect::CollectedQueryFacts;
-use crate::http::error::RequestError;
 use crate::page::view::PageLayout;
 use crate::records::PluginRecords;
 use crate::status::summary::ServerStatus;

@@ -12,6 +12,8 @@ mod zones;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use portolan_admin::error::RequestError;
+use portolan_admin::handler::json;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_proto::{Name, Rdata};
 use portolan_table::{RecordServingStatus, TableRecordListing, TableSnapshot};
@@ -24,9 +26,8 @@ use self::search::RecordFilterMatcher;
 use self::zones::ZoneRecords;
 use crate::active::ActiveConfigSnapshot;
 use crate::api::{RecordItem, RecordProvenance};
-use crate::http::error::RequestError;
 use crate::http::list::ListPage;
-use crate::http::{json, parameters};
+use crate::http::parameters;
 use crate::{Console, scan};
 
 impl Console {

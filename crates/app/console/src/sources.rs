@@ -7,12 +7,12 @@ pub mod zones;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portolan_admin::error::UrlParameterError;
 use portolan_table::{NameCounts, RecordSourceGroup};
 
 use crate::api::RecordSourceItem;
 use crate::http::list::ListPage;
 use crate::http::parameters;
-use crate::http::parameters::UrlParameterError;
 use crate::text::format_timestamp;
 use crate::{Console, scan};
 

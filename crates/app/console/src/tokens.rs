@@ -6,15 +6,15 @@ mod routes;
 
 use std::str::FromStr;
 
+use portolan_admin::error::{RequestError, failure};
+use portolan_admin::fields::{Parsed, Switch};
+use portolan_admin::handler::json;
 use portolan_admin::{AdminCredentials, NamedToken, RequestIdentity};
 use portolan_runtime::clock::now;
 use portolan_state::{SettingEdits, SettingsSnapshot, SharedSettings};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::http::error::{RequestError, failure};
-use crate::http::fields::{Parsed, Switch};
-use crate::http::json;
 use crate::{ChangedSetting, Console};
 
 /// A named token, as listed in the API.

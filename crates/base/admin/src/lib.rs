@@ -20,6 +20,9 @@ mod authorization;
 mod connection;
 mod credentials;
 mod engine;
+pub mod error;
+pub mod fields;
+pub mod handler;
 mod health;
 mod identity;
 mod named_token;
@@ -32,6 +35,7 @@ mod sharing;
 mod socket;
 mod streams;
 mod upload;
+pub mod url;
 
 #[cfg(test)]
 mod tests;

@@ -14,9 +14,9 @@ mod status;
 use std::sync::{Arc, OnceLock};
 
 use portolan_admin::RouteMethod::{self, Delete, Get, Patch, Post, Put};
+use portolan_admin::handler::handler;
 use portolan_admin::{AdminResponse, AdminRoute};
 use portolan_cli::PluginDefinition;
-use portolan_console::http::handler;
 use portolan_console::{Console, ConsolePlugin};
 use serde_json::{Value, json};
 

@@ -18,14 +18,14 @@ pub(crate) mod text;
 use std::sync::Arc;
 
 use askama::Template;
+use portolan_admin::error::RequestError;
+use portolan_admin::fields::{Fields, expect_none};
+use portolan_admin::handler::{get, handler, respond};
 use portolan_admin::{AdminRequest, AdminRoute, NamedTokenAccess, RouteMethod};
 use portolan_clients::ClientIdentity;
 use portolan_console::backup::BackupPart;
 use portolan_console::clients::devices::Device;
-use portolan_console::http::error::RequestError;
-use portolan_console::http::fields::Fields;
-use portolan_console::http::parameters::{expect_none, paginated};
-use portolan_console::http::{get, handler, respond};
+use portolan_console::http::parameters::paginated;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
 use portolan_console::{

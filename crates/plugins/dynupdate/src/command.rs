@@ -4,10 +4,10 @@ use std::io::Write as _;
 
 use anyhow::Context as _;
 use portolan_admin::RouteMethod;
+use portolan_admin::url::escaped;
 use portolan_cli::PluginCommand;
 use portolan_cli::admin_client::AdminApiAddress;
 use portolan_cli::api::{ServerConnectionArgs, fetch, parse_response, show};
-use portolan_console::escaped;
 use portolan_daemon::ServerOptions;
 use serde_json::json;
 

@@ -12,10 +12,10 @@ mod zones;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
+use portolan_admin::error::RequestError;
+use portolan_admin::handler::{get, handler};
 use portolan_admin::{AdminRoute, RouteMethod};
 use portolan_console::backup::BackupPart;
-use portolan_console::http::error::RequestError;
-use portolan_console::http::{get, handler};
 use portolan_console::records::PluginRecords;
 use portolan_console::records::editor::EditableZone;
 use portolan_console::records::filter::RecordPageBuilder;

@@ -10,10 +10,11 @@ mod once;
 use anyhow::{anyhow, ensure};
 use clap::Subcommand;
 use portolan_admin::RouteMethod;
+use portolan_admin::url::escaped;
 use portolan_cli::admin_client::AdminApiAddress;
 use portolan_cli::api::{ServerConnectionArgs, parse_response, show};
 use portolan_cli::exit::EXIT_DEGRADED;
-use portolan_console::{ListPage, escaped};
+use portolan_console::ListPage;
 use portolan_daemon::ServerOptions;
 
 use crate::{PublishRunResult, PublishedZoneReport};

@@ -1,11 +1,12 @@
 //! Publishers in the API, in explanations and on the home page.
 
 use askama::Template;
-use portolan_admin::{AdminRoute, RouteAccessLevel, RouteMethod};
+use portolan_admin::error::UrlParameterError;
+use portolan_admin::fields::Fields;
+use portolan_admin::handler::{get, respond};
+use portolan_admin::{AdminRoute, RouteAccessLevel, RouteMethod, fields};
 use portolan_console::api::NamePublishExplanation;
-use portolan_console::http::fields::{self, Fields};
-use portolan_console::http::parameters::{UrlParameterError, paginated};
-use portolan_console::http::{get, respond};
+use portolan_console::http::parameters::paginated;
 use portolan_console::page::render;
 use portolan_console::{
     ActiveConfigSnapshot, BoxFuture, Console, ConsolePlugin, ExplainContext, ListPage, Operation,

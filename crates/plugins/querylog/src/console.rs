@@ -16,16 +16,15 @@ mod top;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use portolan_admin::error::RequestError;
+use portolan_admin::fields::{expect_none, form_of};
+use portolan_admin::handler::{get, handler, json, respond};
 use portolan_admin::{
     AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod, ServerSentEvent,
 };
 use portolan_clients::ClientIdentity;
 use portolan_console::clients::devices::{ActivityReport, Device, RECENT_HOURS};
 use portolan_console::clients::selection::typed_label;
-use portolan_console::http::error::RequestError;
-use portolan_console::http::fields::form_of;
-use portolan_console::http::parameters::expect_none;
-use portolan_console::http::{get, handler, json, respond};
 use portolan_console::page::notice::Notice;
 use portolan_console::page::view::PageLayout;
 use portolan_console::text::age::age;

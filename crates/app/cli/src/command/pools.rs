@@ -1,6 +1,7 @@
 //! `portolan pools`: lists the targets of pools and their health.
 
-use portolan_console::{AddressPoolItem, ListPage, escaped, show_pools};
+use portolan_admin::url::escaped;
+use portolan_console::{AddressPoolItem, ListPage, show_pools};
 use portolan_daemon::ServerOptions;
 
 use crate::admin_client::AdminApiAddress;

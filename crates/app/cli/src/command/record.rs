@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 use portolan_admin::RouteMethod;
-use portolan_console::escaped;
+use portolan_admin::url::escaped;
 use portolan_console::records::editor::RecordChangeReport;
 use portolan_daemon::ServerOptions;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! `portolan reload`: makes the server apply its configuration file, and reports the result.
 
 use portolan_admin::RouteMethod;
-use portolan_console::escaped;
+use portolan_admin::url::escaped;
 use portolan_daemon::{RELOAD_PATH, ReloadReport, ServerOptions, full_path};
 
 use crate::admin_client::AdminApiAddress;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use portolan_admin::AdminRequest;
+use portolan_admin::error::RequestError;
 use portolan_household::SettingKind;
 
 use super::{Backup, BackupPart, RestoreReport, RestoreStep};
-use crate::http::error::RequestError;
 use crate::{ActiveConfigSnapshot, BoxFuture};
 
 pub(super) struct CustomRecordsPart(pub(super) Arc<ActiveConfigSnapshot>);

@@ -3,10 +3,10 @@
 use std::future::ready;
 
 use portolan_admin::AdminRequest;
+use portolan_admin::error::RequestError;
 
 use super::{Backup, BackupZone, RestoreReport};
 use crate::BoxFuture;
-use crate::http::error::RequestError;
 
 /// The zones of one feature, and its interest in the settings. The methods that return no future may block.
 pub trait BackupPart: Send + Sync {

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use portolan_admin::error::RequestError;
 use portolan_admin::{AdminRequest, UploadError};
 use portolan_household::SettingKind;
 use portolan_memory::ensure_room;
@@ -18,7 +19,6 @@ use super::{
     Backup, BackupError, ConvertedBackup, RestoreReport, RestoreStep, TURN, blocking, failure,
     settings,
 };
-use crate::http::error::RequestError;
 use crate::reports::confirm::unreachable_member;
 use crate::{ChangedSetting, Console, scan};
 

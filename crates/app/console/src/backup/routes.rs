@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use askama::Template;
 use parking_lot::Mutex;
+use portolan_admin::error::RequestError;
+use portolan_admin::fields::{Fields, expect_none, read_or_default};
+use portolan_admin::handler::{handler, respond};
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod};
 use portolan_runtime::clock::wall_time;
 use schemars::JsonSchema;
@@ -12,10 +15,6 @@ use serde::Deserialize;
 
 use super::{ConvertedBackup, MAX_FILE_BYTES, RestoreReport, failure};
 use crate::Console;
-use crate::http::error::RequestError;
-use crate::http::fields::{Fields, read_or_default};
-use crate::http::parameters::expect_none;
-use crate::http::{handler, respond};
 use crate::page::render;
 use crate::page::view::PageLayout;
 use crate::text::{capitalize, format_timestamp};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use portolan_admin::error::RequestError;
 use portolan_household::backup::{self, RestoreError, SavedSetting};
 use portolan_household::{Conflict, Edit, Household, SettingKind};
 use portolan_memory::{MemoryBudget, NotEnoughMemory};
@@ -15,7 +16,6 @@ use portolan_state::{
 
 use super::file::parse_time;
 use super::{BackupSetting, ConvertedBackup, RestoreReport, failure, invalid_entry};
-use crate::http::error::RequestError;
 use crate::password::PRIVATE_PREFIX;
 use crate::text::format_timestamp;
 

@@ -3,13 +3,14 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use portolan_admin::AdminRequest;
+use portolan_admin::error::UrlParameterError;
 use portolan_clients::{ClientIdentity, NamedClient};
 use portolan_household::Household;
 
 use crate::Console;
 use crate::api::SecondaryAnswerCause;
 use crate::clients::selection::typed_label;
-use crate::http::parameters::{ExplainClientParam, UrlParameterError};
+use crate::http::parameters::ExplainClientParam;
 
 /// The client of a simulated query.
 pub(super) struct SimulatedClient {

@@ -1,12 +1,12 @@
 //! Routes for programs that send a token or the password in HTTP Basic credentials.
 
+use portolan_admin::handler::{handler, route};
 use portolan_admin::{
     AdminResponse, AdminRoute, NamedTokenAccess, RequestIdentity, RouteAccessLevel, RouteHandler,
     RouteMethod, TokenRejection,
 };
 use tokio::sync::Mutex;
 
-use super::{handler, route};
 use crate::Console;
 
 /// Held while credentials are checked. Programs send several requests at once, and only the first

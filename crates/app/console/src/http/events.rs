@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use portolan_admin::error::RequestError;
+use portolan_admin::handler::json;
 use portolan_admin::{AdminRequest, AdminResponse, ServerSentEvent};
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 
-use super::error::RequestError;
-use super::{json, parameters};
+use super::parameters;
 use crate::Console;
 use crate::records::changes::change_item;
 

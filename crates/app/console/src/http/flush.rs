@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use portolan_admin::fields::{Fields, Parsed};
+use portolan_admin::handler::{get, json};
+use portolan_admin::url::escaped;
 use portolan_admin::{AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteMethod};
 use portolan_forward::{CacheFlushSelector, ResponseCache};
 use portolan_proto::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::fields::{Fields, Parsed};
 use super::parameters::RecordType;
-use super::url::escaped;
-use super::{get, json};
 use crate::{Console, MEMBER_TRAVEL_TIME, unreached_members};
 
 /// The path of the flush endpoint.

@@ -1,13 +1,13 @@
 //! The routes for logging in to the console and out of it.
 
+use portolan_admin::fields::read_or_default;
+use portolan_admin::handler::{get, handler, respond};
+use portolan_admin::url::local_page;
 use portolan_admin::{
     AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod, TokenRejection,
 };
 use serde::Deserialize;
 
-use super::fields::read_or_default;
-use super::url::local_page;
-use super::{get, handler, respond};
 use crate::page::login::login_page;
 use crate::{Console, password};
 

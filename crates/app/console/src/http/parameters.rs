@@ -1,10 +1,12 @@
 //! Parses and validates the query strings of API requests.
 
 use std::collections::BTreeSet;
-use std::fmt::Display;
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use portolan_admin::error::UrlParameterError;
+use portolan_admin::fields;
+use portolan_admin::fields::{Fields, Parsed};
 use portolan_clients::{ClientName, ClientPattern};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::rtype_of;
@@ -12,21 +14,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use url::Url;
 
-use super::fields::{self, Fields, Parsed};
 use super::list::{ListPage, PageRequest};
 use crate::clients::selection::name_of_label;
 use crate::records::filter::RecordFilter;
-
-/// An invalid or missing parameter in a query string.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UrlParameterError {
-    /// The name of the offending parameter, or `None` if no given parameter is at fault.
-    pub parameter: Option<String>,
-    /// The error message for the client.
-    pub detail: String,
-    /// The error message for the user of a form, who does not know the names of its fields.
-    pub sentence: String,
-}
 
 /// The parameters of an `explain` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,9 +92,6 @@ pub(crate) struct EventParameters {
     only: Option<String>,
 }
 
-#[derive(Deserialize, JsonSchema)]
-struct NoParameters {}
-
 const RECORD_STATES: [&str; 2] = ["served", "hidden"];
 
 /// The default page size of a list.
@@ -112,37 +99,6 @@ pub const DEFAULT_LIMIT: usize = 100;
 
 /// The maximum page size of a list.
 pub(crate) const MAX_LIMIT: usize = 1_000;
-
-impl UrlParameterError {
-    /// Creates the error for an invalid value of `parameter`, with a message that makes sense on
-    /// its own, such as `choose at least one day`.
-    pub fn new(parameter: &str, message: impl Into<String>) -> Self {
-        let (parameter, sentence) = (format!("{parameter:.48}"), message.into());
-        Self {
-            detail: format!("{parameter}: {sentence}"),
-            parameter: Some(parameter),
-            sentence,
-        }
-    }
-
-    /// Creates an error whose message has `parameter` as its subject, such as `is missing`.
-    pub fn predicate(parameter: &str, predicate: impl Display) -> Self {
-        Self {
-            sentence: format!("{parameter:.48} {predicate}"),
-            ..Self::new(parameter, predicate.to_string())
-        }
-    }
-
-    /// Creates an error for which no single parameter is at fault.
-    pub fn general(message: impl Into<String>) -> Self {
-        let detail = message.into();
-        Self {
-            parameter: None,
-            sentence: detail.clone(),
-            detail,
-        }
-    }
-}
 
 impl<C> PageParameters<C> {
     /// Returns the requested page size, or the default.
@@ -159,13 +115,6 @@ impl From<PageParameters<String>> for PageRequest {
             after: page.after,
         }
     }
-}
-
-/// Rejects any parameter, for endpoints that accept none.
-pub fn expect_none(query: &str) -> Result<(), UrlParameterError> {
-    Fields::parse_verbatim(query)?
-        .finish()
-        .map(|NoParameters {}| ())
 }
 
 /// Parses the pagination parameters `limit` and `after`.

@@ -1,11 +1,11 @@
 //! The form that sets the first password with the code from the log, or changes the password.
 
 use askama::Template;
+use portolan_admin::error::{RequestError, failure};
+use portolan_admin::fields::read_or_default;
 use portolan_admin::{AdminRequest, AdminResponse, ChangeAuthor, TokenRejection};
 use serde::Deserialize;
 
-use super::error::{RequestError, failure};
-use super::fields::read_or_default;
 use super::login::{NOT_LOGGED_IN, describe_rejection, redirect};
 use crate::page::notice::Notice;
 use crate::page::render;

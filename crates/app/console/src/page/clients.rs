@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use askama::Template;
+use portolan_admin::error::UrlParameterError;
+use portolan_admin::fields::Fields;
 use portolan_admin::{AdminRequest, AdminResponse};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -15,8 +17,7 @@ use super::view::{PageLayout, link};
 use crate::clients::ClientListParams;
 use crate::clients::devices::{Device, RECENT_HOURS};
 use crate::clients::selection::durable_client;
-use crate::http::fields::Fields;
-use crate::http::parameters::{UrlParameterError, stale_cursor};
+use crate::http::parameters::stale_cursor;
 use crate::text::{count, grouped};
 use crate::{ClientSections, Console, ListPage};
 

@@ -3,12 +3,12 @@
 use std::net::IpAddr;
 
 use askama::Template;
+use portolan_admin::fields::read_or_default;
 use serde::Deserialize;
 
 use super::render;
 use super::view::{ExplanationStepLine, PageHeadline, PageLayout, link};
 use crate::api::{ExplainedQuery, NamePublishExplanation, QueryExplanation};
-use crate::http::fields::read_or_default;
 use crate::text::shell::shell_word;
 
 /// The template of the page that explains a query.

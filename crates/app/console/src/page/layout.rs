@@ -1,6 +1,8 @@
 //! The frame that all pages share, and the page for errors.
 
 use askama::Template;
+use portolan_admin::error::RequestError;
+use portolan_admin::url::form_field;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_docker::{HostIps, is_default_route_veth};
 use portolan_runtime::clock::now;
@@ -9,8 +11,6 @@ use super::login::PageRights;
 use super::notice::Notice;
 use super::render;
 use super::view::link;
-use crate::http::error::RequestError;
-use crate::http::url::form_field;
 use crate::text::capitalize;
 use crate::{Console, PageLink};
 

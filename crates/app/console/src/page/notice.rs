@@ -6,11 +6,11 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use portolan_admin::url::local_page;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_runtime::clock::now;
 
 use crate::Console;
-use crate::http::url::local_page;
 
 /// The result of a form.
 #[derive(Clone, Debug, Default)]

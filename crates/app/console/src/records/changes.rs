@@ -1,5 +1,6 @@
 //! The API's list of recently added and removed names.
 
+use portolan_admin::error::UrlParameterError;
 use portolan_table::change_history::ChangeLogEntry;
 
 use super::owner::owner;
@@ -7,7 +8,6 @@ use crate::Console;
 use crate::api::NameChangeItem;
 use crate::http::list::ListPage;
 use crate::http::parameters;
-use crate::http::parameters::UrlParameterError;
 use crate::text::format_timestamp;
 
 impl Console {

@@ -16,6 +16,8 @@ mod rrset;
 mod shorthand;
 mod zone;
 
+use portolan_admin::error::RequestError;
+use portolan_admin::handler::{get, handler};
 use portolan_admin::{AdminRoute, RouteMethod};
 
 pub use self::edit::{EditAction, RecordEdit, VersionCondition};
@@ -29,8 +31,6 @@ pub use self::requests::{parse_body, path_segment};
 pub use self::rrset::{ChangeOrigin, DynamicRrset};
 pub use self::zone::{EditableZone, no_zone};
 use crate::Console;
-use crate::http::error::RequestError;
-use crate::http::{get, handler};
 
 /// The path of one RRset.
 const RRSET_PATH: &str = "/api/v1/records/{name}/{type}";

@@ -1,10 +1,10 @@
 //! The records that plugins keep outside the record table.
 
+use portolan_admin::error::RequestError;
 use portolan_proto::{Name, Rtype};
 
 use super::editor::EditableZone;
 use super::filter::RecordPageBuilder;
-use crate::http::error::RequestError;
 use crate::{ActiveConfigSnapshot, ActiveServerBlock, Console};
 
 /// The records of one plugin, for the list of records and for its editor.

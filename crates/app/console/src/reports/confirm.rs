@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use portolan_admin::handler::json;
 use portolan_state::{MemberFailure, MemberFailureReason, MemberRequest};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 
 use super::report::{MemberFacts, MemberReport};
 use crate::Console;
-use crate::http::json;
 use crate::member_requests::{MAX_NAMED_MEMBERS, MEMBER_TRAVEL_TIME, describe_failures};
 use crate::text::count;
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::atomic::Ordering;
 
+use portolan_admin::handler::json;
 use portolan_household::SettingKind;
 use portolan_runtime::clock::{now, unix_time};
 use portolan_state::MAX_REQUEST_BYTES;
@@ -15,7 +16,6 @@ use super::reachability::DNS_UNREACHABLE;
 use super::serving::ServiceLevel;
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
-use crate::http::json;
 use crate::status::problems::{self, DetailedProblem};
 
 /// The results that a member's configuration and settings have for its clients.

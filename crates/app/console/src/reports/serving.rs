@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use portolan_admin::handler::get;
 use portolan_admin::{AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel};
 use portolan_cluster::MemberStatus;
 use portolan_forward::Resolver;
@@ -14,7 +15,6 @@ use serde::{Deserialize, Serialize};
 use super::report::MemberFacts;
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
-use crate::http::get;
 
 /// How well a member answers its clients, from worst to best.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -2,13 +2,13 @@
 
 use std::time::SystemTime;
 
+use portolan_admin::error::UrlParameterError;
 use portolan_cluster::MemberStatus;
 use portolan_table::change_history::ChangeLogEntry;
 use portolan_table::{MAX_NAME_CHANGES, RecordSource};
 
 use crate::http::list::ListPage;
 use crate::http::parameters;
-use crate::http::parameters::UrlParameterError;
 use crate::text::is_forward_name;
 use crate::{Console, ConsoleHandles};
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod item;
 
+use portolan_admin::error::UrlParameterError;
 use portolan_docker::FailingContainerCheck;
 use portolan_pool::PoolStatus;
 
@@ -10,7 +11,6 @@ use crate::Console;
 use crate::active::ActiveConfigSnapshot;
 use crate::http::list::ListPage;
 use crate::http::parameters;
-use crate::http::parameters::UrlParameterError;
 
 impl Console {
     /// Returns the requested page of pools.

@@ -1,5 +1,6 @@
 //! The API's list of upstreams and their health.
 
+use portolan_admin::error::UrlParameterError;
 use portolan_forward::UpstreamStatus;
 
 use crate::Console;
@@ -7,7 +8,6 @@ use crate::active::ActiveConfigSnapshot;
 use crate::api::UpstreamItem;
 use crate::http::list::ListPage;
 use crate::http::parameters;
-use crate::http::parameters::UrlParameterError;
 
 impl Console {
     /// Returns the requested page of upstreams.

@@ -1,16 +1,16 @@
 //! The API and the page for tokens.
 
 use askama::Template;
+use portolan_admin::error::RequestError;
+use portolan_admin::fields::Fields;
+use portolan_admin::handler::{handler, respond};
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::{TokenChange, TokenItem};
 use crate::Console;
-use crate::http::error::RequestError;
-use crate::http::fields::Fields;
 use crate::http::parameters::paginated;
-use crate::http::{handler, respond};
 use crate::page::notice::Notice;
 use crate::page::render;
 use crate::page::view::PageLayout;

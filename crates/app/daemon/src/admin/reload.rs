@@ -1,10 +1,10 @@
 //! `/reload`: applies the configuration file for `portolan reload`, and responds with the result.
 
+use portolan_admin::handler::{handler, json};
+use portolan_admin::url::form_field;
 use portolan_admin::{
     AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteMethod,
 };
-use portolan_console::http::url::form_field;
-use portolan_console::http::{handler, json};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_admin::AdminRequest;
-use portolan_console::http::error::RequestError;
-use portolan_console::http::fields::Fields;
+use portolan_admin::error::RequestError;
+use portolan_admin::fields::Fields;
 use portolan_console::{ChangedSetting, Console};
 use portolan_household::ChangeError;
 use portolan_household::change::Draft;

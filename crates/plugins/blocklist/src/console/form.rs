@@ -1,10 +1,10 @@
 //! Receives the forms of all pages about blocking, and turns them into the changes of the API.
 
+use portolan_admin::error::UrlParameterError;
+use portolan_admin::fields::{Fields, Parsed, Switch};
+use portolan_admin::url::local_page;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_clients::ClientName;
-use portolan_console::http::fields::{Fields, Parsed, Switch};
-use portolan_console::http::parameters::UrlParameterError;
-use portolan_console::http::url::local_page;
 use portolan_console::page::notice::{Notice, UndoForm};
 use portolan_console::page::view::link;
 use schemars::JsonSchema;

@@ -9,11 +9,11 @@ mod services;
 use std::time::Duration;
 
 use askama::Template;
+use portolan_admin::handler::{get, handler};
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 use portolan_clients::{ClientId, ClientName, ClientPattern, MacAddress};
 use portolan_console::Console;
 use portolan_console::clients::selection::known_clients;
-use portolan_console::http::{get, handler};
 use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, link};
 use portolan_console::text::{capitalize, count, grouped};

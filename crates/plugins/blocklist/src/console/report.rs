@@ -1,7 +1,6 @@
 //! The result of a change, and its wording for the command line and for the console.
 
-use portolan_console::http::error::RequestError;
-use portolan_console::http::parameters::UrlParameterError;
+use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_console::text::capitalize;
 use portolan_household::{ChangeError, ChangeErrorKind, Remedy};
 use portolan_state::SettingsError;

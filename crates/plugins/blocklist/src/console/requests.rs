@@ -3,9 +3,9 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use portolan_admin::fields::{Parsed, Switch};
 use portolan_clients::{ClientName, ClientPattern};
 use portolan_console::clients::selection::name_of_label;
-use portolan_console::http::fields::{Parsed, Switch};
 use portolan_console::http::parameters::name;
 use portolan_console::text::display_name;
 use portolan_household::client::{TypedName, parse_name};
@@ -346,7 +346,7 @@ pub(super) fn is_on(switch: Option<Switch>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use portolan_console::http::fields::read;
+    use portolan_admin::fields::read;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! The state of blocking, for `status`, for programs and for the other members.
 
-use portolan_console::http::error::RequestError;
+use portolan_admin::error::RequestError;
 use portolan_console::text::join_abridged;
 use portolan_console::{BlockingReport, ListReport, ServerStatus};
 use portolan_household::group::default_name;

@@ -1,9 +1,9 @@
 //! The household's settings in a restore.
 
 use portolan_admin::AdminRequest;
+use portolan_admin::error::RequestError;
 use portolan_console::BoxFuture;
 use portolan_console::backup::{Backup, BackupPart, RestoreReport, RestoreStep};
-use portolan_console::http::error::RequestError;
 use portolan_household::SettingKind;
 
 use super::BlocklistService;

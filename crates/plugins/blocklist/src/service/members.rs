@@ -4,8 +4,8 @@ use std::future::ready;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use portolan_admin::handler::json;
 use portolan_console::MEMBER_TRAVEL_TIME;
-use portolan_console::http::json;
 use portolan_proto::Name;
 use portolan_state::{MemberFailure, MemberRequests};
 

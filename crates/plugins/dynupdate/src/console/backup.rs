@@ -7,10 +7,10 @@ mod steps;
 use std::sync::Arc;
 
 use portolan_admin::AdminRequest;
+use portolan_admin::error::RequestError;
 use portolan_console::backup::{
     Backup, BackupPart, BackupZone, RestoreReport, RestoreStep, invalid_entry,
 };
-use portolan_console::http::error::RequestError;
 use portolan_console::records::editor::domain_name;
 use portolan_console::text::{display_name, join_abridged};
 use portolan_console::{ActiveConfigSnapshot, BoxFuture};

@@ -1,6 +1,6 @@
 //! A dynamic zone as a place in which the console's editor stores RRsets.
 
-use portolan_console::http::error::RequestError;
+use portolan_admin::error::RequestError;
 use portolan_console::records::editor::{
     DynamicRrset, DynamicRrsetItem, EditableZone, RecordChangeReport, RecordEdit, VersionCondition,
     value_texts,

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use portolan_admin::error::RequestError;
 use portolan_admin::{AdminRequest, AdminResponse};
-use portolan_console::http::error::RequestError;
 use portolan_console::records::editor::exact_value;
 use portolan_console::{Console, scan};
 use portolan_proto::{Name, RrsetRef, Rtype};

@@ -1,9 +1,9 @@
 //! The request for `/api/v1/zones/ZONE/recover`.
 
+use portolan_admin::error::RequestError;
+use portolan_admin::handler::json;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::Console;
-use portolan_console::http::error::RequestError;
-use portolan_console::http::json;
 use portolan_console::records::editor::parse_body;
 use portolan_console::text::display_name;
 use schemars::JsonSchema;

@@ -3,12 +3,12 @@
 use std::cell::LazyCell;
 
 use portolan_admin::AdminRequest;
+use portolan_admin::error::{RequestError, UrlParameterError};
+use portolan_admin::fields::expect_none;
 use portolan_console::active::ActiveConfigSnapshot;
 use portolan_console::active::block::{ActiveServerBlock, format_location};
 use portolan_console::api::{RecordItem, RecordProvenance};
 use portolan_console::explain::facts::ZoneState;
-use portolan_console::http::error::RequestError;
-use portolan_console::http::parameters::{UrlParameterError, expect_none};
 use portolan_console::records::editor::{domain_name, no_zone, path_segment, value_texts};
 use portolan_console::records::filter::{RecordFilter, RecordPageBuilder};
 use portolan_console::records::hidden::{EARLIER_STAGE, of_zone_record};

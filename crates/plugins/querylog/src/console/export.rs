@@ -1,7 +1,7 @@
 //! Exports entries of the query log as CSV (RFC 4180).
 
 use portolan_admin::AdminResponse;
-use portolan_console::http::error::RequestError;
+use portolan_admin::error::RequestError;
 
 use super::QueryLogConsole;
 use super::parameters::list_search;

@@ -4,12 +4,10 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use askama::Template;
-use portolan_admin::AdminRequest;
+use portolan_admin::error::{RequestError, UrlParameterError};
+use portolan_admin::{AdminRequest, fields};
 use portolan_console::OverviewSection;
 use portolan_console::clients::devices::Device;
-use portolan_console::http::error::RequestError;
-use portolan_console::http::fields;
-use portolan_console::http::parameters::UrlParameterError;
 use portolan_console::page::chart::{ChartSample, TimeAxis, history_chart};
 use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, link};

@@ -1,9 +1,9 @@
 //! The page that searches the query log.
 
 use askama::Template;
+use portolan_admin::error::RequestError;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::clients::selection::{client_named, durable_selection};
-use portolan_console::http::error::RequestError;
 use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, link};
 use portolan_console::text::{capitalize, grouped};

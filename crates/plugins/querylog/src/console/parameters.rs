@@ -2,12 +2,12 @@
 
 use std::str::FromStr;
 
+use portolan_admin::error::UrlParameterError;
+use portolan_admin::fields::{Fields, Parsed, Switch};
 use portolan_clients::{ClientPattern, ClientPatternError};
 use portolan_console::clients::selection::name_of_label;
-use portolan_console::http::fields::{Fields, Parsed, Switch};
-use portolan_console::http::parameters::{
-    self, Limit, PageParameters, RecordType, UrlParameterError,
-};
+use portolan_console::http::parameters;
+use portolan_console::http::parameters::{Limit, PageParameters, RecordType};
 use portolan_runtime::clock::unix_time;
 use schemars::JsonSchema;
 use serde::Deserialize;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use portolan_console::http::parameters::UrlParameterError;
+use portolan_admin::error::UrlParameterError;
 use portolan_household::time_zone;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -99,7 +99,7 @@ fn parse_time(
 
 #[cfg(test)]
 mod tests {
-    use portolan_console::http::fields;
+    use portolan_admin::fields;
 
     use super::*;
 

@@ -1,6 +1,7 @@
 //! Changes to dynamic and custom records, for the API and for the forms of the console.
 
 use portolan_admin::AdminRequest;
+use portolan_admin::error::RequestError;
 use portolan_proto::{Name, Rtype};
 
 use super::custom::CustomRecords;
@@ -10,7 +11,6 @@ use super::{
 };
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
-use crate::http::error::RequestError;
 
 /// One RRset that can be changed at run time. It need not exist.
 pub(super) struct RrsetTarget<'l> {

@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use portolan_admin::error::{RequestError, failure};
 use portolan_custom_records::directive::PLUGIN;
 use portolan_household::Stored;
 use portolan_household::record::CustomRrset;
@@ -17,7 +18,7 @@ use super::input::DEFAULT_TTL;
 use super::items::{DynamicRrsetItem, RecordChangeReport, value_texts};
 use super::{ChangeOrigin, DynamicRrset, EditAction, RecordEdit};
 use crate::active::ActiveConfigSnapshot;
-use crate::http::error::RequestError;
+use crate::household::ChangeFailure;
 use crate::records::hidden::EARLIER_STAGE;
 use crate::text::format_timestamp;
 use crate::{ChangedSetting, Console};
@@ -97,11 +98,8 @@ impl<'l> CustomRecords<'l> {
                 .condition
                 .holds(before.and_then(as_dynamic).as_ref())
             {
-                let detail = "the records have changed since they were read".to_owned();
-                return Err(RequestError::Server {
-                    status: 412,
-                    detail,
-                });
+                let detail = "the records have changed since they were read";
+                return Err(ChangeFailure(failure(412, detail)));
             }
             let after = edited(before.map(|stored| &stored.value), &request);
             let has_changed = match before {

@@ -2,11 +2,11 @@
 
 use askama::Template;
 use portolan_admin::AdminRequest;
+use portolan_admin::fields::read_or_default;
 use serde::Deserialize;
 
 use super::items::value_id;
 use super::shorthand::obvious_domain;
-use crate::http::fields::read_or_default;
 use crate::page::login::PageRights;
 use crate::page::render;
 use crate::page::view::link;

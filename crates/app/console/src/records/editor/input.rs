@@ -2,10 +2,9 @@
 
 use std::net::IpAddr;
 
+use portolan_admin::error::UrlParameterError;
 use portolan_proto::{Name, Rtype};
 use portolan_zone::{read_rdata, rtype_of, type_name};
-
-use crate::http::parameters::UrlParameterError;
 
 /// The TTL of a new RRset for which the user gives none, in seconds.
 pub const DEFAULT_TTL: u32 = 300;

@@ -1,6 +1,7 @@
 //! The page `/record`, which edits one dynamic record and receives all forms for them.
 
 use askama::Template;
+use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_proto::Rtype;
 use portolan_zone::{type_name, value_text};
@@ -12,8 +13,6 @@ use super::shorthand::obvious_domain;
 use super::{DynamicRrset, EditAction, VersionCondition, input};
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
-use crate::http::error::RequestError;
-use crate::http::parameters::UrlParameterError;
 use crate::page::login::PageRights;
 use crate::page::notice::{Notice, UndoForm};
 use crate::page::render;

@@ -1,5 +1,9 @@
 //! The requests for `/api/v1/records/NAME/TYPE`.
 
+use portolan_admin::error::{RequestError, UrlParameterError};
+use portolan_admin::fields::expect_none;
+use portolan_admin::handler::json;
+use portolan_admin::url::unescaped;
 use portolan_admin::{AdminRequest, AdminResponse, RouteMethod};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::type_name;
@@ -11,10 +15,6 @@ use super::change::RrsetTarget;
 use super::items::DynamicRrsetItem;
 use super::{EditAction, VersionCondition, input};
 use crate::Console;
-use crate::http::error::RequestError;
-use crate::http::json;
-use crate::http::parameters::{UrlParameterError, expect_none};
-use crate::http::url::unescaped;
 use crate::text::display_name;
 
 /// The body of a PUT request. Other fields are ignored, so that a client can send back the result

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use portolan_admin::error::UrlParameterError;
 use portolan_custom_records::usual_domain;
 
 use super::form::RecordForm;
 use crate::Console;
-use crate::http::parameters::UrlParameterError;
 use crate::text::{display_name, is_forward_name};
 
 /// The domain of home networks (RFC 8375).

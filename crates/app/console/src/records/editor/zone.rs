@@ -1,10 +1,10 @@
 //! The zones in which plugins store the editor's RRsets.
 
+use portolan_admin::error::RequestError;
 use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rtype};
 
 use super::{DynamicRrset, DynamicRrsetItem, RecordChangeReport, RecordEdit};
-use crate::http::error::RequestError;
 use crate::text::{display_name, join_abridged};
 use crate::{ActiveConfigSnapshot, BoxFuture, Console};
 

@@ -1,8 +1,8 @@
 //! Finds the clients that a request is for.
 
+use portolan_admin::fields::Parsed;
 use portolan_clients::{ClientId, ClientPattern};
 use portolan_console::clients::selection::durable_id;
-use portolan_console::http::fields::Parsed;
 use portolan_household::{Audience, ChangeError};
 
 use super::ChangeRequest;

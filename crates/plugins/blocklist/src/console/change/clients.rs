@@ -1,9 +1,9 @@
 //! Requests about named clients.
 
 use ipnet::IpNet;
+use portolan_admin::fields::Parsed;
 use portolan_clients::{ClientId, ClientName, ClientPattern};
 use portolan_console::clients::selection::{client_named, durable_id, known_clients};
-use portolan_console::http::fields::Parsed;
 use portolan_household::change::ClientChange;
 use portolan_household::client::TypedName;
 use portolan_household::group::default_name;

@@ -1,7 +1,7 @@
 //! Requests about groups.
 
+use portolan_admin::fields::Parsed;
 use portolan_clients::ClientName;
-use portolan_console::http::fields::Parsed;
 use portolan_household::Audience;
 use portolan_household::change::GroupChange;
 

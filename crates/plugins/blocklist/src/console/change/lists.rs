@@ -1,8 +1,8 @@
 //! Requests about lists.
 
+use portolan_admin::fields::Parsed;
 use portolan_clients::ClientName;
 use portolan_console::active::block::format_location;
-use portolan_console::http::fields::Parsed;
 use portolan_console::text::{count, join_abridged};
 use portolan_console::{MAX_NAMED_MEMBERS, unreached_members};
 use portolan_household::change::NewList;

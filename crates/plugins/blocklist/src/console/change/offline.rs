@@ -1,8 +1,8 @@
 //! Requests that take groups and clients offline, or bring them online.
 
+use portolan_admin::fields::Parsed;
 use portolan_clients::{ClientId, ClientIdentity, ClientPattern};
 use portolan_console::clients::selection::{durable_selection, known_clients};
-use portolan_console::http::fields::Parsed;
 use portolan_household::change::ChosenClient;
 use portolan_household::{Audience, ChangeError, Remedy};
 use portolan_runtime::clock::now;

@@ -1,6 +1,6 @@
 //! Requests about pauses.
 
-use portolan_console::http::fields::Parsed;
+use portolan_admin::fields::Parsed;
 use portolan_household::Audience;
 
 use super::audience::RequestedClients;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use portolan_admin::fields::{Fields, Parsed};
 use portolan_clients::ClientName;
-use portolan_console::http::fields::{Fields, Parsed};
 use portolan_console::text::age::age;
 use portolan_console::text::join_abridged;
 use portolan_household::change::{Draft, GroupChange};

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use portolan_admin::error::RequestError;
 use portolan_console::BoxFuture;
 use portolan_console::backup::{BackupZone, RestoreStep, invalid_entry};
-use portolan_console::http::error::RequestError;
 
 use super::parse::SavedNames;
 use crate::console::zones::ListedDynamicZone;

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use portolan_admin::AdminRequest;
 use serde::de::{Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use crate::http::parameters::UrlParameterError;
+use crate::error::UrlParameterError;
+use crate::route::AdminRequest;
 
 /// The members of a JSON object as a form. A repeated name stays, so that it is refused later.
 struct EncodedForm(String);
@@ -64,7 +64,7 @@ impl<'de> Visitor<'de> for FormVisitor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::fields::Fields;
+    use crate::fields::Fields;
 
     fn request(body: &str) -> AdminRequest {
         AdminRequest {

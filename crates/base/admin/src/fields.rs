@@ -5,19 +5,20 @@
 //! field cannot name that field. Call [`Fields::take`] for each struct instead.
 
 mod json;
-pub(crate) mod schema;
+pub mod schema;
 mod values;
 
 use std::collections::BTreeMap;
 
-use portolan_admin::AdminRequest;
 use schemars::JsonSchema;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 pub use self::json::form_of;
 use self::schema::{FieldSchema, fields_of};
 pub use self::values::{Parsed, Switch};
-use super::parameters::UrlParameterError;
+use crate::error::UrlParameterError;
+use crate::route::AdminRequest;
 
 /// The maximum length of a value in octets: enough for the longest name with every octet escaped.
 const MAX_VALUE_LEN: usize = 1_100;
@@ -39,7 +40,7 @@ pub fn read<T: DeserializeOwned + JsonSchema>(text: &str) -> Result<T, UrlParame
 
 /// Reads the fields of `T` as they are and ignores all others, for a page that refuses no request.
 /// Returns the default if one of them is invalid.
-pub(crate) fn read_or_default<T: DeserializeOwned + Default>(text: &str) -> T {
+pub fn read_or_default<T: DeserializeOwned + Default>(text: &str) -> T {
     serde_urlencoded::from_str(text).unwrap_or_default()
 }
 
@@ -143,6 +144,16 @@ fn deserialize<T: DeserializeOwned>(
         }
     })
 }
+
+/// Rejects any parameter, for endpoints that accept none.
+pub fn expect_none(query: &str) -> Result<(), UrlParameterError> {
+    Fields::parse_verbatim(query)?
+        .finish()
+        .map(|NoParameters {}| ())
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct NoParameters {}
 
 #[cfg(test)]
 mod tests {

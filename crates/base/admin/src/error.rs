@@ -2,10 +2,10 @@
 
 use std::fmt::Display;
 
-use portolan_admin::AdminResponse;
+use portolan_memory::NotEnoughMemory;
 use portolan_state::SettingsError;
 
-use super::parameters::UrlParameterError;
+use crate::route::AdminResponse;
 
 /// The reason why a request was not carried out.
 #[derive(Debug)]
@@ -53,7 +53,7 @@ impl RequestError {
 }
 
 /// Returns the error for a request that the server cannot carry out.
-pub(crate) fn failure(status: u16, detail: impl Display) -> RequestError {
+pub fn failure(status: u16, detail: impl Display) -> RequestError {
     let detail = detail.to_string();
     RequestError::Server { status, detail }
 }
@@ -70,6 +70,54 @@ impl From<SettingsError> for RequestError {
             status: 507,
             detail: error.to_string(),
         }
+    }
+}
+
+/// An invalid or missing parameter in a query string.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UrlParameterError {
+    /// The name of the offending parameter, or `None` if no given parameter is at fault.
+    pub parameter: Option<String>,
+    /// The error message for the client.
+    pub detail: String,
+    /// The error message for the user of a form, who does not know the names of its fields.
+    pub sentence: String,
+}
+
+impl UrlParameterError {
+    /// Creates the error for an invalid value of `parameter`, with a message that makes sense on
+    /// its own, such as `choose at least one day`.
+    pub fn new(parameter: &str, message: impl Into<String>) -> Self {
+        let (parameter, sentence) = (format!("{parameter:.48}"), message.into());
+        Self {
+            detail: format!("{parameter}: {sentence}"),
+            parameter: Some(parameter),
+            sentence,
+        }
+    }
+
+    /// Creates an error whose message has `parameter` as its subject, such as `is missing`.
+    pub fn predicate(parameter: &str, predicate: impl Display) -> Self {
+        Self {
+            sentence: format!("{parameter:.48} {predicate}"),
+            ..Self::new(parameter, predicate.to_string())
+        }
+    }
+
+    /// Creates an error for which no single parameter is at fault.
+    pub fn general(message: impl Into<String>) -> Self {
+        let detail = message.into();
+        Self {
+            parameter: None,
+            sentence: detail.clone(),
+            detail,
+        }
+    }
+}
+
+impl From<NotEnoughMemory> for RequestError {
+    fn from(error: NotEnoughMemory) -> Self {
+        failure(507, error)
     }
 }
 

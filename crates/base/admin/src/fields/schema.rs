@@ -6,17 +6,17 @@ use serde_json::Value;
 
 /// The description of one field of a form or a query string.
 #[derive(Debug)]
-pub(crate) struct FieldSchema {
-    pub(crate) name: String,
-    pub(crate) is_required: bool,
+pub struct FieldSchema {
+    pub name: String,
+    pub is_required: bool,
     /// The doc comment in one line, without its final period.
-    pub(crate) description: String,
+    pub description: String,
     /// The schema of the value.
-    pub(crate) value: Value,
+    pub value: Value,
 }
 
 /// Returns the fields of `T`: the required ones first, and otherwise in alphabetical order.
-pub(crate) fn fields_of<T: JsonSchema>() -> Vec<FieldSchema> {
+pub fn fields_of<T: JsonSchema>() -> Vec<FieldSchema> {
     let settings =
         SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
     let schema = T::json_schema(&mut settings.into_generator()).to_value();
@@ -54,7 +54,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::http::fields::Switch;
+    use crate::fields::values::Switch;
 
     #[derive(JsonSchema)]
     #[expect(dead_code, reason = "only the schema is used")]
