@@ -13,6 +13,7 @@ mod external_dns_docker;
 mod go_flags;
 mod help;
 mod plugin;
+pub mod show;
 mod spellings;
 pub mod terminal;
 

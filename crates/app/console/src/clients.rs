@@ -3,8 +3,6 @@
 pub mod devices;
 pub mod selection;
 
-use std::time::Duration;
-
 use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields::Fields;
 use portolan_clients::{ClientNameSource, ClientSummary};
@@ -17,8 +15,6 @@ use crate::Console;
 use crate::http::list::{ListPage, PageRequest};
 use crate::http::parameters;
 use crate::http::parameters::PageParameters;
-use crate::text::age::age;
-use crate::text::columns::table;
 use crate::text::format_timestamp;
 
 /// A client with its addresses, as listed in the API.
@@ -59,9 +55,6 @@ pub(crate) struct ClientSearch {
     /// Text to find in the name, an address or the MAC address.
     q: Option<String>,
 }
-
-/// The number of addresses that a table shows for one client.
-const MAX_SHOWN_ADDRESSES: usize = 3;
 
 impl Console {
     /// Returns one page of the clients that match the parameters.
@@ -115,36 +108,4 @@ impl ClientItem {
         let is_in_label = |label: &String| label.to_lowercase().contains(text);
         fields.any(|field| field.contains(text)) || self.label.iter().any(is_in_label)
     }
-
-    /// Returns the name, addresses, MAC address, source and last query as the cells of a table.
-    fn cells(&self) -> [String; 5] {
-        let shown = self.addresses.iter().take(MAX_SHOWN_ADDRESSES);
-        let mut addresses = shown.cloned().collect::<Vec<_>>().join(" ");
-        if self.addresses.len() > MAX_SHOWN_ADDRESSES {
-            let more = self.addresses.len() - MAX_SHOWN_ADDRESSES;
-            addresses.push_str(&format!(" and {more} more"));
-        }
-        let source = self.source.as_deref().map(|source| match source {
-            "local_ptr" => "local PTR record",
-            "host" => "this host",
-            "same_mac" => "same MAC address",
-            "upstream_ptr" => "upstream PTR record",
-            other => other,
-        });
-        let last_query = self.idle_s.map_or_else(
-            || "none since the start".to_owned(),
-            |seconds| format!("{} ago", age(Duration::from_secs(seconds))),
-        );
-        let addresses = Some(addresses.as_str()).filter(|text| !text.is_empty());
-        let (name, mac) = (self.name.as_deref(), self.mac.as_deref());
-        [name, addresses, mac, source, Some(last_query.as_str())]
-            .map(|cell| cell.unwrap_or("-").to_owned())
-    }
-}
-
-/// Formats clients as a table for a terminal.
-pub fn show_clients(clients: &[ClientItem]) -> Vec<String> {
-    let head = ["NAME", "ADDRESSES", "MAC", "SOURCE", "LAST QUERY"].map(str::to_owned);
-    let rows = std::iter::once(head).chain(clients.iter().map(ClientItem::cells));
-    table(&rows.collect::<Vec<_>>())
 }

@@ -69,7 +69,7 @@ pub use self::api::{
     BlockingDetails, ExplainedQuery, ExplanationStep, NameChangeItem, QueryExplanation, RecordItem,
     RecordProvenance, RecordSourceItem, SecondaryAnswerCause, TopQueriedName, UpstreamItem,
 };
-pub use self::clients::{ClientItem, show_clients};
+pub use self::clients::ClientItem;
 pub use self::household::{DismissalReport, this_moment};
 pub use self::http::access::ConsoleAccess;
 pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path};
@@ -85,13 +85,11 @@ pub use self::reports::MemberReports;
 pub use self::reports::confirm::ChangedSetting;
 pub use self::reports::report::{BlockingReport, ListReport};
 pub use self::status::etcd::EtcdSourceItem;
-pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem, show_pools};
+pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem};
 pub use self::status::problems::item::ServerProblemItem;
 pub use self::status::summary::ServerStatus;
 pub use self::status::traffic::TrafficHistory;
 pub use self::status::wan::{wan_page_route, wan_raw_route};
-pub use self::text::columns::table;
-pub use self::text::terminal::{show_explanation, show_member_problems, show_records, show_status};
 
 /// The request handler of the console and the API. Clones share their state.
 #[derive(Clone)]

@@ -1,9 +1,7 @@
 //! Helpers for building sentences, and for formatting names and times.
 
 pub mod age;
-pub mod columns;
 pub mod shell;
-pub(crate) mod terminal;
 
 use std::time::{Duration, SystemTime};
 
@@ -91,7 +89,7 @@ pub fn display_name(name: &Name) -> String {
 
 impl RecordItem {
     /// Returns the record's state, followed by the reason if it is hidden.
-    pub(crate) fn state_phrase(&self) -> String {
+    pub fn state_phrase(&self) -> String {
         let why = match self.reason.as_deref() {
             None => return self.state.clone(),
             Some("beside_other_data") => "the name has other records",

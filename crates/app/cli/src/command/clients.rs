@@ -1,9 +1,10 @@
 //! `portolan clients`: lists the clients of a running server.
 
-use portolan_console::{ClientItem, ListPage, show_clients};
+use portolan_console::{ClientItem, ListPage};
 use portolan_daemon::ServerOptions;
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
+use crate::show::clients::show_clients;
 use crate::terminal::print_error;
 
 /// The arguments of `portolan clients`.

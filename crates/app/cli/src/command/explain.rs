@@ -1,10 +1,11 @@
 //! `portolan explain`: shows how a running server answers a name.
 
-use portolan_console::{QueryExplanation, show_explanation};
+use portolan_console::QueryExplanation;
 use portolan_daemon::ServerOptions;
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_NO_RECORDS;
+use crate::show::show_explanation;
 
 /// The arguments of `portolan explain`.
 #[derive(Debug, clap::Args)]

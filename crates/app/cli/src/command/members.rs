@@ -2,12 +2,13 @@
 
 use anyhow::Context as _;
 use portolan_cluster::MemberStatus;
-use portolan_console::{show_member_problems, table};
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::log;
 
 use crate::admin_client::{AdminApiAddress, HealthAddressArgs};
 use crate::api::parse_response;
+use crate::show::columns::table;
+use crate::show::show_member_problems;
 use crate::terminal::print;
 
 /// The arguments of `portolan members`.

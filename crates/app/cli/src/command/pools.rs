@@ -1,12 +1,13 @@
 //! `portolan pools`: lists the targets of pools and their health.
 
 use portolan_admin::url::escaped;
-use portolan_console::{AddressPoolItem, ListPage, show_pools};
+use portolan_console::{AddressPoolItem, ListPage};
 use portolan_daemon::ServerOptions;
 
 use crate::admin_client::AdminApiAddress;
 use crate::api::{ServerConnectionArgs, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
+use crate::show::pools::show_pools;
 
 /// Runs `portolan pools`.
 pub(super) fn run(options: &ServerOptions, args: &ServerConnectionArgs) -> anyhow::Result<u8> {

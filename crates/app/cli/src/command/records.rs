@@ -1,10 +1,11 @@
 //! `portolan records`: lists the local records of a running server.
 
-use portolan_console::{ListPage, RecordItem, show_records};
+use portolan_console::{ListPage, RecordItem};
 use portolan_daemon::ServerOptions;
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_NO_RECORDS;
+use crate::show::show_records;
 use crate::terminal::print_error;
 
 /// The arguments of `portolan records`.

@@ -3,12 +3,13 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use portolan_console::{ServerStatus, show_status};
+use portolan_console::ServerStatus;
 use portolan_daemon::ServerOptions;
 
 use crate::admin_client::AdminApiAddress;
 use crate::api::{ServerConnectionArgs, api_path, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
+use crate::show::show_status;
 
 /// The polling interval of `status --wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

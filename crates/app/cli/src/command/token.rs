@@ -4,12 +4,13 @@ use std::io::{self, Write as _};
 use std::iter::once;
 
 use clap::Subcommand;
+use portolan_console::ListPage;
 use portolan_console::tokens::{TokenChange, TokenItem};
-use portolan_console::{ListPage, table};
 use portolan_daemon::ServerOptions;
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, post, show};
 use crate::exit::EXIT_NO_RECORDS;
+use crate::show::columns::table;
 
 /// The arguments of `portolan token`.
 #[derive(Debug, clap::Args)]

@@ -4,15 +4,15 @@ mod screen;
 
 use std::time::Duration;
 
-use portolan_console::{
-    ListPage, NameChangeItem, ServerStatus, TopQueriedName, UpstreamItem, show_status, table,
-};
+use portolan_console::{ListPage, NameChangeItem, ServerStatus, TopQueriedName, UpstreamItem};
 use portolan_daemon::ServerOptions;
 
 use self::screen::TerminalScreen;
 use super::upstreams::show_upstreams;
 use crate::admin_client::AdminApiAddress;
 use crate::api::parse_response;
+use crate::show::columns::table;
+use crate::show::show_status;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -1,10 +1,11 @@
 //! `portolan upstreams`: lists the upstreams of a running server and their state.
 
-use portolan_console::{ListPage, UpstreamItem, table};
+use portolan_console::{ListPage, UpstreamItem};
 use portolan_daemon::ServerOptions;
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
+use crate::show::columns::table;
 
 /// Runs `portolan upstreams`.
 pub(super) fn run(options: &ServerOptions, server: &ServerConnectionArgs) -> anyhow::Result<u8> {

@@ -37,7 +37,7 @@ impl EtcdSourceItem {
     }
 
     /// Describes the copy in a few sentences.
-    pub(crate) fn summary(&self) -> String {
+    pub fn summary(&self) -> String {
         let keys = count(self.keys, "key");
         let mut text = match (self.revision, self.skipped_keys) {
             (None, _) => "not read yet.".to_owned(),

@@ -186,7 +186,7 @@ impl ServerStatus {
     }
 
     /// Splits the problems into the one that the status headline describes, if any, and the rest.
-    pub(crate) fn split_headline(&self) -> (Option<&ServerProblemItem>, &[ServerProblemItem]) {
+    pub fn split_headline(&self) -> (Option<&ServerProblemItem>, &[ServerProblemItem]) {
         match self.problems.split_first() {
             Some((worst, others)) if worst.title == self.title => (Some(worst), others),
             _ => (None, &self.problems),
@@ -194,7 +194,7 @@ impl ServerStatus {
     }
 
     /// Returns a sentence about the problems that are not listed, if there are any.
-    pub(crate) fn unlisted(&self) -> Option<String> {
+    pub fn unlisted(&self) -> Option<String> {
         let more = self.problem_count.saturating_sub(self.problems.len());
         let logs = match self.problems.iter().any(|problem| problem.remote) {
             true => "The logs of the members list",
@@ -205,7 +205,7 @@ impl ServerStatus {
 
     /// Returns the percentages of local, cached, forwarded, failed and blocked queries, rounded
     /// so that they add up to 100. Returns `None` if there were no queries.
-    pub(crate) fn whole_percentages(&self) -> Option<[f64; 5]> {
+    pub fn whole_percentages(&self) -> Option<[f64; 5]> {
         let shares = [
             self.known_pct?,
             self.cached_pct?,

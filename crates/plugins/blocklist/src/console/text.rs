@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use portolan_cli::show::columns::table;
 use portolan_console::text::age::age;
-use portolan_console::text::columns::table;
 use portolan_console::text::elapsed_since;
 use portolan_console::text::shell::shell_word;
 use portolan_household::Audience;

@@ -1,6 +1,6 @@
 //! Describes entries of the query log in words, for the terminal and the page.
 
-use portolan_console::text::columns::table;
+use portolan_cli::show::columns::table;
 use portolan_server::UnlistedCause;
 
 use super::items::{LoggedQueryList, TopQueryList};

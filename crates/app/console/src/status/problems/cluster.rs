@@ -105,9 +105,9 @@ mod tests {
     use portolan_problems::{Problem, ProblemKind, ProblemReporter, Severity};
 
     use super::*;
+    use crate::ServerStatus;
     use crate::status::problems::DetailedProblem;
     use crate::status::summary::ServerStatusOverview;
-    use crate::{ServerStatus, show_member_problems, show_status};
 
     /// Another test keeps this page equal to the kinds in the code.
     const CATALOG: &str = include_str!("../../../../../../docs/reference/problems.md");

@@ -54,7 +54,7 @@ impl ServerProblemItem {
     }
 
     /// Returns the problem with a title that names its members, of which this one is `host`.
-    pub(crate) fn with_host(&self, host: &str) -> Self {
+    pub fn with_host(&self, host: &str) -> Self {
         let mut problem = self.clone();
         if !self.remote {
             let members = [&[host.to_owned()], &*self.members].concat();
@@ -86,7 +86,7 @@ impl ServerProblemItem {
     }
 
     /// Returns the problem's title, prefixed with its severity if the problem is a minor one.
-    pub(crate) fn heading(&self) -> String {
+    pub fn heading(&self) -> String {
         match (self.can_be_headline(), self.is_malfunction()) {
             (true, _) => self.title.clone(),
             (false, true) => format!("Notice: {}", self.title),

@@ -1,10 +1,13 @@
 //! Plain-text output for terminals. The caller must escape it before printing.
 
-use super::columns::table;
-use super::count;
-use crate::api::{QueryExplanation, RecordItem};
-use crate::http::list::ListPage;
-use crate::status::summary::ServerStatus;
+pub(crate) mod clients;
+pub mod columns;
+pub(crate) mod pools;
+
+use portolan_console::text::count;
+use portolan_console::{ListPage, QueryExplanation, RecordItem, ServerStatus};
+
+use self::columns::table;
 
 /// Formats a title with its text as one line, and the remedy as another.
 fn sentences(title: &str, text: &str, remedy: Option<&str>) -> Vec<String> {

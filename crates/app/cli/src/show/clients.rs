@@ -1,0 +1,43 @@
+//! The table of clients.
+
+use std::time::Duration;
+
+use portolan_console::ClientItem;
+use portolan_console::text::age::age;
+
+use super::columns::table;
+
+/// The number of addresses that a table shows for one client.
+const MAX_SHOWN_ADDRESSES: usize = 3;
+
+/// Formats clients as a table for a terminal.
+pub fn show_clients(clients: &[ClientItem]) -> Vec<String> {
+    let head = ["NAME", "ADDRESSES", "MAC", "SOURCE", "LAST QUERY"].map(str::to_owned);
+    let rows = std::iter::once(head).chain(clients.iter().map(cells));
+    table(&rows.collect::<Vec<_>>())
+}
+
+/// Returns the name, addresses, MAC address, source and last query as the cells of a table.
+fn cells(client: &ClientItem) -> [String; 5] {
+    let shown = client.addresses.iter().take(MAX_SHOWN_ADDRESSES);
+    let mut addresses = shown.cloned().collect::<Vec<_>>().join(" ");
+    if client.addresses.len() > MAX_SHOWN_ADDRESSES {
+        let more = client.addresses.len() - MAX_SHOWN_ADDRESSES;
+        addresses.push_str(&format!(" and {more} more"));
+    }
+    let source = client.source.as_deref().map(|source| match source {
+        "local_ptr" => "local PTR record",
+        "host" => "this host",
+        "same_mac" => "same MAC address",
+        "upstream_ptr" => "upstream PTR record",
+        other => other,
+    });
+    let last_query = client.idle_s.map_or_else(
+        || "none since the start".to_owned(),
+        |seconds| format!("{} ago", age(Duration::from_secs(seconds))),
+    );
+    let addresses = Some(addresses.as_str()).filter(|text| !text.is_empty());
+    let (name, mac) = (client.name.as_deref(), client.mac.as_deref());
+    [name, addresses, mac, source, Some(last_query.as_str())]
+        .map(|cell| cell.unwrap_or("-").to_owned())
+}
