@@ -4,6 +4,7 @@ pub mod block;
 pub(crate) mod inspector;
 mod problems;
 mod rewrites;
+pub(crate) mod states;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

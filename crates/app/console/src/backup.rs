@@ -4,11 +4,10 @@
 //! settings, and a feature contributes its zones through a [`BackupPart`].
 
 mod custom_records;
-mod file;
-mod part;
-mod report;
+pub(crate) mod file;
+pub(crate) mod part;
+pub(crate) mod report;
 mod restore;
-mod routes;
 mod settings;
 
 use std::sync::Arc;
@@ -49,7 +48,7 @@ pub fn invalid_entry(entry: &str, cause: impl AsRef<str>) -> RequestError {
 
 impl Console {
     /// Returns the content of a new backup file.
-    async fn back_up(&self) -> Result<String, RequestError> {
+    pub(crate) async fn back_up(&self) -> Result<String, RequestError> {
         let turn = TURN.lock().await;
         self.wait_for_settings().await?;
         let console = self.clone();

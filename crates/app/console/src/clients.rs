@@ -11,11 +11,10 @@ use portolan_runtime::clock::wall_time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Console;
-use crate::http::list::{ListPage, PageRequest};
-use crate::http::parameters;
-use crate::http::parameters::PageParameters;
+use crate::list::{ListPage, PageRequest};
+use crate::parameters::PageParameters;
 use crate::text::format_timestamp;
+use crate::{Console, parameters};
 
 /// A client with its addresses, as listed in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

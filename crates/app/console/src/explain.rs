@@ -4,6 +4,7 @@ mod client;
 mod diagnose;
 pub mod facts;
 mod pools;
+pub(crate) mod query;
 pub(crate) mod signing;
 pub(crate) mod similar;
 mod steps;
@@ -17,12 +18,11 @@ use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResul
 use self::client::SimulatedClient;
 use self::diagnose::diagnose;
 use self::facts::collect::CollectedQueryFacts;
-use crate::api::{ExplainedQuery, QueryExplanation};
-use crate::http::parameters;
-use crate::http::parameters::ExplainQueryParams;
+use self::query::ExplainQueryParams;
+use crate::items::{ExplainedQuery, QueryExplanation};
 use crate::plugin::ExplainContext;
 use crate::status::problems;
-use crate::{Console, SecondaryAnswerCause};
+use crate::{Console, SecondaryAnswerCause, parameters};
 
 impl Console {
     /// Traces the query described by the request's parameters and explains the result.

@@ -1,13 +1,14 @@
 //! The HTTP routes of the console and the API.
 
-pub(crate) mod access;
+mod backup;
 mod basic;
+mod changes;
 mod events;
 pub(crate) mod flush;
-pub(crate) mod list;
 mod login;
-pub mod parameters;
 mod password;
+mod tokens;
+pub(crate) mod wan;
 
 use portolan_admin::error::RequestError;
 use portolan_admin::fields::{Fields, expect_none};
@@ -20,7 +21,6 @@ use portolan_admin::{
 use crate::Console;
 use crate::clients::ClientListParams;
 use crate::page::{HEALTHY_ICON, HOME_SCREEN_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
-use crate::status::wan;
 
 impl Console {
     /// Returns the routes of the pages and of the API under `/api/v1/`.

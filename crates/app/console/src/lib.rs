@@ -26,16 +26,19 @@
 
 #![forbid(unsafe_code)]
 
+mod access;
 pub mod active;
-pub mod api;
 pub mod backup;
 pub mod clients;
+pub mod editor;
 pub mod explain;
 mod household;
 pub mod http;
-mod member_requests;
+pub mod items;
+mod list;
 mod openapi;
 pub mod page;
+pub mod parameters;
 pub mod password;
 mod plugin;
 pub mod records;
@@ -60,36 +63,38 @@ use portolan_table::writer::TableBuilderHandle;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_wan::WanMonitor;
 
+pub use self::access::ConsoleAccess;
 pub use self::active::block::ActiveServerBlock;
 pub use self::active::inspector::{
     ContainerEngineHandle, RecordSourceInfo, RecordSourceInspector, derived,
 };
+pub use self::active::states::PluginStates;
 pub use self::active::{ActiveConfig, ActiveConfigSnapshot};
-pub use self::api::{
+pub use self::clients::ClientItem;
+pub use self::household::{DismissalReport, this_moment};
+pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path};
+pub use self::http::wan::{wan_page_route, wan_raw_route};
+pub use self::items::problem::ServerProblemItem;
+pub use self::items::{
     BlockingDetails, ExplainedQuery, ExplanationStep, NameChangeItem, QueryExplanation, RecordItem,
     RecordProvenance, RecordSourceItem, SecondaryAnswerCause, TopQueriedName, UpstreamItem,
 };
-pub use self::clients::ClientItem;
-pub use self::household::{DismissalReport, this_moment};
-pub use self::http::access::ConsoleAccess;
-pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path};
-pub use self::http::list::ListPage;
-pub use self::member_requests::{MAX_NAMED_MEMBERS, MEMBER_TRAVEL_TIME, unreached_members};
+pub use self::list::ListPage;
 pub use self::openapi::Operation;
 use self::page::notice::PendingNotices;
 pub use self::plugin::{
-    BoxFuture, ClientSections, ConsolePlugin, ExplainContext, OverviewLead, OverviewSection,
-    PageLink, PluginEvents, PluginStates,
+    ClientSections, ConsolePlugin, ExplainContext, OverviewLead, OverviewSection, PageLink,
+    PluginEvents,
 };
 pub use self::reports::MemberReports;
 pub use self::reports::confirm::ChangedSetting;
 pub use self::reports::report::{BlockingReport, ListReport};
+pub use self::reports::requests::{MEMBER_TRAVEL_TIME, unreached_members};
 pub use self::status::etcd::EtcdSourceItem;
 pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem};
-pub use self::status::problems::item::ServerProblemItem;
 pub use self::status::summary::ServerStatus;
 pub use self::status::traffic::TrafficHistory;
-pub use self::status::wan::{wan_page_route, wan_raw_route};
+pub use self::text::MAX_NAMED_MEMBERS;
 
 /// The request handler of the console and the API. Clones share their state.
 #[derive(Clone)]

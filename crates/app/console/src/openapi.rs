@@ -9,9 +9,8 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
-use crate::http::parameters::{DEFAULT_LIMIT, MAX_LIMIT};
-use crate::records::editor;
-use crate::{Console, ListPage};
+use crate::parameters::{DEFAULT_LIMIT, MAX_LIMIT};
+use crate::{Console, ListPage, editor};
 
 /// The description of one method on one path of the API.
 #[must_use]

@@ -13,15 +13,17 @@ pub(crate) mod times;
 pub mod view;
 
 use askama::Template;
+use portolan_admin::url::link;
 
-use self::chart::{ChartMarker, ChartSample, chart};
-use self::view::{LegendEntry, PageHeadline, PageLayout, RecordLine, link};
+use self::chart::{ChartMarker, chart};
+use self::view::{LegendEntry, PageHeadline, PageLayout, RecordLine};
 pub(crate) use self::view::{NameChangeLine, UpstreamStatusLine};
-use crate::api::RecordItem;
-use crate::http::list::ListPage;
+use crate::editor::form::RecordControls;
+use crate::items::RecordItem;
+use crate::list::ListPage;
 use crate::plugin::{OverviewLead, OverviewSection};
-use crate::records::editor::RecordControls;
 use crate::status::summary::{NO_NAMES, ServerStatus};
+use crate::status::traffic::ChartSample;
 use crate::text::count;
 
 /// The style sheet of the console.
@@ -217,7 +219,7 @@ mod tests {
     use super::explain::explain_page;
     use super::*;
     use crate::ServerProblemItem;
-    use crate::api::{
+    use crate::items::{
         ExplainedQuery, ExplanationStep, QueryExplanation, RecordProvenance, SecondaryAnswerCause,
     };
 

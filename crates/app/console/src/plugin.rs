@@ -1,29 +1,25 @@
 //! The ways in which a plugin extends the console and the API.
 
-use std::any::Any;
 use std::future::ready;
-use std::pin::Pin;
 use std::sync::Arc;
 
 use portolan_admin::error::RequestError;
 use portolan_admin::{AdminRequest, AdminRoute, ServerSentEvent};
 use portolan_clients::ClientIdentity;
+use portolan_runtime::BoxFuture;
 use portolan_server::{QueryTrace, QueryTraceRequest};
 use tokio::sync::mpsc;
 
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
-use crate::api::{QueryExplanation, RecordSourceItem};
 use crate::backup::{BackupPart, ConvertedBackup};
 use crate::clients::devices::{ActivityReport, Device};
 use crate::explain::facts::collect::CollectedQueryFacts;
+use crate::items::{QueryExplanation, RecordSourceItem};
 use crate::page::view::PageLayout;
 use crate::records::PluginRecords;
 use crate::status::summary::ServerStatus;
 use crate::{BlockingReport, Console, Operation};
-
-/// A boxed future that can be sent to another thread.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The part of a plugin that the console calls. Each method does nothing by default. Those that
 /// return HTML must escape their input, which a template does.
@@ -207,26 +203,10 @@ pub struct ExplainContext<'a> {
     pub has_chosen_client: bool,
 }
 
-/// The values that plugins keep with a server block, by their types.
-#[derive(Default)]
-pub struct PluginStates(Vec<Arc<dyn Any + Send + Sync>>);
-
 impl ExplainContext<'_> {
     /// Returns the server block that handles the query.
     pub fn block(&self) -> Option<&ActiveServerBlock> {
         self.collected.layout.block(self.trace.block.as_ref()?)
-    }
-}
-
-impl PluginStates {
-    /// Adds a value, which is dropped with the block.
-    pub fn push(&mut self, value: Arc<impl Any + Send + Sync>) {
-        self.0.push(value);
-    }
-
-    /// Iterates over the values of one type, in the order in which they were added.
-    pub fn get<T: Any>(&self) -> impl Iterator<Item = &T> {
-        self.0.iter().filter_map(|value| value.downcast_ref())
     }
 }
 

@@ -1,7 +1,5 @@
 //! The paginated list of all records from all sources.
 
-pub(crate) mod changes;
-pub mod editor;
 pub mod filter;
 pub mod hidden;
 pub(crate) mod owner;
@@ -25,10 +23,9 @@ pub use self::plugin::PluginRecords;
 use self::search::RecordFilterMatcher;
 use self::zones::ZoneRecords;
 use crate::active::ActiveConfigSnapshot;
-use crate::api::{RecordItem, RecordProvenance};
-use crate::http::list::ListPage;
-use crate::http::parameters;
-use crate::{Console, scan};
+use crate::items::{RecordItem, RecordProvenance};
+use crate::list::ListPage;
+use crate::{Console, parameters, scan};
 
 impl Console {
     /// Returns the requested records with an entity tag, or "not modified" if the client's tag is

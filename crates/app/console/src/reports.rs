@@ -7,8 +7,10 @@
 pub(crate) mod confirm;
 mod differences;
 mod exchange;
+mod problems;
 mod reachability;
 pub(crate) mod report;
+pub(crate) mod requests;
 mod serving;
 
 use std::collections::BTreeMap;
@@ -21,8 +23,8 @@ use portolan_problems::ProblemReporter;
 use portolan_state::MemberFailureReason;
 
 use self::report::MemberReport;
+use self::requests::describe_failures;
 use crate::Console;
-use crate::member_requests::describe_failures;
 
 /// The latest reports of the other members.
 pub struct MemberReports {

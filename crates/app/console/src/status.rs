@@ -7,11 +7,11 @@ pub(crate) mod members;
 pub(crate) mod pools;
 pub(crate) mod problems;
 mod series;
+mod sources;
 pub(crate) mod summary;
 mod top_names;
-pub(crate) mod traffic;
+pub mod traffic;
 pub(crate) mod upstreams;
-pub(crate) mod wan;
 
 use std::collections::BTreeSet;
 

@@ -2,8 +2,6 @@
 //!
 //! The key `console/token/NAME` has a JSON object with `version`, `sha256` and `read_only`.
 
-mod routes;
-
 use std::str::FromStr;
 
 use portolan_admin::error::{RequestError, failure};
@@ -86,7 +84,7 @@ pub(crate) fn apply(settings: &SettingsSnapshot, credentials: &AdminCredentials)
 
 impl Console {
     /// Returns the tokens, ordered by name.
-    async fn tokens(&self) -> Result<Vec<TokenItem>, RequestError> {
+    pub(crate) async fn tokens(&self) -> Result<Vec<TokenItem>, RequestError> {
         self.0.settings.ensure_loaded().await?;
         let snapshot = self.0.settings.snapshot();
         let items = stored_tokens(&snapshot).map(|token| TokenItem {
@@ -96,7 +94,7 @@ impl Console {
         Ok(items.collect())
     }
 
-    async fn add_token(
+    pub(crate) async fn add_token(
         &self,
         parameters: NewTokenParameters,
         identity: &RequestIdentity,
@@ -136,7 +134,7 @@ impl Console {
         })
     }
 
-    async fn remove_token(
+    pub(crate) async fn remove_token(
         &self,
         parameters: TokenParameters,
         identity: &RequestIdentity,

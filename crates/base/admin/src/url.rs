@@ -32,6 +32,18 @@ pub fn local_page(next: &str) -> String {
     }
 }
 
+/// Builds the URL of a page with those `parameters` that are not empty.
+pub fn link(page: &str, parameters: &[(&str, &str)]) -> String {
+    let mut link = page.to_owned();
+    for (key, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
+        link.push(if link.contains('?') { '&' } else { '?' });
+        link.push_str(key);
+        link.push('=');
+        link.push_str(&percent_encoded(value, b"-._~*"));
+    }
+    link
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

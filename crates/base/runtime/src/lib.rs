@@ -11,4 +11,4 @@ mod tasks;
 
 pub use self::backoff::Backoff;
 pub use self::pool::UsagePool;
-pub use self::tasks::{Tasks, run_blocking};
+pub use self::tasks::{BoxFuture, Tasks, run_blocking};

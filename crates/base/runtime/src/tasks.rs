@@ -102,6 +102,9 @@ pub fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
+/// A boxed future that can be sent to another thread.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
 #[cfg(test)]
 mod tests {
     use std::future::pending;

@@ -25,14 +25,15 @@ use portolan_admin::{AdminRequest, AdminRoute, NamedTokenAccess, RouteMethod};
 use portolan_clients::ClientIdentity;
 use portolan_console::backup::BackupPart;
 use portolan_console::clients::devices::Device;
-use portolan_console::http::parameters::paginated;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
+use portolan_console::parameters::paginated;
 use portolan_console::{
-    ActiveConfigSnapshot, BlockingReport, BoxFuture, ClientSections, Console, ConsolePlugin,
-    ExplainContext, Operation, OverviewLead, PageLink, QueryExplanation, ServerStatus,
+    ActiveConfigSnapshot, BlockingReport, ClientSections, Console, ConsolePlugin, ExplainContext,
+    Operation, OverviewLead, PageLink, QueryExplanation, ServerStatus,
 };
 use portolan_household::catalog::CATALOG;
+use portolan_runtime::BoxFuture;
 use portolan_runtime::clock::now;
 
 use self::actions::ROUTES;

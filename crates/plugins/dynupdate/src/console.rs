@@ -16,14 +16,15 @@ use portolan_admin::error::RequestError;
 use portolan_admin::handler::{get, handler};
 use portolan_admin::{AdminRoute, RouteMethod};
 use portolan_console::backup::BackupPart;
+use portolan_console::editor::EditableZone;
 use portolan_console::records::PluginRecords;
-use portolan_console::records::editor::EditableZone;
 use portolan_console::records::filter::RecordPageBuilder;
 use portolan_console::{
-    ActiveConfigSnapshot, ActiveServerBlock, BoxFuture, Console, ConsolePlugin, ExplainContext,
-    Operation, QueryExplanation, ServerStatus,
+    ActiveConfigSnapshot, ActiveServerBlock, Console, ConsolePlugin, ExplainContext, Operation,
+    QueryExplanation, ServerStatus,
 };
 use portolan_proto::{Name, Rtype};
+use portolan_runtime::BoxFuture;
 
 use self::zones::{ListedDynamicZone, dynamic_zone};
 

@@ -5,7 +5,7 @@ mod origins;
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub(crate) use portolan_console::records::editor::{ChangeOrigin, DynamicRrset};
+pub(crate) use portolan_console::editor::{ChangeOrigin, DynamicRrset};
 use portolan_proto::{Name, Rrset, RrsetRef, Rtype};
 use portolan_zone::{RecordTree, Zone};
 

@@ -24,7 +24,7 @@ pub(crate) mod types;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_console::records::editor::RecordEdit;
+use portolan_console::editor::RecordEdit;
 use portolan_proto::{Name, Rtype, UpdateMessage};
 use portolan_zone::{OtherRrsets, newest, seconds_since_2026};
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_console::records::editor::RecordEdit;
+use portolan_console::editor::RecordEdit;
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_proto::{Name, Rtype};
 use portolan_server::OtherZoneSources;

@@ -9,9 +9,10 @@ use portolan_console::records::PluginRecords;
 use portolan_console::records::filter::RecordPageBuilder;
 use portolan_console::text::format_timestamp;
 use portolan_console::{
-    ActiveConfigSnapshot, BoxFuture, ConsolePlugin, EtcdSourceItem, ExplainContext,
-    QueryExplanation, RecordSourceItem, ServerStatus,
+    ActiveConfigSnapshot, ConsolePlugin, EtcdSourceItem, ExplainContext, QueryExplanation,
+    RecordSourceItem, ServerStatus,
 };
+use portolan_runtime::BoxFuture;
 
 use crate::{EtcdStatus, RunningEtcd};
 

@@ -2,7 +2,7 @@
 //! publishers once.
 
 use portolan_cli::{CommandGroup, PluginCommand};
-use portolan_console::api::NamePublishExplanation;
+use portolan_console::items::NamePublishExplanation;
 
 use self::once::{PublishOnceOptions, names_to_take_over, run_cycles};
 mod once;

@@ -5,14 +5,15 @@ use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields::Fields;
 use portolan_admin::handler::{get, respond};
 use portolan_admin::{AdminRoute, RouteAccessLevel, RouteMethod, fields};
-use portolan_console::api::NamePublishExplanation;
-use portolan_console::http::parameters::paginated;
+use portolan_console::items::NamePublishExplanation;
 use portolan_console::page::render;
+use portolan_console::parameters::paginated;
 use portolan_console::{
-    ActiveConfigSnapshot, BoxFuture, Console, ConsolePlugin, ExplainContext, ListPage, Operation,
+    ActiveConfigSnapshot, Console, ConsolePlugin, ExplainContext, ListPage, Operation,
     QueryExplanation, ServerStatus,
 };
 use portolan_proto::Name;
+use portolan_runtime::BoxFuture;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

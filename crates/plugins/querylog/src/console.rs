@@ -29,9 +29,10 @@ use portolan_console::page::notice::Notice;
 use portolan_console::page::view::PageLayout;
 use portolan_console::text::age::age;
 use portolan_console::{
-    BoxFuture, ClientSections, Console, ConsolePlugin, ExplainContext, Operation, OverviewSection,
-    PageLink, PluginEvents, QueryExplanation,
+    ClientSections, Console, ConsolePlugin, ExplainContext, Operation, OverviewSection, PageLink,
+    PluginEvents, QueryExplanation,
 };
+use portolan_runtime::BoxFuture;
 use tokio::sync::mpsc;
 
 use self::items::{LoggedQueryList, QueryLogStateItem, TopQueryList};

@@ -11,7 +11,7 @@ use super::columns::table;
 const MAX_SHOWN_ADDRESSES: usize = 3;
 
 /// Formats clients as a table for a terminal.
-pub fn show_clients(clients: &[ClientItem]) -> Vec<String> {
+pub(crate) fn show_clients(clients: &[ClientItem]) -> Vec<String> {
     let head = ["NAME", "ADDRESSES", "MAC", "SOURCE", "LAST QUERY"].map(str::to_owned);
     let rows = std::iter::once(head).chain(clients.iter().map(cells));
     table(&rows.collect::<Vec<_>>())

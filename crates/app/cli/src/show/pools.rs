@@ -5,7 +5,7 @@ use portolan_console::AddressPoolItem;
 use super::columns::table;
 
 /// Formats pools as a table with one line per address.
-pub fn show_pools(pools: &[AddressPoolItem]) -> Vec<String> {
+pub(crate) fn show_pools(pools: &[AddressPoolItem]) -> Vec<String> {
     if pools.is_empty() {
         return vec!["No pools are configured.".to_owned()];
     }

@@ -14,7 +14,7 @@ use portolan_table::TableLayerId;
 
 use super::problems;
 use super::rewrites::NameRewrites;
-use crate::plugin::PluginStates;
+use super::states::PluginStates;
 
 /// A server block of the active configuration, with the details and configuration locations that
 /// the console shows.

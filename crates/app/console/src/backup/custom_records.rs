@@ -5,9 +5,10 @@ use std::sync::Arc;
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
 use portolan_household::SettingKind;
+use portolan_runtime::BoxFuture;
 
 use super::{Backup, BackupPart, RestoreReport, RestoreStep};
-use crate::{ActiveConfigSnapshot, BoxFuture};
+use crate::ActiveConfigSnapshot;
 
 pub(super) struct CustomRecordsPart(pub(super) Arc<ActiveConfigSnapshot>);
 

@@ -4,9 +4,9 @@ use std::future::ready;
 
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
+use portolan_runtime::BoxFuture;
 
 use super::{Backup, BackupZone, RestoreReport};
-use crate::BoxFuture;
 
 /// The zones of one feature, and its interest in the settings. The methods that return no future may block.
 pub trait BackupPart: Send + Sync {

@@ -53,7 +53,7 @@ pub fn unfinished_restore(directory: &StateDirectory) -> StoredNotice {
 
 impl Console {
     /// Takes the file out of a request, and reads it as a backup or as a file of another server.
-    pub(super) async fn read_upload(
+    pub(crate) async fn read_upload(
         &self,
         request: &mut AdminRequest,
     ) -> Result<Arc<ConvertedBackup>, RequestError> {
@@ -89,7 +89,7 @@ impl Console {
 
     /// Restores a file or, in a dry run, only reports what would change. Once it has its turn, it
     /// runs to the end even if the client disconnects.
-    pub(super) async fn restore(
+    pub(crate) async fn restore(
         &self,
         file: Arc<ConvertedBackup>,
         request: &AdminRequest,

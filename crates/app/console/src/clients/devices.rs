@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use portolan_admin::url::link;
 use portolan_clients::{ClientDirectory, ClientIdentity, ClientName, ClientPattern};
 
 use super::selection::{durable_client, name_of_label, typed_label};
 use crate::Console;
-use crate::page::view::link;
 use crate::text::age::age;
 
 /// A client with all of its addresses and its queries.

@@ -7,10 +7,10 @@ use portolan_admin::error::UrlParameterError;
 use portolan_clients::{ClientIdentity, NamedClient};
 use portolan_household::Household;
 
+use super::query::ExplainClientParam;
 use crate::Console;
-use crate::api::SecondaryAnswerCause;
 use crate::clients::selection::typed_label;
-use crate::http::parameters::ExplainClientParam;
+use crate::items::SecondaryAnswerCause;
 
 /// The client of a simulated query.
 pub(super) struct SimulatedClient {

@@ -9,7 +9,7 @@ use super::facts::{
     ClientQueryOutcome, ConfigDirectiveRef, FormerNameSource, LocalRecordPresence, QueryFacts,
     UnservedNameReason, UnservedNameSource,
 };
-use crate::api::{RecordProvenance, SecondaryAnswerCause};
+use crate::items::{RecordProvenance, SecondaryAnswerCause};
 use crate::text::age::age;
 use crate::text::{capitalize, join_abridged, join_list};
 

@@ -5,14 +5,16 @@ mod kubernetes;
 mod matches;
 pub(crate) mod rows;
 mod split;
+pub(crate) mod zones;
 
 use std::net::IpAddr;
 use std::time::Duration;
 
 use portolan_table::HoldReason;
 
-use crate::api::RecordProvenance;
-use crate::text::capitalize;
+use crate::items::RecordProvenance;
+use crate::sources::kubernetes::KubernetesFailure;
+use crate::sources::zones::ZoneState;
 
 /// Everything known about a query and about the sources that could have affected its answer. Names
 /// have no trailing dot.
@@ -124,17 +126,6 @@ pub struct BlockingZoneName {
     pub wildcard: Option<String>,
 }
 
-/// The reason why the objects of a Kubernetes cluster cannot be watched.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct KubernetesFailure {
-    /// The name of the cluster.
-    pub(crate) cluster: String,
-    /// The kind of object that may not be listed; `None` if the API server is unreachable.
-    pub(crate) forbidden: Option<&'static str>,
-    /// A hint for fixing the error, or the missing RBAC rule.
-    pub(crate) detail: String,
-}
-
 /// A reference to a directive or server block, with its location in the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ConfigDirectiveRef {
@@ -188,21 +179,6 @@ pub(crate) enum SigningError {
     },
     /// The system clock is earlier than the program's build date.
     Clock,
-}
-
-/// The state of a zone with respect to one name in it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ZoneState {
-    /// The zone answers, and includes names from other directives.
-    Open,
-    /// The zone was signed elsewhere, so it includes no names from other directives.
-    Signed,
-    /// The name is delegated to other servers at this zone cut.
-    Delegated(String),
-    /// The zone was never loaded or transferred.
-    NotLoaded,
-    /// The zone has expired, because no primary has confirmed it for too long.
-    Expired,
 }
 
 /// The result that a client gets for an explained query.
@@ -350,29 +326,6 @@ impl UnservedNameReason {
     }
 }
 
-impl KubernetesFailure {
-    /// Returns the cause, a sentence that describes it, and a remedy.
-    pub(crate) fn describe(&self) -> (&'static str, String, String) {
-        let Self {
-            cluster,
-            forbidden,
-            detail,
-        } = self;
-        match forbidden {
-            Some(kind) => (
-                "kubernetes_forbidden",
-                format!("Kubernetes ({cluster}) forbids listing {kind}."),
-                format!("Add to the ClusterRole: {detail}"),
-            ),
-            None => (
-                "kubernetes_away",
-                format!("Kubernetes ({cluster}) is unreachable."),
-                format!("{:.280}.", capitalize(detail)),
-            ),
-        }
-    }
-}
-
 impl ConfigDirectiveRef {
     /// Formats the name, followed by its location in parentheses if known.
     pub(crate) fn phrase(&self) -> String {
@@ -400,17 +353,6 @@ impl ZoneFacts {
                 "Check that the primary is running and allows zone transfers to this host."
             }
             _ => "See the log for the error in the zone file.",
-        }
-    }
-}
-
-impl ZoneState {
-    /// Returns a phrase such as "has expired" if the zone is unavailable.
-    pub(crate) fn unavailable_reason(&self) -> Option<&'static str> {
-        match self {
-            Self::NotLoaded => Some("is not loaded"),
-            Self::Expired => Some("has expired"),
-            Self::Open | Self::Signed | Self::Delegated(_) => None,
         }
     }
 }

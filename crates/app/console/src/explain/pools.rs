@@ -5,7 +5,7 @@ use portolan_server::QueryTrace;
 use portolan_table::{HiddenRecordReason, RecordSource};
 
 use super::facts::collect::CollectedQueryFacts;
-use crate::api::QueryExplanation;
+use crate::items::QueryExplanation;
 use crate::status::pools::item::{AddressPoolItem, MAX_NAMED};
 use crate::status::pools::{failing_checks, pool_item};
 use crate::text::join_abridged;

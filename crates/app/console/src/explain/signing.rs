@@ -4,10 +4,9 @@ use portolan_authority::active_zones::ActiveZone;
 use portolan_proto::Rtype;
 use portolan_zone::dnssec::SignError;
 
-use super::facts::{
-    ClientQueryOutcome, QueryFacts, SigningError, ZoneFacts, ZoneSigningFacts, ZoneState,
-};
-use crate::api::SecondaryAnswerCause;
+use super::facts::{ClientQueryOutcome, QueryFacts, SigningError, ZoneFacts, ZoneSigningFacts};
+use crate::items::SecondaryAnswerCause;
+use crate::sources::zones::ZoneState;
 use crate::text::join_list;
 
 /// Returns the signing state of a zone, or `None` if this server does not sign it.

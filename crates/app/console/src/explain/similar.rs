@@ -1,5 +1,11 @@
 //! Suggestions of known names that are similar to a queried one.
 
+use portolan_proto::Name;
+use portolan_table::{TableRecordListing, is_reverse};
+
+use crate::records::search::dotted;
+use crate::text::display_name;
+
 /// The maximum number of suggestions.
 const MAX_NAMES: usize = 3;
 
@@ -90,6 +96,26 @@ fn is_within_edits(left: &[u8], right: &[u8], edits: usize) -> bool {
 
 fn first_label(name: &str) -> &str {
     name.split('.').next().unwrap_or(name)
+}
+
+/// Returns the names that are similar to `name`, and whether any name exists below its parent.
+pub(crate) fn similar_names(
+    name: &Name,
+    listing: &TableRecordListing,
+) -> (Vec<(String, bool)>, bool) {
+    let text = display_name(name);
+    let parent = name.parent().filter(|parent| !parent.is_root());
+    let (mut similar, mut has_siblings) = (SimilarNames::new(&text), false);
+    let mut buffer = String::new();
+    listing.for_each(|other, _| {
+        has_siblings |= parent
+            .as_ref()
+            .is_some_and(|it| other.ends_with(it.as_wire()));
+        if !is_reverse(other) && !other.starts_with(b"\x01*") {
+            similar.offer(dotted(other, &mut buffer).trim_end_matches('.'));
+        }
+    });
+    (similar.finish(), has_siblings)
 }
 
 #[cfg(test)]

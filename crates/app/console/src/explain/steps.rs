@@ -10,7 +10,7 @@ use portolan_table::{RecordSource, TableLayerId};
 use super::facts::collect::CollectedQueryFacts;
 use super::facts::rows::RecordWithProvenance;
 use crate::active::block::ActiveServerBlock;
-use crate::api::{ExplanationStep, RecordItem};
+use crate::items::{ExplanationStep, RecordItem};
 use crate::records::hidden::EARLIER_STAGE;
 use crate::records::{api_row, type_and_value};
 use crate::status::upstreams::describe_state;

@@ -1,6 +1,6 @@
 //! The explanation for queries that `tsig` requires to be signed.
 
-use crate::api::{ExplanationStep, QueryExplanation};
+use crate::items::{ExplanationStep, QueryExplanation};
 
 impl QueryExplanation {
     /// Adapts the explanation to a query that the `tsig` directive at `written` refuses as

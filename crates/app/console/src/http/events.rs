@@ -11,9 +11,8 @@ use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 
-use super::parameters;
-use crate::Console;
-use crate::records::changes::change_item;
+use crate::records::owner::change_item;
+use crate::{Console, parameters};
 
 /// The interval between `status` events.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);

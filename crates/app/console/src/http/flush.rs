@@ -13,7 +13,7 @@ use portolan_proto::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::parameters::RecordType;
+use crate::parameters::RecordType;
 use crate::{Console, MEMBER_TRAVEL_TIME, unreached_members};
 
 /// The path of the flush endpoint.

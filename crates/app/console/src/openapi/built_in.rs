@@ -6,9 +6,9 @@ use serde_json::json;
 use super::Operation;
 use crate::backup::{Backup, RestoreReport};
 use crate::clients::ClientSearch;
-use crate::http::parameters::{EventParameters, ExplainParameters, RecordParameters};
+use crate::http::wan::WanReport;
+use crate::parameters::{EventParameters, ExplainParameters, RecordParameters};
 use crate::password::{NewPassword, PasswordChange};
-use crate::status::wan::WanReport;
 use crate::tokens::{NewTokenParameters, TokenChange, TokenItem, TokenParameters};
 use crate::{
     AddressPoolItem, CacheFlushReport, ClientItem, DismissalReport, NameChangeItem,

@@ -11,22 +11,8 @@ use askama::filters::{Html, escape};
 use jiff::Timestamp;
 use portolan_runtime::clock::unix_time;
 
+use crate::status::traffic::{CHART_POINTS, ChartSample};
 use crate::text::grouped;
-
-/// The query rate and the share of each outcome in one sampling interval of the chart.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct ChartSample {
-    /// The share of queries that were answered locally, from 0 to 1.
-    pub known: f64,
-    /// The share of queries that were answered from the cache.
-    pub cached: f64,
-    /// The share of queries that were blocked.
-    pub blocked: f64,
-    /// The share of queries that failed.
-    pub failed: f64,
-    /// Queries per second, or in the whole interval for a [`history_chart`].
-    pub rate: f64,
-}
 
 /// A marker on the query chart for a name that was added or removed.
 #[derive(Clone, Debug, PartialEq)]
@@ -55,9 +41,6 @@ const TEN_MINUTES: TimeAxis = TimeAxis {
     parts: 10,
     length: Duration::from_mins(10),
 };
-
-/// The number of points on the time axis, which spans ten minutes.
-pub(crate) const CHART_POINTS: usize = 113;
 
 /// The horizontal distance between two points of the chart, in percent of its width.
 const STEP: f64 = 100.0 / 112.0;

@@ -7,17 +7,18 @@ use std::time::Duration;
 use askama::Template;
 use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields::Fields;
+use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::notice::Notice;
 use super::render;
-use super::view::{PageLayout, link};
+use super::view::PageLayout;
 use crate::clients::ClientListParams;
 use crate::clients::devices::{Device, RECENT_HOURS};
 use crate::clients::selection::durable_client;
-use crate::http::parameters::stale_cursor;
+use crate::parameters::stale_cursor;
 use crate::text::{count, grouped};
 use crate::{ClientSections, Console, ListPage};
 

@@ -4,11 +4,12 @@ use std::net::IpAddr;
 
 use askama::Template;
 use portolan_admin::fields::read_or_default;
+use portolan_admin::url::link;
 use serde::Deserialize;
 
 use super::render;
-use super::view::{ExplanationStepLine, PageHeadline, PageLayout, link};
-use crate::api::{ExplainedQuery, NamePublishExplanation, QueryExplanation};
+use super::view::{ExplanationStepLine, PageHeadline, PageLayout};
+use crate::items::{ExplainedQuery, NamePublishExplanation, QueryExplanation};
 use crate::text::shell::shell_word;
 
 /// The template of the page that explains a query.

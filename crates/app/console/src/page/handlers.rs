@@ -12,20 +12,19 @@ use super::explain::explain_page;
 use super::{
     HomePageData, MAX_CHANGES, NameChangeLine, UpstreamStatusLine, home_page, records_page,
 };
-use crate::Console;
-use crate::api::RecordProvenance;
 use crate::clients::devices::Device;
-use crate::http::parameters;
-use crate::http::parameters::ExplainClientParam;
-use crate::records::editor::RecordEditor;
+use crate::editor::form::RecordEditor;
+use crate::explain::facts::zones;
+use crate::explain::query::ExplainClientParam;
+use crate::items::RecordProvenance;
 use crate::records::owner::owner;
-use crate::sources::zones;
 use crate::status::members::is_member_unreachable;
 use crate::status::summary::ServerStatus;
 use crate::status::traffic::CHART_SPAN;
 use crate::status::upstreams::describe_state;
 use crate::text::age::age;
 use crate::text::{count, display_name, elapsed_since, is_forward_name};
+use crate::{Console, parameters};
 
 /// The maximum number of name additions and removals that are marked on the query chart.
 const MAX_MARKERS: usize = 64;

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use portolan_admin::error::RequestError;
-use portolan_admin::url::form_field;
+use portolan_admin::url::{form_field, link};
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_docker::{HostIps, is_default_route_veth};
 use portolan_runtime::clock::now;
@@ -10,7 +10,6 @@ use portolan_runtime::clock::now;
 use super::login::PageRights;
 use super::notice::Notice;
 use super::render;
-use super::view::link;
 use crate::text::capitalize;
 use crate::{Console, PageLink};
 

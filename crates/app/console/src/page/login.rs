@@ -1,10 +1,11 @@
 //! The login page, and what other pages offer depending on the login.
 
 use askama::Template;
+use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, ChangeAuthor};
 
 use super::render;
-use super::view::{PageLayout, link};
+use super::view::PageLayout;
 
 /// The rights of a page's viewer, which decide between a button, a link to the login page and
 /// a command.

@@ -1,10 +1,10 @@
 //! View models for the templates, which contain no logic of their own.
 
-use portolan_text::percent_encoded;
+use portolan_admin::url::link;
 
 pub use super::layout::PageLayout;
-use crate::api::{ExplanationStep, RecordItem};
-use crate::status::problems::item::ServerProblemItem;
+use crate::items::problem::ServerProblemItem;
+use crate::items::{ExplanationStep, RecordItem};
 use crate::status::summary::ServerStatus;
 
 /// The large first sentence of a console page, with the text and remedies below it.
@@ -250,16 +250,4 @@ fn wrap_points(word: &str) -> Vec<String> {
         true => word.split_inclusive('.').map(str::to_owned).collect(),
         false => vec![word.to_owned()],
     }
-}
-
-/// Builds the URL of a page with those `parameters` that are not empty.
-pub fn link(page: &str, parameters: &[(&str, &str)]) -> String {
-    let mut link = page.to_owned();
-    for (key, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
-        link.push(if link.contains('?') { '&' } else { '?' });
-        link.push_str(key);
-        link.push('=');
-        link.push_str(&percent_encoded(value, b"-._~*"));
-    }
-    link
 }

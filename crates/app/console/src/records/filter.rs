@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use portolan_proto::Name;
 
-use crate::api::RecordItem;
-use crate::http::list::ListPage;
+use crate::items::RecordItem;
+use crate::list::ListPage;
 
 /// The filter and page position for a listing of records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -135,7 +135,7 @@ fn write_key(name: &[u8], key: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::RecordProvenance;
+    use crate::items::RecordProvenance;
 
     fn row(name: &str, value: &str) -> RecordItem {
         RecordItem {

@@ -8,8 +8,7 @@ use portolan_zone::Zone;
 
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
-use crate::explain::facts::ZoneState;
-use crate::sources::zones::state_at;
+use crate::sources::zones::{ZoneState, state_at};
 
 pub(crate) const NOT_ASKED: &str = "not_asked";
 /// The reason for a record whose queries another directive answers first.

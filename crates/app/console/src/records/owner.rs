@@ -1,8 +1,10 @@
 //! Converts record sources into the owner descriptions shown to users.
 
 use portolan_table::RecordSource;
+use portolan_table::change_history::ChangeLogEntry;
 
-use crate::api::RecordProvenance;
+use crate::items::{NameChangeItem, RecordProvenance};
+use crate::text::format_timestamp;
 
 /// Converts the source of a table record to its API description. `host` is the name of this host.
 pub(crate) fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
@@ -92,6 +94,22 @@ fn remote_owner(member: &str, caption: &str) -> RecordProvenance {
             file: Some(what.to_owned()),
             ..owner
         },
+    }
+}
+
+/// Converts a change log entry to its API form. `host` is the name of this host.
+pub(crate) fn change_item(entry: &ChangeLogEntry, host: &str) -> NameChangeItem {
+    NameChangeItem {
+        id: entry.id,
+        time: format_timestamp(entry.time),
+        change: if entry.change.is_added {
+            "came"
+        } else {
+            "went"
+        }
+        .to_owned(),
+        name: entry.change.name.to_string(),
+        owner: owner(&entry.change.source, host),
     }
 }
 

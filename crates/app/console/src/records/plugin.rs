@@ -3,8 +3,8 @@
 use portolan_admin::error::RequestError;
 use portolan_proto::{Name, Rtype};
 
-use super::editor::EditableZone;
 use super::filter::RecordPageBuilder;
+use crate::editor::zone::EditableZone;
 use crate::{ActiveConfigSnapshot, ActiveServerBlock, Console};
 
 /// The records of one plugin, for the list of records and for its editor.
@@ -37,7 +37,7 @@ pub trait PluginRecords {
 }
 
 impl Console {
-    pub(super) fn plugin_records(&self) -> impl Iterator<Item = &dyn PluginRecords> {
+    pub(crate) fn plugin_records(&self) -> impl Iterator<Item = &dyn PluginRecords> {
         self.0.plugins.iter().filter_map(|plugin| plugin.records())
     }
 }

@@ -8,8 +8,6 @@ use portolan_table::{ListedNameRecords, TableRecordListing, is_reverse};
 
 use super::filter::RecordFilter;
 use super::owner::owner;
-use crate::explain::similar::SimilarNames;
-use crate::text::display_name;
 
 /// Matches table rows against a filter's text, type and host.
 pub(crate) struct RecordFilterMatcher<'f> {
@@ -116,28 +114,8 @@ impl<'f> RecordFilterMatcher<'f> {
     }
 }
 
-/// Returns the names that are similar to `name`, and whether any name exists below its parent.
-pub(crate) fn similar_names(
-    name: &Name,
-    listing: &TableRecordListing,
-) -> (Vec<(String, bool)>, bool) {
-    let text = display_name(name);
-    let parent = name.parent().filter(|parent| !parent.is_root());
-    let (mut similar, mut has_siblings) = (SimilarNames::new(&text), false);
-    let mut buffer = String::new();
-    listing.for_each(|other, _| {
-        has_siblings |= parent
-            .as_ref()
-            .is_some_and(|it| other.ends_with(it.as_wire()));
-        if !is_reverse(other) && !other.starts_with(b"\x01*") {
-            similar.offer(dotted(other, &mut buffer).trim_end_matches('.'));
-        }
-    });
-    (similar.finish(), has_siblings)
-}
-
 /// Writes a name in wire form into a buffer, as [`Name`] displays it.
-fn dotted<'b>(name: &[u8], buffer: &'b mut String) -> &'b str {
+pub(crate) fn dotted<'b>(name: &[u8], buffer: &'b mut String) -> &'b str {
     buffer.clear();
     let is_plain = |octet: &u8| matches!(octet, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
     let mut rest = name;

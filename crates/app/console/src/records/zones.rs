@@ -13,7 +13,7 @@ use super::hidden::EARLIER_STAGE;
 use super::{PluginRecords, hidden};
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
-use crate::api::{RecordItem, RecordProvenance};
+use crate::items::{RecordItem, RecordProvenance};
 use crate::text::display_name;
 
 /// A snapshot of the zones of all blocks. A zone that several blocks serve identically appears

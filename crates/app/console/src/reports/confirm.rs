@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 
 use super::report::{MemberFacts, MemberReport};
+use super::requests::{MEMBER_TRAVEL_TIME, describe_failures};
 use crate::Console;
-use crate::member_requests::{MAX_NAMED_MEMBERS, MEMBER_TRAVEL_TIME, describe_failures};
-use crate::text::count;
+use crate::text::{MAX_NAMED_MEMBERS, count};
 
 /// The kind of a change, which decides what a member needs to apply it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,7 +13,6 @@ use portolan_state::MAX_REQUEST_BYTES;
 use serde::{Deserialize, Serialize};
 
 use super::reachability::DNS_UNREACHABLE;
-use super::serving::ServiceLevel;
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
 use crate::status::problems::{self, DetailedProblem};
@@ -251,4 +250,18 @@ fn zones(config: &ActiveConfigSnapshot) -> Option<Vec<ZoneReport>> {
         }
     }
     Some(zones.into_iter().collect())
+}
+
+/// How well a member answers its clients, from worst to best.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum ServiceLevel {
+    #[default]
+    Stopping,
+    NoUpstream,
+    /// The upstreams of some server blocks do not work.
+    SomeUpstreams,
+    /// It has not loaded all names or settings yet.
+    Starting,
+    Full,
 }

@@ -10,25 +10,10 @@ use portolan_cluster::MemberStatus;
 use portolan_forward::Resolver;
 use portolan_runtime::clock::now;
 use portolan_runtime::readiness::ReadinessStatus;
-use serde::{Deserialize, Serialize};
 
-use super::report::MemberFacts;
+use super::report::{MemberFacts, ServiceLevel};
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
-
-/// How well a member answers its clients, from worst to best.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum ServiceLevel {
-    #[default]
-    Stopping,
-    NoUpstream,
-    /// The upstreams of some server blocks do not work.
-    SomeUpstreams,
-    /// It has not loaded all names or settings yet.
-    Starting,
-    Full,
-}
 
 /// The interval at which the upstreams are probed while the check is in use.
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);

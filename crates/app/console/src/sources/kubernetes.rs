@@ -6,8 +6,8 @@ use portolan_kubernetes::{KubernetesHandle, KubernetesSourceError};
 use portolan_table::{NameCounts, RecordSourceGroup};
 
 use crate::active::ActiveConfigSnapshot;
-use crate::api::RecordSourceItem;
-use crate::explain::facts::KubernetesFailure;
+use crate::items::RecordSourceItem;
+use crate::text::capitalize;
 
 /// Returns the errors that prevent watching the Kubernetes clusters, without duplicates.
 fn source_errors(layout: &ActiveConfigSnapshot) -> Vec<KubernetesFailure> {
@@ -79,4 +79,38 @@ pub(crate) fn errors_of(handle: &KubernetesHandle) -> impl Iterator<Item = Kuber
             detail,
         }
     })
+}
+
+/// The reason why the objects of a Kubernetes cluster cannot be watched.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct KubernetesFailure {
+    /// The name of the cluster.
+    pub(crate) cluster: String,
+    /// The kind of object that may not be listed; `None` if the API server is unreachable.
+    pub(crate) forbidden: Option<&'static str>,
+    /// A hint for fixing the error, or the missing RBAC rule.
+    pub(crate) detail: String,
+}
+
+impl KubernetesFailure {
+    /// Returns the cause, a sentence that describes it, and a remedy.
+    pub(crate) fn describe(&self) -> (&'static str, String, String) {
+        let Self {
+            cluster,
+            forbidden,
+            detail,
+        } = self;
+        match forbidden {
+            Some(kind) => (
+                "kubernetes_forbidden",
+                format!("Kubernetes ({cluster}) forbids listing {kind}."),
+                format!("Add to the ClusterRole: {detail}"),
+            ),
+            None => (
+                "kubernetes_away",
+                format!("Kubernetes ({cluster}) is unreachable."),
+                format!("{:.280}.", capitalize(detail)),
+            ),
+        }
+    }
 }

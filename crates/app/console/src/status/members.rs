@@ -7,10 +7,9 @@ use portolan_cluster::MemberStatus;
 use portolan_table::change_history::ChangeLogEntry;
 use portolan_table::{MAX_NAME_CHANGES, RecordSource};
 
-use crate::http::list::ListPage;
-use crate::http::parameters;
+use crate::list::ListPage;
 use crate::text::is_forward_name;
-use crate::{Console, ConsoleHandles};
+use crate::{Console, ConsoleHandles, parameters};
 
 impl Console {
     /// Returns the requested page of cluster members.

@@ -7,10 +7,9 @@ use portolan_docker::FailingContainerCheck;
 use portolan_pool::PoolStatus;
 
 use self::item::{AddressPoolItem, PoolHostItem, PoolTargetItem};
-use crate::Console;
 use crate::active::ActiveConfigSnapshot;
-use crate::http::list::ListPage;
-use crate::http::parameters;
+use crate::list::ListPage;
+use crate::{Console, parameters};
 
 impl Console {
     /// Returns the requested page of pools.

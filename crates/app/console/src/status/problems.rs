@@ -1,16 +1,13 @@
 //! Reads the problem registry for `status` and `explain`.
 
-mod cluster;
-pub(crate) mod item;
-
 use portolan_problems::{ActiveProblem, Severity};
 use portolan_proto::Name;
 use portolan_server::QueryTrace;
 use serde::{Deserialize, Serialize};
 
-use self::item::ServerProblemItem;
 use crate::active::ActiveConfigSnapshot;
-use crate::api::ExplanationStep;
+use crate::items::ExplanationStep;
+use crate::items::problem::ServerProblemItem;
 use crate::text::format_timestamp;
 
 /// A problem with the sentences that only authorized users see.
@@ -19,7 +16,7 @@ pub(crate) struct DetailedProblem {
     #[serde(flatten)]
     pub(crate) item: ServerProblemItem,
     #[serde(default)]
-    private_text: String,
+    pub(crate) private_text: String,
 }
 
 /// Returns the current problems of this server, worst first.
@@ -38,7 +35,7 @@ impl DetailedProblem {
         }
     }
 
-    fn into_item(mut self, is_authorized: bool) -> ServerProblemItem {
+    pub(crate) fn into_item(mut self, is_authorized: bool) -> ServerProblemItem {
         if is_authorized && !self.private_text.is_empty() {
             self.item.text = format!("{} {}", self.item.text, self.private_text);
         }
@@ -89,7 +86,7 @@ fn affects(problem: &portolan_problems::Problem, names: &[&Name], reached: &[&st
     is_within && (is_reached || !matches!(problem.plugin, Some("forward" | "cache")))
 }
 
-fn to_api_problem(
+pub(crate) fn to_api_problem(
     ActiveProblem { problem, since }: ActiveProblem,
     redact: fn(&str) -> String,
 ) -> ServerProblemItem {

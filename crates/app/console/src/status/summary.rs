@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::etcd::EtcdSourceItem;
-use super::problems::item::ServerProblemItem;
+use crate::items::problem::ServerProblemItem;
 use crate::text::age::age;
 use crate::text::{count, join_list};
 

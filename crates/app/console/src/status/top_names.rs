@@ -2,8 +2,8 @@
 //! page.
 
 use crate::Console;
-use crate::api::TopQueriedName;
-use crate::http::list::ListPage;
+use crate::items::TopQueriedName;
+use crate::list::ListPage;
 
 impl Console {
     /// Returns the most frequently queried names since sampling was turned on, in descending order.

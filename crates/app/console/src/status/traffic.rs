@@ -12,7 +12,6 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::failures;
 use super::summary::ServerStatus;
 use crate::ConsoleHandles;
-use crate::page::chart::{CHART_POINTS, ChartSample};
 
 /// The sampling interval, chosen so that the ten-minute chart has one sample per point.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(5_357);
@@ -145,3 +144,21 @@ fn sample(totals: &QueryTotals, span: Duration) -> ChartSample {
         rate: all / span.as_secs_f64().max(0.001),
     }
 }
+
+/// The query rate and the share of each outcome in one sampling interval of the chart.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct ChartSample {
+    /// The share of queries that were answered locally, from 0 to 1.
+    pub known: f64,
+    /// The share of queries that were answered from the cache.
+    pub cached: f64,
+    /// The share of queries that were blocked.
+    pub blocked: f64,
+    /// The share of queries that failed.
+    pub failed: f64,
+    /// Queries per second, or in the whole interval for a [`history_chart`].
+    pub rate: f64,
+}
+
+/// The number of points on the time axis, which spans ten minutes.
+pub(crate) const CHART_POINTS: usize = 113;

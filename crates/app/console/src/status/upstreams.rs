@@ -3,11 +3,10 @@
 use portolan_admin::error::UrlParameterError;
 use portolan_forward::UpstreamStatus;
 
-use crate::Console;
 use crate::active::ActiveConfigSnapshot;
-use crate::api::UpstreamItem;
-use crate::http::list::ListPage;
-use crate::http::parameters;
+use crate::items::UpstreamItem;
+use crate::list::ListPage;
+use crate::{Console, parameters};
 
 impl Console {
     /// Returns the requested page of upstreams.

@@ -2,9 +2,9 @@
 
 use askama::Template;
 use portolan_admin::AdminRequest;
+use portolan_admin::url::link;
 use portolan_console::QueryExplanation;
 use portolan_console::page::login::PageRights;
-use portolan_console::page::view::link;
 
 /// The buttons that allow a name, or the link to the login that they need.
 #[derive(Template)]

@@ -4,12 +4,13 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use portolan_console::active::block::format_location;
-use portolan_console::api::{BlockingDetails, QueryExplanation, SecondaryAnswerCause};
 use portolan_console::clients::selection::durable_client;
 use portolan_console::explain::facts::LocalRecordPresence;
 use portolan_console::text::age::age;
 use portolan_console::text::{capitalize, display_name};
-use portolan_console::{Console, ExplainContext};
+use portolan_console::{
+    BlockingDetails, Console, ExplainContext, QueryExplanation, SecondaryAnswerCause,
+};
 use portolan_household::rule::{RuleAction, RuleTime};
 use portolan_household::{Audience, Schedule};
 use portolan_runtime::clock::now;

@@ -2,11 +2,10 @@
 
 use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields::{Fields, Parsed, Switch};
-use portolan_admin::url::local_page;
+use portolan_admin::url::{link, local_page};
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_clients::ClientName;
 use portolan_console::page::notice::{Notice, UndoForm};
-use portolan_console::page::view::link;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use url::Url;

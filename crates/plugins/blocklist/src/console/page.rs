@@ -10,12 +10,13 @@ use std::time::Duration;
 
 use askama::Template;
 use portolan_admin::handler::{get, handler};
+use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 use portolan_clients::{ClientId, ClientName, ClientPattern, MacAddress};
 use portolan_console::Console;
 use portolan_console::clients::selection::known_clients;
 use portolan_console::page::render;
-use portolan_console::page::view::{PageLayout, link};
+use portolan_console::page::view::PageLayout;
 use portolan_console::text::{capitalize, count, grouped};
 use portolan_household::catalog::{CATALOG, CatalogEntry};
 use portolan_household::rule::Rule;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use portolan_admin::fields::{Parsed, Switch};
 use portolan_clients::{ClientName, ClientPattern};
 use portolan_console::clients::selection::name_of_label;
-use portolan_console::http::parameters::name;
+use portolan_console::parameters::name;
 use portolan_console::text::display_name;
 use portolan_household::client::{TypedName, parse_name};
 use portolan_household::expression::Expression;

@@ -8,14 +8,15 @@ use std::sync::Arc;
 
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
+use portolan_console::ActiveConfigSnapshot;
 use portolan_console::backup::{
     Backup, BackupPart, BackupZone, RestoreReport, RestoreStep, invalid_entry,
 };
-use portolan_console::records::editor::domain_name;
+use portolan_console::editor::domain_name;
 use portolan_console::text::{display_name, join_abridged};
-use portolan_console::{ActiveConfigSnapshot, BoxFuture};
 use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rtype};
+use portolan_runtime::BoxFuture;
 use tokio::time::timeout;
 
 use self::parse::SavedNames;

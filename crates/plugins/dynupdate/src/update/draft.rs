@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-use portolan_console::records::editor::{DEFAULT_TTL, EditAction, MAX_TTL, RecordEdit};
+use portolan_console::editor::{DEFAULT_TTL, EditAction, MAX_TTL, RecordEdit};
 use portolan_proto::{Class, Name, ReplyRecord, Rrset, Rtype};
 use portolan_zone::{OtherRrsets, canonical_rdata, is_newer};
 

@@ -1,7 +1,7 @@
 //! The checks of a request that need no records. They run before it is queued, so a request that
 //! fails them never occupies the writer.
 
-use portolan_console::records::editor::{EditAction, MAX_TTL, RecordEdit};
+use portolan_console::editor::{EditAction, MAX_TTL, RecordEdit};
 use portolan_proto::{Class, Name, ReplyRecord, Rrset, Rtype, UpdateMessage};
 use portolan_zone::{is_valid_rdata, type_name};
 

@@ -1,4 +1,4 @@
-use portolan_console::records::editor::{EditAction, VersionCondition};
+use portolan_console::editor::{EditAction, VersionCondition};
 use portolan_corefile::position::{Located, SourcePosition};
 use portolan_proto::Rcode;
 use portolan_zone::{InputFile, MergedZone, OverlayRrsets, Zone};

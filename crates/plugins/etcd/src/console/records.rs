@@ -4,9 +4,9 @@ use std::cell::LazyCell;
 
 use portolan_console::active::ActiveConfigSnapshot;
 use portolan_console::active::block::ActiveServerBlock;
-use portolan_console::api::{RecordItem, RecordProvenance};
 use portolan_console::records::filter::{RecordFilter, RecordPageBuilder};
 use portolan_console::records::hidden::{EARLIER_STAGE, combined, for_any_query};
+use portolan_console::{RecordItem, RecordProvenance};
 use portolan_table::is_reverse;
 use portolan_zone::value_text;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use portolan_console::api::NamePublishExplanation;
+use portolan_console::items::NamePublishExplanation;
 use portolan_console::text::format_timestamp;
 use portolan_proto::Name;
 use schemars::JsonSchema;

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_console::ExplainContext;
-use portolan_console::api::SecondaryAnswerCause;
+use portolan_console::{ExplainContext, SecondaryAnswerCause};
 
 use super::text::counted;
 use crate::{

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
+use portolan_admin::url::link;
 use portolan_console::clients::selection::durable_client;
-use portolan_console::page::view::link;
 use portolan_server::UnlistedCause;
 
 use super::QueryLogConsole;

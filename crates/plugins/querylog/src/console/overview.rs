@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use askama::Template;
 use portolan_admin::error::{RequestError, UrlParameterError};
+use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, fields};
 use portolan_console::OverviewSection;
 use portolan_console::clients::devices::Device;
-use portolan_console::page::chart::{ChartSample, TimeAxis, history_chart};
+use portolan_console::page::chart::{TimeAxis, history_chart};
 use portolan_console::page::render;
-use portolan_console::page::view::{PageLayout, link};
+use portolan_console::page::view::PageLayout;
+use portolan_console::status::traffic::ChartSample;
 use portolan_console::text::age::age;
 use portolan_console::text::grouped;
 use schemars::JsonSchema;

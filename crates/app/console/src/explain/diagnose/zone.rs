@@ -1,10 +1,11 @@
 //! Diagnosis of answers from zones.
 
 use super::{QueryDiagnosis, kind};
-use crate::api::RecordProvenance;
 use crate::explain::facts::{
-    BlockingZoneName, ClientQueryOutcome, LocalRecordPresence, QueryFacts, ZoneFacts, ZoneState,
+    BlockingZoneName, ClientQueryOutcome, LocalRecordPresence, QueryFacts, ZoneFacts,
 };
+use crate::items::RecordProvenance;
+use crate::sources::zones::ZoneState;
 use crate::text::capitalize;
 
 impl QueryFacts {

@@ -16,17 +16,16 @@ use super::rows::{RecordWithProvenance, attributed, name_blocking_wildcard};
 use super::{
     CacheEntryFacts, ClientQueryOutcome, ConfigDirectiveRef, FormerNameSource, LocalRecordPresence,
     QueryFacts, UnservedNameReason, UnservedNameSource, UpstreamFacts, ZoneFacts, kubernetes,
-    split,
+    split, zones,
 };
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::active::inspector::RecordSourceInspector;
-use crate::api::{RecordProvenance, SecondaryAnswerCause};
+use crate::explain::similar::similar_names;
+use crate::items::{RecordProvenance, SecondaryAnswerCause};
 use crate::records::hidden::EARLIER_STAGE;
 use crate::records::owner::owner;
-use crate::records::search::similar_names;
 use crate::records::type_and_value;
-use crate::sources::zones;
 use crate::status::members::is_member_unreachable;
 use crate::status::upstreams::failure;
 use crate::text::{display_name, elapsed_since};

@@ -16,7 +16,7 @@ use super::rows::RecordWithProvenance;
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::active::inspector::RecordSourceInspector;
-use crate::api::RecordProvenance;
+use crate::items::RecordProvenance;
 use crate::scan;
 
 /// The containers, hosts file lines and Traefik routers that mention a name.

@@ -7,7 +7,7 @@ use portolan_table::{RecordServingStatus, TableLayerId};
 use super::BlockingZoneName;
 use crate::ConsoleHandles;
 use crate::active::block::ActiveServerBlock;
-use crate::api::RecordProvenance;
+use crate::items::RecordProvenance;
 use crate::records::hidden::TableRecordsOfName;
 use crate::records::owner::owner;
 use crate::text::display_name;

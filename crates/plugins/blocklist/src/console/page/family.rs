@@ -1,9 +1,10 @@
 //! The start of the overview: who is offline until when, and the pause.
 
 use askama::Template;
+use portolan_admin::url::link;
 use portolan_console::OverviewLead;
 use portolan_console::page::render;
-use portolan_console::page::view::{PageLayout, link};
+use portolan_console::page::view::PageLayout;
 use portolan_household::Audience;
 use portolan_household::group::default_name;
 

@@ -1,9 +1,10 @@
 //! The groups above the list of clients, and the page of one group.
 
 use askama::Template;
+use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::page::render;
-use portolan_console::page::view::{PageLayout, link};
+use portolan_console::page::view::PageLayout;
 use portolan_console::text::{count, grouped};
 use portolan_household::Audience;
 use portolan_household::group::DEFAULT_GROUP;

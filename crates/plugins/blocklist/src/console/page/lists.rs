@@ -1,9 +1,10 @@
 //! The page that adds a list, and the page of one list.
 
 use askama::Template;
+use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::page::render;
-use portolan_console::page::view::{PageLayout, link};
+use portolan_console::page::view::PageLayout;
 use portolan_console::text::grouped;
 use portolan_household::catalog::{CATALOG, CatalogEntry};
 

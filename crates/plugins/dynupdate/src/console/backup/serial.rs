@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use portolan_admin::error::RequestError;
-use portolan_console::BoxFuture;
 use portolan_console::backup::{Backup, BackupZone, RestoreStep};
 use portolan_proto::Name;
+use portolan_runtime::BoxFuture;
 use portolan_runtime::clock::{unix_seconds, wall_time};
 use portolan_server::OtherZoneSources;
 use portolan_zone::{newest, seconds_since_2026};

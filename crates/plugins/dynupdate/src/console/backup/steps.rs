@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use portolan_admin::error::RequestError;
-use portolan_console::BoxFuture;
 use portolan_console::backup::{BackupZone, RestoreStep, invalid_entry};
+use portolan_runtime::BoxFuture;
 
 use super::parse::SavedNames;
 use crate::console::zones::ListedDynamicZone;

@@ -7,10 +7,7 @@ use std::time::Duration;
 use portolan_state::{MemberFailure, MemberFailureReason, MemberRequest};
 
 use crate::Console;
-use crate::text::join_abridged;
-
-/// The number of members that a sentence names.
-pub const MAX_NAMED_MEMBERS: usize = 5;
+use crate::text::{MAX_NAMED_MEMBERS, join_abridged};
 
 /// The time that a request and its reply may travel. Behind a firewall, each waits for 500 ms before it
 /// is sent in datagrams.

@@ -1,8 +1,8 @@
 //! Merges the problems of all members into one list.
 
-use super::item::ServerProblemItem;
-use super::{own, to_api_problem};
+use crate::items::problem::ServerProblemItem;
 use crate::reports::report::MemberReport;
+use crate::status::problems::{own, to_api_problem};
 use crate::text::join_abridged;
 use crate::{Console, MAX_NAMED_MEMBERS};
 

@@ -3,13 +3,13 @@
 use askama::Template;
 use portolan_admin::AdminRequest;
 use portolan_admin::fields::read_or_default;
+use portolan_admin::url::link;
 use serde::Deserialize;
 
 use super::items::value_id;
 use super::shorthand::obvious_domain;
 use crate::page::login::PageRights;
 use crate::page::render;
-use crate::page::view::link;
 use crate::{Console, RecordItem};
 
 /// The HTML that makes the list of records editable.

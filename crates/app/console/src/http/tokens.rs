@@ -8,13 +8,13 @@ use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, 
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{TokenChange, TokenItem};
 use crate::Console;
-use crate::http::parameters::paginated;
 use crate::page::notice::Notice;
 use crate::page::render;
 use crate::page::view::PageLayout;
+use crate::parameters::paginated;
 use crate::text::capitalize;
+use crate::tokens::{TokenChange, TokenItem};
 
 #[derive(Template)]
 #[template(path = "tokens.html")]

@@ -6,22 +6,21 @@
 mod change;
 mod custom;
 mod edit;
-mod form;
+pub(crate) mod form;
 mod input;
 mod items;
 mod operations;
 mod page;
 mod requests;
-mod rrset;
+pub(crate) mod rrset;
 mod shorthand;
-mod zone;
+pub(crate) mod zone;
 
 use portolan_admin::error::RequestError;
 use portolan_admin::handler::{get, handler};
 use portolan_admin::{AdminRoute, RouteMethod};
 
 pub use self::edit::{EditAction, RecordEdit, VersionCondition};
-pub(crate) use self::form::{RecordControls, RecordEditor};
 pub use self::input::{DEFAULT_TTL, MAX_TTL, domain_name};
 pub use self::items::{
     DynamicRrsetItem, RecordChangeReport, describe_change, exact_value, value_texts,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use askama::Template;
 use parking_lot::Mutex;
-use portolan_admin::error::RequestError;
+use portolan_admin::error::{RequestError, failure};
 use portolan_admin::fields::{Fields, expect_none, read_or_default};
 use portolan_admin::handler::{handler, respond};
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod};
@@ -13,8 +13,10 @@ use portolan_runtime::clock::wall_time;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{ConvertedBackup, MAX_FILE_BYTES, RestoreReport, failure};
 use crate::Console;
+use crate::backup::file::MAX_FILE_BYTES;
+use crate::backup::part::ConvertedBackup;
+use crate::backup::report::RestoreReport;
 use crate::page::render;
 use crate::page::view::PageLayout;
 use crate::text::{capitalize, format_timestamp};

@@ -1,9 +1,12 @@
 //! The JSON types of the API. Fields are only ever added.
 
+mod phrases;
+pub(crate) mod problem;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::status::problems::item::ServerProblemItem;
+use self::problem::ServerProblemItem;
 
 /// The explanation of a query's answer, as returned by the API and `portolan explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -2,6 +2,7 @@
 
 use askama::Template;
 use portolan_admin::error::{RequestError, UrlParameterError};
+use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_proto::Rtype;
 use portolan_zone::{type_name, value_text};
@@ -16,7 +17,7 @@ use crate::active::ActiveConfigSnapshot;
 use crate::page::login::PageRights;
 use crate::page::notice::{Notice, UndoForm};
 use crate::page::render;
-use crate::page::view::{PageLayout, link};
+use crate::page::view::PageLayout;
 use crate::text::shell::shell_word;
 use crate::text::{display_name, join_abridged};
 

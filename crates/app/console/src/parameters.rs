@@ -7,36 +7,15 @@ use std::str::FromStr;
 use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields;
 use portolan_admin::fields::{Fields, Parsed};
-use portolan_clients::{ClientName, ClientPattern};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::rtype_of;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use url::Url;
 
-use super::list::{ListPage, PageRequest};
-use crate::clients::selection::name_of_label;
+use crate::explain::query::{ExplainClientParam, ExplainQueryParams};
+use crate::list::{ListPage, PageRequest};
 use crate::records::filter::RecordFilter;
-
-/// The parameters of an `explain` request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ExplainQueryParams {
-    pub(crate) name: Name,
-    pub(crate) rtype: Rtype,
-    /// The client to simulate, or `None` for the requester.
-    pub(crate) client: Option<ExplainClientParam>,
-    /// The listener as the user typed it, or `None` for the first listener.
-    pub(crate) to: Option<String>,
-    /// Whether to query the upstreams as well.
-    pub(crate) resolve: bool,
-}
-
-/// The `client` parameter of an `explain` request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ExplainClientParam {
-    Address(IpAddr),
-    Name(ClientName),
-}
 
 /// The parameters that select a page of a list, whose cursor is a `C`. They are described by
 /// [`crate::Operation::paginated`].
@@ -194,21 +173,6 @@ pub(crate) fn explain_params(query: &str) -> Result<ExplainQueryParams, UrlParam
         to: given.to,
         resolve: given.resolve,
     })
-}
-
-impl FromStr for ExplainClientParam {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        if let Ok(address) = text.parse() {
-            return Ok(Self::Address(address));
-        }
-        let is_name = matches!(text.parse(), Ok(ClientPattern::Name(_)));
-        let name = ClientName::parse(text).filter(|_| is_name);
-        name.or_else(|| name_of_label(text))
-            .map(Self::Name)
-            .ok_or_else(|| format!("{text:?} is not an IP address or a client name"))
-    }
 }
 
 /// Parses a name and returns it with its default query type. An IP address yields its reverse name,

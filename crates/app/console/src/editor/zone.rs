@@ -3,10 +3,11 @@
 use portolan_admin::error::RequestError;
 use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rtype};
+use portolan_runtime::BoxFuture;
 
 use super::{DynamicRrset, DynamicRrsetItem, RecordChangeReport, RecordEdit};
 use crate::text::{display_name, join_abridged};
-use crate::{ActiveConfigSnapshot, BoxFuture, Console};
+use crate::{ActiveConfigSnapshot, Console};
 
 /// A zone whose RRsets can be changed at run time.
 pub trait EditableZone: Send + Sync {

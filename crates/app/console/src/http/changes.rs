@@ -1,14 +1,11 @@
 //! The API's list of recently added and removed names.
 
 use portolan_admin::error::UrlParameterError;
-use portolan_table::change_history::ChangeLogEntry;
 
-use super::owner::owner;
-use crate::Console;
-use crate::api::NameChangeItem;
-use crate::http::list::ListPage;
-use crate::http::parameters;
-use crate::text::format_timestamp;
+use crate::items::NameChangeItem;
+use crate::list::ListPage;
+use crate::records::owner::change_item;
+use crate::{Console, parameters};
 
 impl Console {
     /// Returns the requested page of recently added and removed names, newest first.
@@ -26,21 +23,5 @@ impl Console {
             .map(|entry| change_item(entry, &host))
             .collect();
         Ok(ListPage { items, total, next })
-    }
-}
-
-/// Converts a change log entry to its API form. `host` is the name of this host.
-pub(crate) fn change_item(entry: &ChangeLogEntry, host: &str) -> NameChangeItem {
-    NameChangeItem {
-        id: entry.id,
-        time: format_timestamp(entry.time),
-        change: if entry.change.is_added {
-            "came"
-        } else {
-            "went"
-        }
-        .to_owned(),
-        name: entry.change.name.to_string(),
-        owner: owner(&entry.change.source, host),
     }
 }

@@ -1,0 +1,44 @@
+//! The query that is to be explained.
+
+use std::net::IpAddr;
+use std::str::FromStr;
+
+use portolan_clients::{ClientName, ClientPattern};
+use portolan_proto::{Name, Rtype};
+
+use crate::clients::selection::name_of_label;
+
+/// The parameters of an `explain` request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ExplainQueryParams {
+    pub(crate) name: Name,
+    pub(crate) rtype: Rtype,
+    /// The client to simulate, or `None` for the requester.
+    pub(crate) client: Option<ExplainClientParam>,
+    /// The listener as the user typed it, or `None` for the first listener.
+    pub(crate) to: Option<String>,
+    /// Whether to query the upstreams as well.
+    pub(crate) resolve: bool,
+}
+
+/// The `client` parameter of an `explain` request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ExplainClientParam {
+    Address(IpAddr),
+    Name(ClientName),
+}
+
+impl FromStr for ExplainClientParam {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if let Ok(address) = text.parse() {
+            return Ok(Self::Address(address));
+        }
+        let is_name = matches!(text.parse(), Ok(ClientPattern::Name(_)));
+        let name = ClientName::parse(text).filter(|_| is_name);
+        name.or_else(|| name_of_label(text))
+            .map(Self::Name)
+            .ok_or_else(|| format!("{text:?} is not an IP address or a client name"))
+    }
+}

@@ -1,0 +1,132 @@
+//! The API's list of name sources: Docker engines, files and the configuration. Cluster members
+//! have their own list.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portolan_admin::error::UrlParameterError;
+use portolan_table::{NameCounts, RecordSourceGroup};
+
+use crate::items::RecordSourceItem;
+use crate::list::ListPage;
+use crate::sources::{kubernetes, zones};
+use crate::text::format_timestamp;
+use crate::{Console, parameters, scan};
+
+/// The kind and name that identify a source.
+type RecordSourceKey = (&'static str, Arc<str>);
+
+impl Console {
+    /// Returns the requested page of the API's list of record sources.
+    pub(crate) async fn sources(
+        &self,
+        query: &str,
+    ) -> Result<ListPage<RecordSourceItem>, UrlParameterError> {
+        let page = parameters::pagination(query)?;
+        let (name_counts, _) = self.0.builder.counts().await;
+        let mut items = self.all_sources(&name_counts);
+        let layout = Arc::clone(&self.0.active_config.load());
+        let zones = scan::run(move || zones::sources(&layout));
+        items.extend(zones.await.unwrap_or_default());
+        let list = ListPage::paginate(items, &page, |source| {
+            format!("{} {}", source.kind, source.name)
+        });
+        list.ok_or_else(parameters::stale_cursor)
+    }
+
+    /// Returns all sources except zones: engines first, then files and the configuration itself.
+    pub(crate) fn all_sources(&self, name_counts: &NameCounts) -> Vec<RecordSourceItem> {
+        let layout = self.0.active_config.load();
+        let mut names = names_by_source(name_counts);
+        let mut items: Vec<RecordSourceItem> = Vec::new();
+        for engine in layout.engines() {
+            let unreachable_since = *engine.unreachable_since.borrow();
+            let name = engine.name.to_string();
+            if items.iter().any(|item| item.name == name) {
+                continue;
+            }
+            items.push(RecordSourceItem {
+                kind: DOCKER.to_owned(),
+                state: if unreachable_since.is_some() {
+                    "away"
+                } else {
+                    "connected"
+                }
+                .to_owned(),
+                names: names
+                    .remove(&(DOCKER, Arc::clone(&engine.name)))
+                    .unwrap_or(0),
+                since: unreachable_since.map(format_timestamp),
+                problem: unreachable_since.map(|_| "does not answer".to_owned()),
+                name,
+            });
+        }
+        items.extend(kubernetes::sources(&layout, name_counts));
+        items.extend(
+            self.0
+                .plugins
+                .iter()
+                .flat_map(|plugin| plugin.sources(&layout)),
+        );
+        // The containers of an engine that is no longer watched are about to be removed.
+        names.retain(|(kind, _), _| *kind != DOCKER);
+        // Also list files that provide no names.
+        let [bad_lines] = &self.series(&[BAD_LINES]);
+        for (file, _) in bad_lines {
+            if file != INLINE {
+                names.entry(("hosts", file.as_str().into())).or_insert(0);
+            }
+        }
+        let broken = layout.broken_files();
+        for file in &broken {
+            names.entry(("traefik", Arc::clone(file))).or_insert(0);
+        }
+        items.extend(names.into_iter().map(|((kind, name), names)| {
+            let file = if kind == "config" { INLINE } else { &*name };
+            let mut bad = bad_lines
+                .iter()
+                .filter(|(it, lines)| it == file && *lines > 0);
+            let bad = bad.next().map(|(_, lines)| match lines {
+                1 => "1 invalid line is ignored".to_owned(),
+                _ => format!("{lines} invalid lines are ignored"),
+            });
+            RecordSourceItem {
+                kind: kind.to_owned(),
+                name: name.to_string(),
+                state: "read".to_owned(),
+                names,
+                since: None,
+                problem: bad
+                    .or_else(|| broken.contains(&name).then(|| "cannot be read".to_owned())),
+            }
+        }));
+        items
+    }
+}
+
+/// Counts the names of each local source. Cluster members and Kubernetes clusters are left out.
+fn names_by_source(name_counts: &NameCounts) -> BTreeMap<RecordSourceKey, usize> {
+    let mut names: BTreeMap<RecordSourceKey, usize> = BTreeMap::new();
+    for (origin, count) in &name_counts.origins {
+        let key = match origin {
+            RecordSourceGroup::Engine(endpoint) => (DOCKER, Arc::clone(endpoint)),
+            RecordSourceGroup::HostsFile(path) => ("hosts", Arc::clone(path)),
+            RecordSourceGroup::TraefikFile(path) => ("traefik", Arc::clone(path)),
+            RecordSourceGroup::Member(_) | RecordSourceGroup::Kubernetes(_) => continue,
+            RecordSourceGroup::Inline => ("config", "the configuration".into()),
+            RecordSourceGroup::Custom => ("custom", "the custom records".into()),
+        };
+        *names.entry(key).or_default() += count;
+    }
+    names
+}
+
+/// The source kind of Docker engines.
+const DOCKER: &str = "docker";
+
+/// The metric that counts the ignored lines of each hosts file.
+pub(crate) const BAD_LINES: &str = "portolan_hosts_bad_lines";
+
+/// The value of the file label in the `BAD_LINES` metric for hosts entries that are written in the
+/// configuration itself.
+const INLINE: &str = "inline";
