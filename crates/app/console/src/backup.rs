@@ -5,7 +5,7 @@
 
 mod custom_records;
 pub(crate) mod file;
-pub(crate) mod part;
+pub mod part;
 pub(crate) mod report;
 mod restore;
 mod settings;
@@ -108,6 +108,7 @@ impl Console {
         let mut parts = Vec::from_iter(
             self.0
                 .plugins
+                .backup
                 .iter()
                 .filter_map(|it| it.backup_part(&config)),
         );

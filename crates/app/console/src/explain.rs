@@ -3,6 +3,7 @@
 mod client;
 mod diagnose;
 pub mod facts;
+pub mod plugin;
 mod pools;
 pub(crate) mod query;
 pub(crate) mod signing;
@@ -18,9 +19,9 @@ use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResul
 use self::client::SimulatedClient;
 use self::diagnose::diagnose;
 use self::facts::collect::CollectedQueryFacts;
+use self::plugin::ExplainContext;
 use self::query::ExplainQueryParams;
 use crate::items::{ExplainedQuery, QueryExplanation};
-use crate::plugin::ExplainContext;
 use crate::status::problems;
 use crate::{Console, SecondaryAnswerCause, parameters};
 
@@ -97,7 +98,7 @@ impl Console {
             is_authorized: request.identity.author().is_some(),
             has_chosen_client: params.client.is_some(),
         };
-        for plugin in &self.0.plugins {
+        for plugin in &self.0.plugins.explain {
             plugin.explain(&mut explanation, &query).await;
         }
         Ok(match self.required_tsig_location(&trace, &trace_request) {

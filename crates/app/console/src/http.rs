@@ -33,7 +33,14 @@ impl Console {
         routes.extend(self.backup_routes());
         routes.extend(self.household_routes());
         routes.extend(self.editor_routes());
-        routes.extend(self.0.plugins.iter().flat_map(|plugin| plugin.routes(self)));
+        routes.extend(
+            self.0
+                .plugins
+                .pages
+                .routes
+                .iter()
+                .flat_map(|plugin| plugin.routes(self)),
+        );
         routes
     }
 

@@ -42,7 +42,7 @@ pub mod parameters;
 pub mod password;
 mod plugin;
 pub mod records;
-mod reports;
+pub mod reports;
 pub mod scan;
 pub mod sources;
 pub mod status;
@@ -71,6 +71,7 @@ pub use self::active::inspector::{
 pub use self::active::states::PluginStates;
 pub use self::active::{ActiveConfig, ActiveConfigSnapshot};
 pub use self::clients::ClientItem;
+pub use self::explain::plugin::ExplainContext;
 pub use self::household::{DismissalReport, this_moment};
 pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path};
 pub use self::http::wan::{wan_page_route, wan_raw_route};
@@ -83,8 +84,9 @@ pub use self::list::ListPage;
 pub use self::openapi::Operation;
 use self::page::notice::PendingNotices;
 pub use self::plugin::{
-    ClientSections, ConsolePlugin, ExplainContext, OverviewLead, OverviewSection, PageLink,
-    PluginEvents,
+    ClientPagePlugin, ClientSections, ConsolePlugin, ControlsPlugin, EventPlugin, OverviewLead,
+    OverviewPlugin, OverviewSection, PageLink, PagePlugins, PluginEvents, PluginRegistry,
+    RoutePlugin,
 };
 pub use self::reports::MemberReports;
 pub use self::reports::confirm::ChangedSetting;
@@ -127,7 +129,7 @@ pub struct ConsoleHandles {
     /// The results of submitted forms, until the next page shows them.
     pub notices: PendingNotices,
     /// The parts that plugins add, in the order of their list.
-    pub plugins: Vec<Arc<dyn ConsolePlugin>>,
+    pub plugins: PluginRegistry,
     /// The response caches, for flush requests.
     pub caches: ActiveCaches,
     /// The running `pool` directives, whose answers follow health checks.

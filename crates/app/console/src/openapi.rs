@@ -166,7 +166,13 @@ impl Operation {
 
 impl Console {
     fn operations(&self) -> Vec<Operation> {
-        let of_plugins = self.0.plugins.iter().flat_map(|plugin| plugin.operations());
+        let of_plugins = self
+            .0
+            .plugins
+            .pages
+            .routes
+            .iter()
+            .flat_map(|plugin| plugin.operations());
         built_in::operations()
             .into_iter()
             .chain(editor::operations())

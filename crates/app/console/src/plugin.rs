@@ -7,27 +7,69 @@ use portolan_admin::error::RequestError;
 use portolan_admin::{AdminRequest, AdminRoute, ServerSentEvent};
 use portolan_clients::ClientIdentity;
 use portolan_runtime::BoxFuture;
-use portolan_server::{QueryTrace, QueryTraceRequest};
 use tokio::sync::mpsc;
 
-use crate::active::ActiveConfigSnapshot;
-use crate::active::block::ActiveServerBlock;
-use crate::backup::{BackupPart, ConvertedBackup};
-use crate::clients::devices::{ActivityReport, Device};
-use crate::explain::facts::collect::CollectedQueryFacts;
-use crate::items::{QueryExplanation, RecordSourceItem};
+use crate::backup::part::{BackupConverter, BackupPlugin};
+use crate::clients::devices::{ActivityPlugin, Device};
+use crate::editor::zone::EditableZones;
+use crate::explain::plugin::ExplainPlugin;
+use crate::items::QueryExplanation;
 use crate::page::view::PageLayout;
 use crate::records::PluginRecords;
+use crate::reports::report::BlockingPlugin;
+use crate::status::StatusPlugin;
 use crate::status::summary::ServerStatus;
-use crate::{BlockingReport, Console, Operation};
+use crate::{Console, Operation};
 
-/// The part of a plugin that the console calls. Each method does nothing by default. Those that
-/// return HTML must escape their input, which a template does.
-pub trait ConsolePlugin: Send + Sync {
+/// A plugin that extends the console or the jobs behind it.
+pub trait ConsolePlugin {
+    /// Adds the plugin to the list of each trait that it implements.
+    fn register(self: Arc<Self>, plugins: &mut PluginRegistry);
+}
+
+/// The plugins by job. The daemon hands each job its list.
+#[derive(Default)]
+pub struct PluginRegistry {
+    /// The plugins of the console itself.
+    pub pages: PagePlugins,
+    /// The plugins that keep records outside the record table.
+    pub records: Vec<Arc<dyn PluginRecords>>,
+    /// The plugins that have zones for the record editor.
+    pub zones: Vec<Arc<dyn EditableZones>>,
+    /// The plugins that add to explanations.
+    pub explain: Vec<Arc<dyn ExplainPlugin>>,
+    /// The plugins that add to the status.
+    pub status: Vec<Arc<dyn StatusPlugin>>,
+    /// The plugins that count the queries of clients.
+    pub activity: Vec<Arc<dyn ActivityPlugin>>,
+    /// The plugins that block names, which the members compare.
+    pub blocking: Vec<Arc<dyn BlockingPlugin>>,
+    /// The plugins that take part in backups.
+    pub backup: Vec<Arc<dyn BackupPlugin>>,
+    /// The plugins that read the files of other DNS servers.
+    pub converters: Vec<Arc<dyn BackupConverter>>,
+}
+
+/// The plugins that add pages and routes. A method that returns HTML must escape its input, which a
+/// template does.
+#[derive(Default)]
+pub struct PagePlugins {
+    /// The plugins that have pages or routes of the API.
+    pub routes: Vec<Arc<dyn RoutePlugin>>,
+    /// The plugins that add their controls to pages other than their own.
+    pub controls: Vec<Arc<dyn ControlsPlugin>>,
+    /// The plugins that add to the overview.
+    pub overview: Vec<Arc<dyn OverviewPlugin>>,
+    /// The plugins that add to the pages about clients.
+    pub clients: Vec<Arc<dyn ClientPagePlugin>>,
+    /// The plugins that add to the event stream.
+    pub events: Vec<Arc<dyn EventPlugin>>,
+}
+
+/// A plugin that has pages or routes of the API.
+pub trait RoutePlugin: Send + Sync {
     /// Returns the routes of the plugin's pages and of its API.
-    fn routes(&self, _console: &Console) -> Vec<AdminRoute> {
-        Vec::new()
-    }
+    fn routes(&self, console: &Console) -> Vec<AdminRoute>;
 
     /// Describes the routes of the API for `openapi.json`.
     fn operations(&self) -> Vec<Operation> {
@@ -38,12 +80,23 @@ pub trait ConsolePlugin: Send + Sync {
     fn link(&self) -> Option<PageLink> {
         None
     }
+}
 
+/// A plugin that adds its controls to pages other than its own.
+pub trait ControlsPlugin: Send + Sync {
     /// Returns the HTML of notices for the top of a page, such as one about a pause.
-    fn banners(&self, _: &Console, _frame: &PageLayout) -> Option<String> {
-        None
-    }
+    fn banners(&self, console: &Console, frame: &PageLayout) -> Option<String>;
 
+    /// Returns the HTML of buttons for the page of an explanation.
+    fn explain_actions(
+        &self,
+        explanation: &QueryExplanation,
+        request: &AdminRequest,
+    ) -> Option<String>;
+}
+
+/// A plugin that adds to the overview.
+pub trait OverviewPlugin: Send + Sync {
     /// Returns what the overview starts with, in place of the state of the server.
     fn overview_lead(&self, _frame: &PageLayout) -> Option<OverviewLead> {
         None
@@ -58,10 +111,22 @@ pub trait ConsolePlugin: Send + Sync {
         Box::pin(ready(None))
     }
 
-    /// Returns the clients of all members in the last `hours`, if the plugin counts queries.
-    fn client_activity(&self, _hours: usize) -> BoxFuture<'_, Option<ActivityReport>> {
-        Box::pin(ready(None))
+    /// Returns the HTML of a section of the home page.
+    fn home_section(&self, _status: &ServerStatus) -> Option<String> {
+        None
     }
+}
+
+/// A plugin that adds to the pages about clients.
+pub trait ClientPagePlugin: Send + Sync {
+    /// Adds to the page of one client. The viewer is authorized.
+    fn client_sections<'a>(
+        &'a self,
+        console: &'a Console,
+        frame: &'a PageLayout,
+        device: &'a Device,
+        sections: &'a mut ClientSections,
+    ) -> BoxFuture<'a, ()>;
 
     /// Returns the group of a client, with its state if that is unusual.
     fn client_group(&self, _client: &ClientIdentity) -> Option<String> {
@@ -72,80 +137,16 @@ pub trait ConsolePlugin: Send + Sync {
     fn clients_section(&self, _frame: &PageLayout) -> Option<String> {
         None
     }
+}
 
-    /// Adds to the page of one client. The viewer is authorized.
-    fn client_sections<'a>(
-        &'a self,
-        _: &'a Console,
-        _frame: &'a PageLayout,
-        _device: &'a Device,
-        _sections: &'a mut ClientSections,
-    ) -> BoxFuture<'a, ()> {
-        Box::pin(ready(()))
-    }
-
-    /// Adds the plugin's step and causes to an explanation.
-    fn explain<'a>(
-        &'a self,
-        _explanation: &'a mut QueryExplanation,
-        _query: &'a ExplainContext<'a>,
-    ) -> BoxFuture<'a, ()> {
-        Box::pin(ready(()))
-    }
-
-    /// Returns the HTML of buttons for the page of an explanation.
-    fn explain_actions(&self, _: &QueryExplanation, _: &AdminRequest) -> Option<String> {
-        None
-    }
-
-    /// Fills in the plugin's fields of the status.
-    fn fill_status(&self, _status: &mut ServerStatus, _config: &ActiveConfigSnapshot) {}
-
-    /// Returns the state of blocking for the other members, if the plugin blocks names. This runs often,
-    /// and on the cluster's thread.
-    fn blocking_report(&self) -> Option<BlockingReport> {
-        None
-    }
-
-    /// Waits until queries use the current settings, and with `awaits_lists` also for new lists.
-    fn apply_settings(&self, _awaits_lists: bool) -> BoxFuture<'_, ()> {
-        Box::pin(ready(()))
-    }
-
-    /// Returns the HTML of a section of the home page.
-    fn home_section(&self, _status: &ServerStatus) -> Option<String> {
-        None
-    }
-
-    /// Returns the plugin's entries in the list of sources.
-    fn sources(&self, _config: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
-        Vec::new()
-    }
-
-    /// Returns the records that the plugin keeps outside the record table.
-    fn records(&self) -> Option<&dyn PluginRecords> {
-        None
-    }
-
-    /// Returns the plugin's part in a backup or a restore.
-    fn backup_part(&self, _config: &Arc<ActiveConfigSnapshot>) -> Option<Box<dyn BackupPart>> {
-        None
-    }
-
-    /// Converts a file of another DNS server for a restore, or returns `None` if it is not of a
-    /// kind that the plugin reads. This may block.
-    fn convert_backup(&self, _file: &[u8]) -> Option<Result<ConvertedBackup, String>> {
-        None
-    }
-
+/// A plugin that adds to the event stream.
+pub trait EventPlugin: Send + Sync {
     /// Offers a subscriber of the event stream the plugin's kind of event, to be sent to `events`.
     fn events<'a>(
         &'a self,
-        _request: &'a AdminRequest,
-        _events: &'a mpsc::Sender<ServerSentEvent>,
-    ) -> Option<PluginEvents<'a>> {
-        None
-    }
+        request: &'a AdminRequest,
+        events: &'a mpsc::Sender<ServerSentEvent>,
+    ) -> Option<PluginEvents<'a>>;
 }
 
 /// A kind of event that a plugin adds to the event stream on request.
@@ -185,29 +186,6 @@ pub struct ClientSections {
     pub activity: String,
     /// The client's settings.
     pub settings: String,
-}
-
-/// Everything that is known about a query that is being explained.
-pub struct ExplainContext<'a> {
-    /// The console.
-    pub console: &'a Console,
-    /// The simulated query.
-    pub request: &'a QueryTraceRequest,
-    /// Its path through the server.
-    pub trace: &'a QueryTrace,
-    /// The facts about its name.
-    pub collected: &'a CollectedQueryFacts,
-    /// Whether the reader may see data about clients.
-    pub is_authorized: bool,
-    /// Whether the reader asked about a particular client.
-    pub has_chosen_client: bool,
-}
-
-impl ExplainContext<'_> {
-    /// Returns the server block that handles the query.
-    pub fn block(&self) -> Option<&ActiveServerBlock> {
-        self.collected.layout.block(self.trace.block.as_ref()?)
-    }
 }
 
 /// The start of the overview.

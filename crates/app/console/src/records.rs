@@ -8,6 +8,7 @@ pub(crate) mod search;
 pub(crate) mod unreachable;
 mod zones;
 
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use portolan_admin::error::RequestError;
@@ -58,7 +59,7 @@ impl Console {
         let started = millis(Some(self.0.started));
         let layout = self.0.active_config.load();
         let (loaded, zones) = (millis(layout.loaded), ZoneRecords::new(&layout).digest());
-        let plugins = self.plugin_records();
+        let plugins = self.0.plugins.records.iter().map(Arc::as_ref);
         let zones = plugins.fold(zones, |digest, plugin| digest ^ plugin.digest(&layout));
         format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
@@ -73,7 +74,7 @@ impl Console {
         let snapshot = self.0.server.table().load_full();
         let console = self.clone();
         let page = scan::run(move || {
-            let plugins = Vec::from_iter(console.plugin_records());
+            let plugins = Vec::from_iter(console.0.plugins.records.iter().map(Arc::as_ref));
             build_page(&listing, &snapshot, &filter, &layout, &plugins, &host)
         });
         // The task is not expected to fail.

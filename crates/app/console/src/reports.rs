@@ -9,7 +9,7 @@ mod differences;
 mod exchange;
 mod problems;
 mod reachability;
-pub(crate) mod report;
+pub mod report;
 pub(crate) mod requests;
 mod serving;
 

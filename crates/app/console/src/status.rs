@@ -26,8 +26,21 @@ use self::summary::{ServerStatus, ServerStatusOverview};
 use self::traffic::TrafficHistory;
 use self::upstreams::upstreams;
 use crate::Console;
+use crate::active::ActiveConfigSnapshot;
+use crate::items::RecordSourceItem;
 use crate::sources::kubernetes;
 use crate::text::{elapsed_since, format_timestamp};
+
+/// A plugin that adds to the status.
+pub trait StatusPlugin: Send + Sync {
+    /// Fills in the plugin's fields of the status.
+    fn fill_status(&self, status: &mut ServerStatus, config: &ActiveConfigSnapshot);
+
+    /// Returns the plugin's entries in the list of sources.
+    fn sources(&self, _config: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
+        Vec::new()
+    }
+}
 
 impl Console {
     /// Returns the server's current status, as anyone may see it.
@@ -65,7 +78,7 @@ impl Console {
         let sum = |series: &[(String, u64)]| series.iter().map(|(_, value)| value).sum();
         let unanswered = || upstreams.iter().filter(|it| it.round_trip.is_none());
         let mut status = ServerStatus::default();
-        for plugin in &handles.plugins {
+        for plugin in &handles.plugins.status {
             plugin.fill_status(&mut status, &layout);
         }
         status.offline.retain(|_| is_authorized);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portolan_console::page::notice::PendingNotices;
-use portolan_console::{Console, ConsoleHandles, MemberReports, TrafficHistory};
+use portolan_console::{Console, ConsoleHandles, MemberReports, PluginRegistry, TrafficHistory};
 use portolan_runtime::clock::wall_time;
 use portolan_runtime::readiness::Readiness;
 use portolan_telemetry::metrics::MetricsRegistry;
@@ -16,6 +16,10 @@ pub(crate) fn start(
     metrics: &MetricsRegistry,
     readiness: &Readiness,
 ) -> Console {
+    let mut plugins = PluginRegistry::default();
+    for plugin in services.plugins.consoles() {
+        plugin.register(&mut plugins);
+    }
     Console::new(ConsoleHandles {
         server: Arc::clone(&services.server),
         builder: services.sources.builder.clone(),
@@ -29,7 +33,7 @@ pub(crate) fn start(
         reports: MemberReports::default(),
         failed_names: Arc::clone(&services.failed_names),
         notices: PendingNotices::default(),
-        plugins: services.plugins.consoles(),
+        plugins,
         caches: services.caches.clone(),
         pools: services.sources.pools.clone(),
         wan: services.sources.wan.clone(),

@@ -17,7 +17,7 @@ use portolan_admin::RouteMethod::{self, Delete, Get, Patch, Post, Put};
 use portolan_admin::handler::handler;
 use portolan_admin::{AdminResponse, AdminRoute};
 use portolan_cli::PluginDefinition;
-use portolan_console::{Console, ConsolePlugin};
+use portolan_console::{Console, ConsolePlugin, PluginRegistry, RoutePlugin};
 use serde_json::{Value, json};
 
 use self::api::{ApiClient, ApiError, ApiResult};
@@ -29,6 +29,12 @@ pub const DEFINITION: PluginDefinition = PluginDefinition::without_directive::<A
 struct AdGuardApi;
 
 impl ConsolePlugin for AdGuardApi {
+    fn register(self: Arc<Self>, plugins: &mut PluginRegistry) {
+        plugins.pages.routes.push(self);
+    }
+}
+
+impl RoutePlugin for AdGuardApi {
     fn routes(&self, console: &Console) -> Vec<AdminRoute> {
         // The console is still collecting its routes, so they are read at the first request.
         let routes = Arc::new(OnceLock::new());

@@ -24,13 +24,18 @@ use portolan_admin::handler::{get, handler, respond};
 use portolan_admin::{AdminRequest, AdminRoute, NamedTokenAccess, RouteMethod};
 use portolan_clients::ClientIdentity;
 use portolan_console::backup::BackupPart;
+use portolan_console::backup::part::BackupPlugin;
 use portolan_console::clients::devices::Device;
+use portolan_console::explain::plugin::ExplainPlugin;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
 use portolan_console::parameters::paginated;
+use portolan_console::reports::report::BlockingPlugin;
+use portolan_console::status::StatusPlugin;
 use portolan_console::{
-    ActiveConfigSnapshot, BlockingReport, ClientSections, Console, ConsolePlugin, ExplainContext,
-    Operation, OverviewLead, PageLink, QueryExplanation, ServerStatus,
+    ActiveConfigSnapshot, BlockingReport, ClientPagePlugin, ClientSections, Console, ConsolePlugin,
+    ControlsPlugin, ExplainContext, Operation, OverviewLead, OverviewPlugin, PageLink,
+    PluginRegistry, QueryExplanation, RoutePlugin, ServerStatus,
 };
 use portolan_household::catalog::CATALOG;
 use portolan_runtime::BoxFuture;
@@ -59,6 +64,19 @@ struct HomeSection {
 }
 
 impl ConsolePlugin for BlocklistService {
+    fn register(self: Arc<Self>, plugins: &mut PluginRegistry) {
+        plugins.pages.routes.push(Arc::<Self>::clone(&self));
+        plugins.pages.controls.push(Arc::<Self>::clone(&self));
+        plugins.pages.overview.push(Arc::<Self>::clone(&self));
+        plugins.pages.clients.push(Arc::<Self>::clone(&self));
+        plugins.explain.push(Arc::<Self>::clone(&self));
+        plugins.status.push(Arc::<Self>::clone(&self));
+        plugins.blocking.push(Arc::<Self>::clone(&self));
+        plugins.backup.push(self);
+    }
+}
+
+impl RoutePlugin for BlocklistService {
     /// The state of the lists needs no login, but the other settings do, because they name clients.
     fn routes(&self, console: &Console) -> Vec<AdminRoute> {
         let state = &BlockingConsole {
@@ -163,27 +181,36 @@ impl ConsolePlugin for BlocklistService {
             icon: "M12 2l8 3v7c0 5-4 8-8 10-4-2-8-5-8-10V5z",
         })
     }
+}
 
+impl ControlsPlugin for BlocklistService {
     fn banners(&self, console: &Console, frame: &PageLayout) -> Option<String> {
         self.is_on_overview()
             .then(|| page::banners(self, console, frame))
     }
 
+    fn explain_actions(
+        &self,
+        explanation: &QueryExplanation,
+        request: &AdminRequest,
+    ) -> Option<String> {
+        Some(render(&AllowControls::new(explanation, request)?))
+    }
+}
+
+impl OverviewPlugin for BlocklistService {
     fn overview_lead(&self, frame: &PageLayout) -> Option<OverviewLead> {
         self.is_on_overview()
             .then(|| page::family::lead(self, frame))
     }
 
-    fn client_group(&self, client: &ClientIdentity) -> Option<String> {
-        self.is_configured()
-            .then(|| page::client::group_label(&self.index(), client))
+    fn home_section(&self, status: &ServerStatus) -> Option<String> {
+        let summary = status.blocking_summary()?;
+        Some(render(&HomeSection { summary }))
     }
+}
 
-    fn clients_section(&self, frame: &PageLayout) -> Option<String> {
-        self.is_configured()
-            .then(|| page::groups::cards(&self.index(), frame))
-    }
-
+impl ClientPagePlugin for BlocklistService {
     fn client_sections<'a>(
         &'a self,
         _: &'a Console,
@@ -198,6 +225,18 @@ impl ConsolePlugin for BlocklistService {
         })
     }
 
+    fn client_group(&self, client: &ClientIdentity) -> Option<String> {
+        self.is_configured()
+            .then(|| page::client::group_label(&self.index(), client))
+    }
+
+    fn clients_section(&self, frame: &PageLayout) -> Option<String> {
+        self.is_configured()
+            .then(|| page::groups::cards(&self.index(), frame))
+    }
+}
+
+impl ExplainPlugin for BlocklistService {
     fn explain<'a>(
         &'a self,
         explanation: &'a mut QueryExplanation,
@@ -205,23 +244,15 @@ impl ConsolePlugin for BlocklistService {
     ) -> BoxFuture<'a, ()> {
         Box::pin(explain::explain(self, explanation, query))
     }
+}
 
-    fn explain_actions(
-        &self,
-        explanation: &QueryExplanation,
-        request: &AdminRequest,
-    ) -> Option<String> {
-        Some(render(&AllowControls::new(explanation, request)?))
-    }
-
-    fn backup_part(&self, _: &Arc<ActiveConfigSnapshot>) -> Option<Box<dyn BackupPart>> {
-        Some(Box::new(self.clone()))
-    }
-
+impl StatusPlugin for BlocklistService {
     fn fill_status(&self, status: &mut ServerStatus, _: &ActiveConfigSnapshot) {
         self.add_to_status(status);
     }
+}
 
+impl BlockingPlugin for BlocklistService {
     fn blocking_report(&self) -> Option<BlockingReport> {
         self.is_configured().then(|| self.report())
     }
@@ -234,10 +265,11 @@ impl ConsolePlugin for BlocklistService {
             }
         })
     }
+}
 
-    fn home_section(&self, status: &ServerStatus) -> Option<String> {
-        let summary = status.blocking_summary()?;
-        Some(render(&HomeSection { summary }))
+impl BackupPlugin for BlocklistService {
+    fn backup_part(&self, _: &Arc<ActiveConfigSnapshot>) -> Option<Box<dyn BackupPart>> {
+        Some(Box::new(self.clone()))
     }
 }
 

@@ -16,12 +16,15 @@ use portolan_admin::error::RequestError;
 use portolan_admin::handler::{get, handler};
 use portolan_admin::{AdminRoute, RouteMethod};
 use portolan_console::backup::BackupPart;
-use portolan_console::editor::EditableZone;
+use portolan_console::backup::part::BackupPlugin;
+use portolan_console::editor::{EditableZone, EditableZones};
+use portolan_console::explain::plugin::ExplainPlugin;
 use portolan_console::records::PluginRecords;
 use portolan_console::records::filter::RecordPageBuilder;
+use portolan_console::status::StatusPlugin;
 use portolan_console::{
     ActiveConfigSnapshot, ActiveServerBlock, Console, ConsolePlugin, ExplainContext, Operation,
-    QueryExplanation, ServerStatus,
+    PluginRegistry, QueryExplanation, RoutePlugin, ServerStatus,
 };
 use portolan_proto::{Name, Rtype};
 use portolan_runtime::BoxFuture;
@@ -31,6 +34,17 @@ use self::zones::{ListedDynamicZone, dynamic_zone};
 pub(crate) struct DynupdateConsole;
 
 impl ConsolePlugin for DynupdateConsole {
+    fn register(self: Arc<Self>, plugins: &mut PluginRegistry) {
+        plugins.pages.routes.push(Arc::<Self>::clone(&self));
+        plugins.explain.push(Arc::<Self>::clone(&self));
+        plugins.status.push(Arc::<Self>::clone(&self));
+        plugins.backup.push(Arc::<Self>::clone(&self));
+        plugins.records.push(Arc::<Self>::clone(&self));
+        plugins.zones.push(self);
+    }
+}
+
+impl RoutePlugin for DynupdateConsole {
     /// Exporting a zone needs no login, because the list of records shows its records too.
     fn routes(&self, console: &Console) -> Vec<AdminRoute> {
         let recover = handler(console, async |console, request| {
@@ -50,7 +64,9 @@ impl ConsolePlugin for DynupdateConsole {
     fn operations(&self) -> Vec<Operation> {
         operations::all()
     }
+}
 
+impl ExplainPlugin for DynupdateConsole {
     fn explain<'a>(
         &'a self,
         explanation: &'a mut QueryExplanation,
@@ -60,19 +76,34 @@ impl ConsolePlugin for DynupdateConsole {
             explain::explain(explanation, query);
         })
     }
+}
 
-    fn backup_part(&self, config: &Arc<ActiveConfigSnapshot>) -> Option<Box<dyn BackupPart>> {
-        Some(Box::new(backup::ZonesPart::new(config)))
-    }
-
+impl StatusPlugin for DynupdateConsole {
     fn fill_status(&self, status: &mut ServerStatus, config: &ActiveConfigSnapshot) {
         let zones = ListedDynamicZone::all(config);
         status.dynamic_zones = zones.len();
         status.dynamic_records = zones.iter().map(|zone| zone.handle.status().records).sum();
     }
+}
 
-    fn records(&self) -> Option<&dyn PluginRecords> {
-        Some(self)
+impl BackupPlugin for DynupdateConsole {
+    fn backup_part(&self, config: &Arc<ActiveConfigSnapshot>) -> Option<Box<dyn BackupPart>> {
+        Some(Box::new(backup::ZonesPart::new(config)))
+    }
+}
+
+impl EditableZones for DynupdateConsole {
+    fn editable_zones(&self, config: &ActiveConfigSnapshot) -> Vec<Name> {
+        ListedDynamicZone::apexes(config)
+    }
+
+    fn editable_zone<'c>(
+        &self,
+        config: &'c ActiveConfigSnapshot,
+        name: &Name,
+    ) -> Result<Option<Box<dyn EditableZone + 'c>>, RequestError> {
+        let zone = ListedDynamicZone::enclosing(config, name)?;
+        Ok(zone.map(|zone| Box::new(zone) as _))
     }
 }
 
@@ -96,18 +127,5 @@ impl PluginRecords for DynupdateConsole {
     fn replaces_apex_rrset(&self, block: &ActiveServerBlock, apex: &Name, rtype: Rtype) -> bool {
         matches!(rtype, Rtype::SOA | Rtype::NS)
             && dynamic_zone(block, apex).is_some_and(|zone| zone.rrset(apex, rtype).is_some())
-    }
-
-    fn editable_zones(&self, config: &ActiveConfigSnapshot) -> Vec<Name> {
-        ListedDynamicZone::apexes(config)
-    }
-
-    fn editable_zone<'c>(
-        &self,
-        config: &'c ActiveConfigSnapshot,
-        name: &Name,
-    ) -> Result<Option<Box<dyn EditableZone + 'c>>, RequestError> {
-        let zone = ListedDynamicZone::enclosing(config, name)?;
-        Ok(zone.map(|zone| Box::new(zone) as _))
     }
 }

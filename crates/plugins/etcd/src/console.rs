@@ -4,13 +4,16 @@ mod explain;
 mod records;
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
 
+use portolan_console::explain::plugin::ExplainPlugin;
 use portolan_console::records::PluginRecords;
 use portolan_console::records::filter::RecordPageBuilder;
+use portolan_console::status::StatusPlugin;
 use portolan_console::text::format_timestamp;
 use portolan_console::{
-    ActiveConfigSnapshot, ConsolePlugin, EtcdSourceItem, ExplainContext, QueryExplanation,
-    RecordSourceItem, ServerStatus,
+    ActiveConfigSnapshot, ConsolePlugin, EtcdSourceItem, ExplainContext, PluginRegistry,
+    QueryExplanation, RecordSourceItem, ServerStatus,
 };
 use portolan_runtime::BoxFuture;
 
@@ -19,6 +22,14 @@ use crate::{EtcdStatus, RunningEtcd};
 pub(crate) struct EtcdConsole;
 
 impl ConsolePlugin for EtcdConsole {
+    fn register(self: Arc<Self>, plugins: &mut PluginRegistry) {
+        plugins.explain.push(Arc::<Self>::clone(&self));
+        plugins.status.push(Arc::<Self>::clone(&self));
+        plugins.records.push(self);
+    }
+}
+
+impl ExplainPlugin for EtcdConsole {
     fn explain<'a>(
         &'a self,
         explanation: &'a mut QueryExplanation,
@@ -26,17 +37,15 @@ impl ConsolePlugin for EtcdConsole {
     ) -> BoxFuture<'a, ()> {
         Box::pin(async { explain::explain(explanation, query) })
     }
+}
 
+impl StatusPlugin for EtcdConsole {
     fn fill_status(&self, status: &mut ServerStatus, config: &ActiveConfigSnapshot) {
         status.etcd = items(config);
     }
 
     fn sources(&self, config: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
         sources(config)
-    }
-
-    fn records(&self) -> Option<&dyn PluginRecords> {
-        Some(self)
     }
 }
 

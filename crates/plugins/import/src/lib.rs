@@ -28,9 +28,12 @@ mod safe_search;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use portolan_cli::{CommandDefinition, PluginDefinition};
-use portolan_console::ConsolePlugin;
+use portolan_console::backup::part::BackupConverter;
 use portolan_console::backup::{Backup, ConvertedBackup};
+use portolan_console::{ConsolePlugin, PluginRegistry};
 use portolan_household::Setting;
 
 use self::draft::SetupDraft;
@@ -59,6 +62,12 @@ struct ImportedSetup {
 }
 
 impl ConsolePlugin for Importer {
+    fn register(self: Arc<Self>, plugins: &mut PluginRegistry) {
+        plugins.converters.push(self);
+    }
+}
+
+impl BackupConverter for Importer {
     fn convert_backup(&self, file: &[u8]) -> Option<Result<ConvertedBackup, String>> {
         let (command, imported) = if pi_hole::recognizes(file) {
             ("pi-hole", pi_hole::import(file))

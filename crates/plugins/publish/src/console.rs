@@ -1,16 +1,20 @@
 //! Publishers in the API, in explanations and on the home page.
 
+use std::sync::Arc;
+
 use askama::Template;
 use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields::Fields;
 use portolan_admin::handler::{get, respond};
 use portolan_admin::{AdminRoute, RouteAccessLevel, RouteMethod, fields};
+use portolan_console::explain::plugin::ExplainPlugin;
 use portolan_console::items::NamePublishExplanation;
 use portolan_console::page::render;
 use portolan_console::parameters::paginated;
+use portolan_console::status::StatusPlugin;
 use portolan_console::{
     ActiveConfigSnapshot, Console, ConsolePlugin, ExplainContext, ListPage, Operation,
-    QueryExplanation, ServerStatus,
+    OverviewPlugin, PluginRegistry, QueryExplanation, RoutePlugin, ServerStatus,
 };
 use portolan_proto::Name;
 use portolan_runtime::BoxFuture;
@@ -46,6 +50,15 @@ struct TakeOverParameters {
 }
 
 impl ConsolePlugin for PublisherManager {
+    fn register(self: Arc<Self>, plugins: &mut PluginRegistry) {
+        plugins.pages.routes.push(Arc::<Self>::clone(&self));
+        plugins.pages.overview.push(Arc::<Self>::clone(&self));
+        plugins.explain.push(Arc::<Self>::clone(&self));
+        plugins.status.push(self);
+    }
+}
+
+impl RoutePlugin for PublisherManager {
     fn routes(&self, console: &Console) -> Vec<AdminRoute> {
         let local_post = |route| AdminRoute {
             method: RouteMethod::Post,
@@ -91,7 +104,16 @@ impl ConsolePlugin for PublisherManager {
             .parameters::<TakeOverParameters>(),
         ]
     }
+}
 
+impl OverviewPlugin for PublisherManager {
+    fn home_section(&self, _: &ServerStatus) -> Option<String> {
+        let zones = self.summaries();
+        (!zones.is_empty()).then(|| render(&HomeSection { zones }))
+    }
+}
+
+impl ExplainPlugin for PublisherManager {
     fn explain<'a>(
         &'a self,
         explanation: &'a mut QueryExplanation,
@@ -105,14 +127,11 @@ impl ConsolePlugin for PublisherManager {
         explanation.publications = self.explain(&query.request.qname, &unwanted);
         Box::pin(async {})
     }
+}
 
+impl StatusPlugin for PublisherManager {
     fn fill_status(&self, status: &mut ServerStatus, _: &ActiveConfigSnapshot) {
         status.published_names = self.published_name_count();
-    }
-
-    fn home_section(&self, _: &ServerStatus) -> Option<String> {
-        let zones = self.summaries();
-        (!zones.is_empty()).then(|| render(&HomeSection { zones }))
     }
 }
 

@@ -14,6 +14,7 @@ pub(crate) mod text;
 mod top;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_admin::error::RequestError;
@@ -23,14 +24,16 @@ use portolan_admin::{
     AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod, ServerSentEvent,
 };
 use portolan_clients::ClientIdentity;
-use portolan_console::clients::devices::{ActivityReport, Device, RECENT_HOURS};
+use portolan_console::clients::devices::{ActivityPlugin, ActivityReport, Device, RECENT_HOURS};
 use portolan_console::clients::selection::typed_label;
+use portolan_console::explain::plugin::ExplainPlugin;
 use portolan_console::page::notice::Notice;
 use portolan_console::page::view::PageLayout;
 use portolan_console::text::age::age;
 use portolan_console::{
-    ClientSections, Console, ConsolePlugin, ExplainContext, Operation, OverviewSection, PageLink,
-    PluginEvents, QueryExplanation,
+    ClientPagePlugin, ClientSections, Console, ConsolePlugin, EventPlugin, ExplainContext,
+    Operation, OverviewPlugin, OverviewSection, PageLink, PluginEvents, PluginRegistry,
+    QueryExplanation, RoutePlugin,
 };
 use portolan_runtime::BoxFuture;
 use tokio::sync::mpsc;
@@ -54,6 +57,17 @@ struct QueryLogConsole {
 }
 
 impl ConsolePlugin for QueryHistoryService {
+    fn register(self: Arc<Self>, plugins: &mut PluginRegistry) {
+        plugins.pages.routes.push(Arc::<Self>::clone(&self));
+        plugins.pages.overview.push(Arc::<Self>::clone(&self));
+        plugins.pages.clients.push(Arc::<Self>::clone(&self));
+        plugins.pages.events.push(Arc::<Self>::clone(&self));
+        plugins.explain.push(Arc::<Self>::clone(&self));
+        plugins.activity.push(self);
+    }
+}
+
+impl RoutePlugin for QueryHistoryService {
     fn routes(&self, console: &Console) -> Vec<AdminRoute> {
         let state = &QueryLogConsole::new(console, self);
         let statistics = handler(state, async |state, request| {
@@ -114,7 +128,9 @@ impl ConsolePlugin for QueryHistoryService {
             icon: "M3 5h18M3 12h18M3 19h11",
         })
     }
+}
 
+impl OverviewPlugin for QueryHistoryService {
     fn overview<'a>(
         &'a self,
         console: &'a Console,
@@ -122,24 +138,9 @@ impl ConsolePlugin for QueryHistoryService {
     ) -> BoxFuture<'a, Option<OverviewSection>> {
         Box::pin(async { QueryLogConsole::new(console, self).overview(frame).await })
     }
+}
 
-    fn client_activity(&self, hours: usize) -> BoxFuture<'_, Option<ActivityReport>> {
-        Box::pin(async move {
-            let report = self.statistics(hours).await.ok()?;
-            let mut notes = text::missing_member_notes(&report.missing_members);
-            if self.max_age() < Duration::from_hours(RECENT_HOURS as u64) {
-                notes.push(format!(
-                    "Because of max_age, the counts cover at most the last {}.",
-                    age(self.max_age())
-                ));
-            }
-            Some(ActivityReport {
-                clients: report.activity(self.clients()),
-                notes,
-            })
-        })
-    }
-
+impl ClientPagePlugin for QueryHistoryService {
     fn client_sections<'a>(
         &'a self,
         console: &'a Console,
@@ -155,19 +156,9 @@ impl ConsolePlugin for QueryHistoryService {
             }
         })
     }
+}
 
-    fn explain<'a>(
-        &'a self,
-        explanation: &'a mut QueryExplanation,
-        query: &'a ExplainContext<'a>,
-    ) -> BoxFuture<'a, ()> {
-        Box::pin(async {
-            explanation
-                .near
-                .extend(explain::history_note(self, query).await);
-        })
-    }
-
+impl EventPlugin for QueryHistoryService {
     fn events<'a>(
         &'a self,
         request: &'a AdminRequest,
@@ -187,6 +178,39 @@ impl ConsolePlugin for QueryHistoryService {
         Some(PluginEvents {
             kind: EVENT_KIND,
             subscribe,
+        })
+    }
+}
+
+impl ExplainPlugin for QueryHistoryService {
+    fn explain<'a>(
+        &'a self,
+        explanation: &'a mut QueryExplanation,
+        query: &'a ExplainContext<'a>,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async {
+            explanation
+                .near
+                .extend(explain::history_note(self, query).await);
+        })
+    }
+}
+
+impl ActivityPlugin for QueryHistoryService {
+    fn client_activity(&self, hours: usize) -> BoxFuture<'_, Option<ActivityReport>> {
+        Box::pin(async move {
+            let report = self.statistics(hours).await.ok()?;
+            let mut notes = text::missing_member_notes(&report.missing_members);
+            if self.max_age() < Duration::from_hours(RECENT_HOURS as u64) {
+                notes.push(format!(
+                    "Because of max_age, the counts cover at most the last {}.",
+                    age(self.max_age())
+                ));
+            }
+            Some(ActivityReport {
+                clients: report.activity(self.clients()),
+                notes,
+            })
         })
     }
 }

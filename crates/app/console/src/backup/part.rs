@@ -1,12 +1,27 @@
 //! The ways in which a feature takes part in backups and restores.
 
 use std::future::ready;
+use std::sync::Arc;
 
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
 use portolan_runtime::BoxFuture;
 
 use super::{Backup, BackupZone, RestoreReport};
+use crate::active::ActiveConfigSnapshot;
+
+/// A plugin that reads the files of other DNS servers.
+pub trait BackupConverter: Send + Sync {
+    /// Converts a file of another DNS server for a restore, or returns `None` if it is not of a
+    /// kind that the plugin reads. This may block.
+    fn convert_backup(&self, file: &[u8]) -> Option<Result<ConvertedBackup, String>>;
+}
+
+/// A plugin that takes part in backups.
+pub trait BackupPlugin: Send + Sync {
+    /// Returns the plugin's part in a backup or a restore.
+    fn backup_part(&self, config: &Arc<ActiveConfigSnapshot>) -> Option<Box<dyn BackupPart>>;
+}
 
 /// The zones of one feature, and its interest in the settings. The methods that return no future may block.
 pub trait BackupPart: Send + Sync {

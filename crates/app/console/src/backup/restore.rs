@@ -68,7 +68,7 @@ impl Console {
                 ));
             }
         };
-        let plugins = self.0.plugins.clone();
+        let plugins = self.0.plugins.converters.clone();
         let read = blocking(move || match Backup::from_json(&file) {
             Ok(backup) => Ok(ConvertedBackup {
                 backup,

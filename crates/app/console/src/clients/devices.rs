@@ -6,10 +6,17 @@ use std::time::Duration;
 
 use portolan_admin::url::link;
 use portolan_clients::{ClientDirectory, ClientIdentity, ClientName, ClientPattern};
+use portolan_runtime::BoxFuture;
 
 use super::selection::{durable_client, name_of_label, typed_label};
 use crate::Console;
 use crate::text::age::age;
+
+/// A plugin that counts the queries of clients.
+pub trait ActivityPlugin: Send + Sync {
+    /// Returns the clients of all members in the last `hours`, if the plugin counts queries.
+    fn client_activity(&self, hours: usize) -> BoxFuture<'_, Option<ActivityReport>>;
+}
 
 /// A client with all of its addresses and its queries.
 #[derive(Clone, Debug)]
@@ -58,7 +65,7 @@ pub const RECENT_HOURS: usize = 24;
 impl Console {
     /// Returns the clients of all members in the last `hours`, if a plugin counts queries.
     pub async fn client_activity(&self, hours: usize) -> Option<ActivityReport> {
-        for plugin in &self.0.plugins {
+        for plugin in &self.0.plugins.activity {
             if let Some(report) = plugin.client_activity(hours).await {
                 return Some(report);
             }

@@ -9,6 +9,19 @@ use super::{DynamicRrset, DynamicRrsetItem, RecordChangeReport, RecordEdit};
 use crate::text::{display_name, join_abridged};
 use crate::{ActiveConfigSnapshot, Console};
 
+/// A plugin that has zones for the editor.
+pub trait EditableZones: Send + Sync {
+    /// Returns the names of the zones in which the editor may store records.
+    fn editable_zones(&self, config: &ActiveConfigSnapshot) -> Vec<Name>;
+
+    /// Returns the closest of those zones that contains a name. Fails if that is ambiguous.
+    fn editable_zone<'c>(
+        &self,
+        config: &'c ActiveConfigSnapshot,
+        name: &Name,
+    ) -> Result<Option<Box<dyn EditableZone + 'c>>, RequestError>;
+}
+
 /// A zone whose RRsets can be changed at run time.
 pub trait EditableZone: Send + Sync {
     /// Returns a stored RRset. Fails while the records are unknown.
@@ -31,8 +44,11 @@ const MAX_LISTED_ZONES: usize = 5;
 impl Console {
     /// Returns the names of the editable zones of all plugins.
     pub(super) fn editable_zones(&self, config: &ActiveConfigSnapshot) -> Vec<Name> {
-        self.plugin_records()
-            .flat_map(|records| records.editable_zones(config))
+        self.0
+            .plugins
+            .zones
+            .iter()
+            .flat_map(|plugin| plugin.editable_zones(config))
             .collect()
     }
 
@@ -42,8 +58,11 @@ impl Console {
         config: &'c ActiveConfigSnapshot,
         name: &Name,
     ) -> Result<Option<Box<dyn EditableZone + 'c>>, RequestError> {
-        self.plugin_records()
-            .find_map(|records| records.editable_zone(config, name).transpose())
+        self.0
+            .plugins
+            .zones
+            .iter()
+            .find_map(|plugin| plugin.editable_zone(config, name).transpose())
             .transpose()
     }
 }

@@ -111,7 +111,7 @@ impl Console {
         let frame = self
             .page_layout(request)
             .with_title(&count(list.total, noun));
-        let plugins = || self.0.plugins.iter();
+        let plugins = || self.0.plugins.pages.clients.iter();
         let rows = Vec::from_iter(list.items.into_iter().map(|device| DeviceRow {
             group: plugins().find_map(|plugin| plugin.client_group(&device.identity)),
             is_new: new.contains(&device.key),
@@ -160,7 +160,7 @@ impl Console {
             .not_found("client");
         };
         let mut sections = ClientSections::default();
-        for plugin in &self.0.plugins {
+        for plugin in &self.0.plugins.pages.clients {
             plugin
                 .client_sections(self, &frame, device, &mut sections)
                 .await;

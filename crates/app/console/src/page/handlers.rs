@@ -45,6 +45,8 @@ impl Console {
             lead: self
                 .0
                 .plugins
+                .pages
+                .overview
                 .iter()
                 .find_map(|it| it.overview_lead(&frame)),
             label: self.0.active_config.load().label(),
@@ -62,12 +64,14 @@ impl Console {
             sections: self
                 .0
                 .plugins
+                .pages
+                .overview
                 .iter()
                 .filter_map(|it| it.home_section(&status))
                 .collect(),
             ..HomePageData::default()
         };
-        for plugin in &self.0.plugins {
+        for plugin in &self.0.plugins.pages.overview {
             home.history = home.history.or(plugin.overview(self, &frame).await);
         }
         for entry in &changes {
@@ -121,7 +125,7 @@ impl Console {
         }
         match self.explain(request).await {
             Ok(explanation) => {
-                let plugins = self.0.plugins.iter();
+                let plugins = self.0.plugins.pages.controls.iter();
                 let actions: Vec<_> = plugins
                     .filter_map(|it| it.explain_actions(&explanation, request))
                     .collect();

@@ -69,8 +69,14 @@ impl Console {
     /// Returns the layout of a page for the sender of `request`, without a title yet.
     pub fn page_layout(&self, request: &AdminRequest) -> PageLayout {
         let page = request.path.strip_prefix('/').unwrap_or_default();
-        let plugins = || self.0.plugins.iter();
-        let mut of_plugins = Vec::from_iter(plugins().filter_map(|plugin| plugin.link()));
+        let mut of_plugins = Vec::from_iter(
+            self.0
+                .plugins
+                .pages
+                .routes
+                .iter()
+                .filter_map(|plugin| plugin.link()),
+        );
         of_plugins.sort_by_key(|link| link.label);
         let mut frame = PageLayout {
             host: self.host(),
@@ -87,7 +93,12 @@ impl Console {
             notice: self.0.notices.take(request),
             ..PageLayout::default()
         };
-        frame.banners = plugins()
+        frame.banners = self
+            .0
+            .plugins
+            .pages
+            .controls
+            .iter()
             .filter_map(|plugin| plugin.banners(self, &frame))
             .collect();
         frame

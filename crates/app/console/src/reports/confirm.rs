@@ -155,7 +155,7 @@ impl Console {
             lacks_change = timeout_at(deadline, arrival).await.is_err();
         }
         self.0.access.apply_settings(&self.0.settings);
-        for plugin in &self.0.plugins {
+        for plugin in &self.0.plugins.blocking {
             // The report says what is still missing.
             drop(timeout_at(deadline, plugin.apply_settings(request.awaits_lists)).await);
         }

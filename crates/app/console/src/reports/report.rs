@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 
 use portolan_admin::handler::json;
 use portolan_household::SettingKind;
+use portolan_runtime::BoxFuture;
 use portolan_runtime::clock::{now, unix_time};
 use portolan_state::MAX_REQUEST_BYTES;
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,16 @@ use super::reachability::DNS_UNREACHABLE;
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
 use crate::status::problems::{self, DetailedProblem};
+
+/// A plugin that blocks names, which the members compare.
+pub trait BlockingPlugin: Send + Sync {
+    /// Returns the state of blocking for the other members, if the plugin blocks names. This runs often,
+    /// and on the cluster's thread.
+    fn blocking_report(&self) -> Option<BlockingReport>;
+
+    /// Waits until queries use the current settings, and with `awaits_lists` also for new lists.
+    fn apply_settings(&self, awaits_lists: bool) -> BoxFuture<'_, ()>;
+}
 
 /// The results that a member's configuration and settings have for its clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,6 +141,7 @@ impl Console {
         let mut blocking = self
             .0
             .plugins
+            .blocking
             .iter()
             .find_map(|plugin| plugin.blocking_report());
         for list in blocking.iter_mut().flat_map(|blocking| &mut blocking.lists) {

@@ -65,6 +65,7 @@ impl Console {
         items.extend(
             self.0
                 .plugins
+                .status
                 .iter()
                 .flat_map(|plugin| plugin.sources(&layout)),
         );

@@ -1,0 +1,42 @@
+//! The way in which a plugin adds to explanations.
+
+use portolan_runtime::BoxFuture;
+use portolan_server::{QueryTrace, QueryTraceRequest};
+
+use super::facts::collect::CollectedQueryFacts;
+use crate::Console;
+use crate::active::block::ActiveServerBlock;
+use crate::items::QueryExplanation;
+
+/// A plugin that adds to explanations.
+pub trait ExplainPlugin: Send + Sync {
+    /// Adds the plugin's step and causes to an explanation.
+    fn explain<'a>(
+        &'a self,
+        explanation: &'a mut QueryExplanation,
+        query: &'a ExplainContext<'a>,
+    ) -> BoxFuture<'a, ()>;
+}
+
+/// Everything that is known about a query that is being explained.
+pub struct ExplainContext<'a> {
+    /// The console.
+    pub console: &'a Console,
+    /// The simulated query.
+    pub request: &'a QueryTraceRequest,
+    /// Its path through the server.
+    pub trace: &'a QueryTrace,
+    /// The facts about its name.
+    pub collected: &'a CollectedQueryFacts,
+    /// Whether the reader may see data about clients.
+    pub is_authorized: bool,
+    /// Whether the reader asked about a particular client.
+    pub has_chosen_client: bool,
+}
+
+impl ExplainContext<'_> {
+    /// Returns the server block that handles the query.
+    pub fn block(&self) -> Option<&ActiveServerBlock> {
+        self.collected.layout.block(self.trace.block.as_ref()?)
+    }
+}
