@@ -56,12 +56,12 @@ impl Console {
             let _turn = turn;
             let mut backup = Backup::from_settings(&[]);
             backup.created = Some(format_timestamp(wall_time()));
-            let settings = console.0.settings.snapshot();
+            let settings = console.view.settings.snapshot();
             for part in console.backup_parts() {
                 backup.zones.extend(part.zones()?);
             }
             backup.settings = settings::for_backup(&settings)?;
-            let members = console.0.clusters.members();
+            let members = console.view.clusters.members();
             let is_alone =
                 !members.is_empty() && members.iter().all(|member| member.state != "alive");
             if is_alone && backup.is_empty() {
@@ -83,7 +83,7 @@ impl Console {
 
     /// Fails unless this server knows all settings, from its own file and from other members.
     pub(crate) async fn wait_for_settings(&self) -> Result<(), RequestError> {
-        let settings = &self.0.settings;
+        let settings = &self.view.settings;
         settings
             .ensure_loaded()
             .await
@@ -93,7 +93,7 @@ impl Console {
 
     /// Fails unless this server has received the settings of the other members.
     pub(crate) async fn wait_for_members(&self) -> Result<(), RequestError> {
-        let settings = &self.0.settings;
+        let settings = &self.view.settings;
         let synced = tokio::time::timeout(SYNC_TIMEOUT, async {
             while settings.is_incomplete() {
                 tokio::time::sleep(SYNC_POLL_INTERVAL).await;
@@ -104,10 +104,9 @@ impl Console {
     }
 
     fn backup_parts(&self) -> Vec<Box<dyn BackupPart>> {
-        let config = Arc::clone(&self.0.active_config.load());
+        let config = Arc::clone(&self.view.active_config.load());
         let mut parts = Vec::from_iter(
-            self.0
-                .plugins
+            self.plugins
                 .backup
                 .iter()
                 .filter_map(|it| it.backup_part(&config)),

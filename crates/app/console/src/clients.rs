@@ -61,8 +61,8 @@ impl Console {
         &self,
         params: &ClientListParams,
     ) -> Result<ListPage<ClientItem>, UrlParameterError> {
-        let summaries = self.0.clients.list();
-        let household = self.household();
+        let summaries = self.view.clients.list();
+        let household = self.view.household();
         let items = (summaries.iter()).map(|summary| ClientItem::new(summary, &household));
         let items = items.filter(|item| item.contains(&params.text)).collect();
         ListPage::paginate(items, &params.page, ClientItem::key)

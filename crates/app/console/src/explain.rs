@@ -32,7 +32,7 @@ impl Console {
         request: &AdminRequest,
     ) -> Result<QueryExplanation, UrlParameterError> {
         let params = parameters::explain_params(&request.query)?;
-        let client = SimulatedClient::choose(self, params.client, request)?;
+        let client = SimulatedClient::choose(&self.view, params.client, request)?;
         let to = params
             .to
             .as_deref()
@@ -57,7 +57,8 @@ impl Console {
             return Err(UrlParameterError::new("type", detail));
         }
         let collected =
-            CollectedQueryFacts::collect(&self.0, self.host(), &trace_request, &trace).await;
+            CollectedQueryFacts::collect(&self.view, self.view.host(), &trace_request, &trace)
+                .await;
         let (diagnosis, mut near) = diagnose(&collected.facts);
         near.extend(self.missing_alias_target(&trace_request, &trace).await);
         near.extend(client.note);
@@ -84,39 +85,33 @@ impl Console {
             remedy: diagnosis.remedy,
             near,
             publications: Vec::new(),
-            problems: problems::affecting(&collected.layout, name, &trace, &steps, self.0.redact),
+            problems: problems::affecting(
+                &collected.layout,
+                name,
+                &trace,
+                &steps,
+                self.view.redact,
+            ),
             steps,
             blocking: None,
         };
         let mut explanation = pools::explain(explanation, &collected, &trace);
         explanation.note_filtering_upstream(&trace);
         let query = ExplainContext {
-            console: self,
+            view: &self.view,
             request: &trace_request,
             trace: &trace,
             collected: &collected,
             is_authorized: request.identity.author().is_some(),
             has_chosen_client: params.client.is_some(),
         };
-        for plugin in &self.0.plugins.explain {
+        for plugin in &self.plugins.explain {
             plugin.explain(&mut explanation, &query).await;
         }
         Ok(match self.required_tsig_location(&trace, &trace_request) {
             Some(written) => explanation.unsigned(&written),
             None => explanation,
         })
-    }
-
-    /// Runs a query through each listener, as far as it gets without an upstream. Each trace comes
-    /// with the index of its server block.
-    pub fn probe(&self, request: &QueryTraceRequest) -> Vec<(Option<usize>, QueryTrace)> {
-        let (listeners, active) = (
-            self.0.server.listeners().into_iter(),
-            self.handles().active_config.load(),
-        );
-        let traces = listeners.filter_map(|listener| self.0.server.trace(request, Some(listener)));
-        let index = |trace: &QueryTrace| active.block_index(trace.block.as_ref()?);
-        traces.map(|trace| (index(&trace), trace)).collect()
     }
 
     /// Explains why the target of a local alias does not exist, if that is so.
@@ -132,7 +127,8 @@ impl Console {
             ..*request
         };
         let trace = self.trace(&request, Some(trace.listener), false).await?;
-        let collected = CollectedQueryFacts::collect(&self.0, self.host(), &request, &trace).await;
+        let collected =
+            CollectedQueryFacts::collect(&self.view, self.view.host(), &request, &trace).await;
         let (diagnosis, _) = diagnose(&collected.facts);
         // A target that is merely forwarded has nothing to fix.
         diagnosis.remedy.map(|remedy| SecondaryAnswerCause {
@@ -154,7 +150,7 @@ impl Console {
         trace: &QueryTrace,
         trace_request: &QueryTraceRequest,
     ) -> Option<String> {
-        let layout = self.0.active_config.load();
+        let layout = self.view.active_config.load();
         let block = layout.block(trace.block.as_ref()?)?;
         let is_wanted = block.requires_signature(&trace_request.qname, trace_request.qtype);
         block.directive_location("tsig").filter(|_| is_wanted)
@@ -168,16 +164,16 @@ impl Console {
         to: Option<ListenAddr>,
         resolve: bool,
     ) -> Option<QueryTrace> {
-        let trace = self.0.server.trace(trace_request, to)?;
+        let trace = self.view.server.trace(trace_request, to)?;
         if resolve {
-            return self.0.server.resolve(trace).await;
+            return self.view.server.resolve(trace).await;
         }
         Some(trace)
     }
 
     /// Returns the location of the `transfer` directive in the answering block, if it has one.
     fn transfer_location(&self, trace: &QueryTrace) -> Option<String> {
-        let layout = self.0.active_config.load();
+        let layout = self.view.active_config.load();
         layout
             .block(trace.block.as_ref()?)?
             .directive_location("transfer")
@@ -185,7 +181,7 @@ impl Console {
 
     /// Finds the listener that `text` names: `:54`, `54` or `192.0.2.1:54`.
     fn listener(&self, text: &str) -> Result<ListenAddr, UrlParameterError> {
-        let listeners = self.0.server.listeners();
+        let listeners = self.view.server.listeners();
         let is_match = |listener: &&ListenAddr| {
             let port = text.strip_prefix(':').unwrap_or(text);
             listener.to_string() == text || listener.port.to_string() == port

@@ -48,11 +48,6 @@ pub fn this_moment() -> Moment {
 }
 
 impl Console {
-    /// Returns the household in the current settings.
-    pub fn household(&self) -> Arc<Household> {
-        Household::of(&self.0.settings.snapshot(), now())
-    }
-
     /// Checks and stores a change in the name of `author`, and returns its report. One that fails has no
     /// effect.
     pub async fn change_household<T, E>(
@@ -64,7 +59,7 @@ impl Console {
         T: Send + 'static,
         E: From<ChangeError> + From<SettingsError> + Send + 'static,
     {
-        let update = self.0.settings.update(author, |settings, edits| {
+        let update = self.view.settings.update(author, |settings, edits| {
             let now = this_moment();
             let changed = Household::of(settings, now.instant).change(now, request)?;
             changed
@@ -97,7 +92,7 @@ impl Console {
         let console = self.clone();
         let described = scan::run(move || {
             let notices = console.stored_notices();
-            let conflicts = describe(console.household().conflicts());
+            let conflicts = describe(console.view.household().conflicts());
             notices
                 .iter()
                 .filter_map(StoredNotice::title)
@@ -109,7 +104,7 @@ impl Console {
 
     /// Returns the notices of changes that a fault has lost.
     fn stored_notices(&self) -> Vec<StoredNotice> {
-        StoredNotice::all(self.0.settings.directory())
+        StoredNotice::all(self.view.settings.directory())
     }
 
     /// Clears those notices, and returns the titles of the ones that were raised.

@@ -34,8 +34,7 @@ impl Console {
         routes.extend(self.household_routes());
         routes.extend(self.editor_routes());
         routes.extend(
-            self.0
-                .plugins
+            self.plugins
                 .pages
                 .routes
                 .iter()
@@ -118,7 +117,7 @@ impl Console {
                 respond(console.pools(&request.query))
             }),
             get("/api/v1/wan", self, async |console, request| {
-                respond(expect_none(&request.query).map(|()| wan::document(&console.0.wan)))
+                respond(expect_none(&request.query).map(|()| wan::document(&console.wan)))
             }),
             get("/api/v1/events", self, async |console, request| {
                 console

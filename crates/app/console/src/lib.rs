@@ -48,18 +48,16 @@ pub mod sources;
 pub mod status;
 pub mod text;
 pub mod tokens;
+mod view;
 
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use portolan_clients::ClientDirectory;
-use portolan_cluster::ActiveClusters;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
 use portolan_runtime::readiness::Readiness;
-use portolan_server::{FailedNameLog, Server};
-use portolan_state::{MemberRequests, SharedSettings, StoredNotice};
-use portolan_table::writer::TableBuilderHandle;
+use portolan_state::{MemberRequests, StoredNotice};
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_wan::WanMonitor;
 
@@ -97,6 +95,7 @@ pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetIte
 pub use self::status::summary::ServerStatus;
 pub use self::status::traffic::TrafficHistory;
 pub use self::text::MAX_NAMED_MEMBERS;
+pub use self::view::ServerView;
 
 /// The request handler of the console and the API. Clones share their state.
 #[derive(Clone)]
@@ -104,28 +103,16 @@ pub struct Console(Arc<ConsoleHandles>);
 
 /// Handles to the server components that the console reports on.
 pub struct ConsoleHandles {
-    /// The DNS server, which traces queries and holds the record table.
-    pub server: Arc<Server>,
-    /// The handle to the task that writes the record table, which knows the source of each record.
-    pub builder: TableBuilderHandle,
-    /// The active configuration.
-    pub active_config: ActiveConfig,
-    /// The clients that send queries.
-    pub clients: ClientDirectory,
-    /// The settings that the members of a cluster share.
-    pub settings: SharedSettings,
+    /// The running server.
+    pub view: Arc<ServerView>,
     /// The notice of a restore that was cut off, from [`backup::unfinished_restore`].
     pub unfinished_restore: StoredNotice,
     /// The access rules, which include the password.
     pub access: ConsoleAccess,
-    /// The running clusters.
-    pub clusters: ActiveClusters,
     /// The requests to the other members.
     pub member_requests: MemberRequests,
     /// The reports of the other members.
     pub reports: MemberReports,
-    /// The forwarded queries that have failed.
-    pub failed_names: Arc<FailedNameLog>,
     /// The results of submitted forms, until the next page shows them.
     pub notices: PendingNotices,
     /// The parts that plugins add, in the order of their list.
@@ -146,8 +133,6 @@ pub struct ConsoleHandles {
     pub version: &'static str,
     /// The time at which the server started.
     pub started: SystemTime,
-    /// Replaces each secret of the configuration in a text with a placeholder.
-    pub redact: fn(&str) -> String,
     /// The console's background tasks and event streams.
     pub tasks: Tasks,
 }
@@ -157,31 +142,22 @@ impl Console {
     pub fn new(handles: ConsoleHandles) -> Self {
         let handles = Arc::new(handles);
         let tasks = &handles.tasks;
-        tasks.spawn(status::traffic::run(Arc::clone(&handles)));
-        let check = records::unreachable::run(Arc::clone(&handles));
-        tasks.spawn(check);
-        tasks.spawn(handles.access.clone().follow(handles.settings.clone()));
-        tasks.spawn(household::report_lost_changes(handles.settings.clone()));
+        tasks.spawn(handles.access.clone().follow(handles.view.settings.clone()));
+        tasks.spawn(household::report_lost_changes(
+            handles.view.settings.clone(),
+        ));
         page::members::announce_version(&handles);
         let console = Self(handles);
         console.start_reports();
         console.answer_flush_requests();
         console
     }
+}
 
-    /// Returns the server components that the console reports on.
-    pub fn handles(&self) -> &ConsoleHandles {
+impl Deref for Console {
+    type Target = ConsoleHandles;
+
+    fn deref(&self) -> &ConsoleHandles {
         &self.0
-    }
-
-    /// Returns the display name of this host: its cluster member name if it has one, otherwise its
-    /// host name.
-    pub fn host(&self) -> String {
-        let members = self.0.clusters.members();
-        let own = members.into_iter().find(|member| member.state == "self");
-        own.map_or_else(
-            || self.0.active_config.load().host.clone(),
-            |member| member.name,
-        )
     }
 }

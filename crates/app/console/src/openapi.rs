@@ -167,7 +167,6 @@ impl Operation {
 impl Console {
     fn operations(&self) -> Vec<Operation> {
         let of_plugins = self
-            .0
             .plugins
             .pages
             .routes

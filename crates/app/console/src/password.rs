@@ -102,10 +102,10 @@ impl Console {
 
     /// Returns whether the code from the log can set the first password now.
     pub(crate) async fn accepts_setup_code(&self) -> bool {
-        let (access, settings) = (&self.0.access, &self.0.settings);
+        let (access, settings) = (&self.access, &self.view.settings);
         let is_shared = *settings.opened().borrow();
         // A member that does not share the settings cannot know whether the others have a password.
-        let is_alone = access.has_private_pages() && self.0.clusters.members().is_empty();
+        let is_alone = access.has_private_pages() && self.view.clusters.members().is_empty();
         (is_shared || is_alone) && is_missing(settings).await
     }
 
@@ -124,7 +124,7 @@ impl Console {
             status: 500,
             detail: "the password could not be hashed".to_owned(),
         })?;
-        let settings = &self.0.settings;
+        let settings = &self.view.settings;
         settings.open().await;
         if is_first {
             self.wait_for_members().await?;
@@ -149,7 +149,7 @@ impl Console {
             true => settings.update_even_if_unstored(author, decide).await?,
             false => settings.update(author, decide).await?,
         }
-        self.0.access.apply_settings(settings);
+        self.access.apply_settings(settings);
         let client = request.identity.client();
         tracing::info!(plugin = "console", author, client, "password changed");
         let text = match settings.are_stored() {
@@ -173,7 +173,7 @@ impl Console {
 
     /// Returns the hash of the password, if `given` is the password.
     pub(crate) async fn verify_password(&self, given: String) -> Option<String> {
-        let snapshot = self.0.settings.snapshot();
+        let snapshot = self.view.settings.snapshot();
         let hash = snapshot.get(PASSWORD_KEY, now())?.value.to_owned();
         with_hasher(move || verify(&given, &hash).then_some(hash)).await?
     }
@@ -185,7 +185,7 @@ impl Console {
         identity: &mut RequestIdentity,
         hash: &str,
     ) -> Result<String, SettingsError> {
-        let settings = &self.0.settings;
+        let settings = &self.view.settings;
         let (digest, cookie) = identity.log_in_with_password(hash);
         let author = ChangeAuthor::Login.to_string();
         // On a failing disk, a login is needed to download a backup.
@@ -199,7 +199,7 @@ impl Console {
             Ok::<_, SettingsError>(())
         });
         update.await?;
-        self.0.access.apply_settings(settings);
+        self.access.apply_settings(settings);
         Ok(cookie)
     }
 
@@ -211,7 +211,7 @@ impl Console {
                 ChangeAuthor::Login.to_string(),
             );
             // A failure raises a problem, and the login still ends in this process.
-            drop(self.0.settings.delete(&key, &author).await);
+            drop(self.view.settings.delete(&key, &author).await);
         }
     }
 }

@@ -5,7 +5,7 @@ pub mod hidden;
 pub(crate) mod owner;
 mod plugin;
 pub(crate) mod search;
-pub(crate) mod unreachable;
+pub mod unreachable;
 mod zones;
 
 use std::sync::Arc;
@@ -37,7 +37,7 @@ impl Console {
             Err(error) => return RequestError::from(error).into_response(),
         };
         // The tag is never newer than the records, so a client misses no change.
-        let (name_counts, _) = self.0.builder.counts().await;
+        let (name_counts, _) = self.view.builder.counts().await;
         let tag = self.entity_tag(name_counts.revision);
         if request.matches_etag(&tag) {
             return AdminResponse::Unchanged(tag);
@@ -56,25 +56,25 @@ impl Console {
             let since = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
             since.unwrap_or_default().as_millis()
         };
-        let started = millis(Some(self.0.started));
-        let layout = self.0.active_config.load();
+        let started = millis(Some(self.started));
+        let layout = self.view.active_config.load();
         let (loaded, zones) = (millis(layout.loaded), ZoneRecords::new(&layout).digest());
-        let plugins = self.0.plugins.records.iter().map(Arc::as_ref);
+        let plugins = self.plugins.records.iter().map(Arc::as_ref);
         let zones = plugins.fold(zones, |digest, plugin| digest ^ plugin.digest(&layout));
         format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
 
     /// Returns the page of records that match `filter`.
     pub(crate) async fn records(&self, filter: RecordFilter) -> ListPage<RecordItem> {
-        let host = self.host();
-        let layout = self.0.active_config.load().clone();
-        let Some(listing) = self.0.builder.list_rows().await else {
+        let host = self.view.host();
+        let layout = self.view.active_config.load().clone();
+        let Some(listing) = self.view.builder.list_rows().await else {
             return RecordPageBuilder::new(&filter).finish();
         };
-        let snapshot = self.0.server.table().load_full();
+        let snapshot = self.view.server.table().load_full();
         let console = self.clone();
         let page = scan::run(move || {
-            let plugins = Vec::from_iter(console.0.plugins.records.iter().map(Arc::as_ref));
+            let plugins = Vec::from_iter(console.plugins.records.iter().map(Arc::as_ref));
             build_page(&listing, &snapshot, &filter, &layout, &plugins, &host)
         });
         // The task is not expected to fail.

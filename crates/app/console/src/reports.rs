@@ -113,7 +113,7 @@ impl Console {
         self.answer_members(confirm::TOPIC, async |console, request| {
             console.answer_confirmation(&request).await
         });
-        self.0.tasks.spawn(exchange::run(self.clone()));
-        self.0.tasks.spawn(reachability::run(self.clone()));
+        self.tasks.spawn(exchange::run(self.clone()));
+        self.tasks.spawn(reachability::run(self.clone()));
     }
 }

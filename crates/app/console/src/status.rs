@@ -59,17 +59,16 @@ impl Console {
             Some(request) => self.lost_changes(request).await,
             None => Vec::new(),
         };
-        let handles = &self.0;
-        let layout = handles.active_config.load().clone();
-        let (name_counts, stats) = handles.builder.counts().await;
+        let layout = self.view.active_config.load().clone();
+        let (name_counts, stats) = self.view.builder.counts().await;
         let origins = || name_counts.origins.keys();
-        let members = handles.clusters.members();
-        let (minute, span) = handles.traffic.last_minute();
+        let members = self.view.clusters.members();
+        let (minute, span) = self.traffic.last_minute();
         let upstreams = upstreams(&layout).into_iter();
         let upstreams: Vec<UpstreamStatus> = upstreams.map(|(upstream, _)| upstream).collect();
         let has_docker = layout.has_docker();
         let is_docker_unreachable = layout.is_docker_unreachable();
-        let readiness = handles.readiness.status();
+        let readiness = self.readiness.status();
         let [entries, bytes, memory] = &self.series(&[
             "coredns_cache_entries",
             "portolan_cache_size_bytes",
@@ -78,7 +77,7 @@ impl Console {
         let sum = |series: &[(String, u64)]| series.iter().map(|(_, value)| value).sum();
         let unanswered = || upstreams.iter().filter(|it| it.round_trip.is_none());
         let mut status = ServerStatus::default();
-        for plugin in &handles.plugins.status {
+        for plugin in &self.plugins.status {
             plugin.fill_status(&mut status, &layout);
         }
         status.offline.retain(|_| is_authorized);
@@ -132,9 +131,9 @@ impl Console {
             false => "connected",
         };
         let mut status = ServerStatus {
-            version: handles.version.to_owned(),
-            host: self.host(),
-            uptime_s: elapsed_since(handles.started).as_secs(),
+            version: self.version.to_owned(),
+            host: self.view.host(),
+            uptime_s: elapsed_since(self.started).as_secs(),
             ready: readiness == Readiness::Ready,
             names: name_counts.names,
             rows: stats.rows,
@@ -142,7 +141,7 @@ impl Console {
             docker: has_docker.then(|| docker.to_owned()),
             members: (!members.is_empty()).then_some(members.len()),
             members_away: (!members.is_empty()).then_some(members_away),
-            not_reporting: handles.reports.not_reporting(),
+            not_reporting: self.reports.not_reporting(),
             lost_changes,
             upstreams: upstreams.len(),
             upstreams_down: upstreams.iter().filter(|it| it.fails()).count(),
@@ -155,14 +154,14 @@ impl Console {
         if request.is_some_and(|request| request.identity.is_read_only()) {
             status.hide_problems();
         }
-        let may_block = layout.has_block_lists() && !handles.settings.is_on_standby();
+        let may_block = layout.has_block_lists() && !self.view.settings.is_on_standby();
         TrafficHistory::fill_status(&minute, span, may_block, &mut status);
         (status, name_counts, upstreams)
     }
 
     /// Returns the label and value pairs of each metric named in `names`; see [`series()`].
     pub(crate) fn series<const N: usize>(&self, names: &[&str; N]) -> [Vec<(String, u64)>; N] {
-        series(&self.0.metrics, names)
+        series(&self.metrics, names)
     }
 }
 

@@ -85,8 +85,8 @@ pub(crate) fn apply(settings: &SettingsSnapshot, credentials: &AdminCredentials)
 impl Console {
     /// Returns the tokens, ordered by name.
     pub(crate) async fn tokens(&self) -> Result<Vec<TokenItem>, RequestError> {
-        self.0.settings.ensure_loaded().await?;
-        let snapshot = self.0.settings.snapshot();
+        self.view.settings.ensure_loaded().await?;
+        let snapshot = self.view.settings.snapshot();
         let items = stored_tokens(&snapshot).map(|token| TokenItem {
             name: token.name.to_string(),
             read_only: token.is_read_only,
@@ -122,7 +122,7 @@ impl Console {
         let mut sentences = vec![format!(
             "The {kind}token {name} is added. Copy it now, because it is not shown again."
         )];
-        if !self.0.settings.are_stored() {
+        if !self.view.settings.are_stored() {
             sentences.push(
                 "It ends when the server stops. Set STATE_DIRECTORY to keep tokens.".to_owned(),
             );
@@ -141,8 +141,8 @@ impl Console {
     ) -> Result<TokenChange, RequestError> {
         let Parsed(TokenName(name)) = parameters.name;
         let key = format!("{KEY_PREFIX}{name}");
-        self.0.settings.ensure_loaded().await?;
-        if self.0.settings.snapshot().get(&key, now()).is_none() {
+        self.view.settings.ensure_loaded().await?;
+        if self.view.settings.snapshot().get(&key, now()).is_none() {
             return Ok(TokenChange {
                 changed: false,
                 text: format!("There is no token {name}."),
@@ -175,12 +175,12 @@ impl Console {
         + Send
         + 'static,
     ) -> Result<u64, RequestError> {
-        let settings = &self.0.settings;
+        let settings = &self.view.settings;
         settings.open().await;
         let author = identity.author().map(|author| author.to_string());
         let (author, version) = (author.unwrap_or_default(), self.settings_version());
         settings.update(&author, change).await?;
-        self.0.access.apply_settings(settings);
+        self.access.apply_settings(settings);
         let client = identity.client();
         tracing::info!(
             plugin = "console",

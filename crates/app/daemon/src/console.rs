@@ -3,7 +3,11 @@
 use std::sync::Arc;
 
 use portolan_console::page::notice::PendingNotices;
-use portolan_console::{Console, ConsoleHandles, MemberReports, PluginRegistry, TrafficHistory};
+use portolan_console::records::unreachable;
+use portolan_console::status::traffic;
+use portolan_console::{
+    Console, ConsoleHandles, MemberReports, PluginRegistry, ServerView, TrafficHistory,
+};
 use portolan_runtime::clock::wall_time;
 use portolan_runtime::readiness::Readiness;
 use portolan_telemetry::metrics::MetricsRegistry;
@@ -20,18 +24,29 @@ pub(crate) fn start(
     for plugin in services.plugins.consoles() {
         plugin.register(&mut plugins);
     }
-    Console::new(ConsoleHandles {
+    let view = Arc::new(ServerView {
         server: Arc::clone(&services.server),
         builder: services.sources.builder.clone(),
         active_config: services.active_config.clone(),
         clients: services.clients.clone(),
         settings: services.settings.clone(),
+        clusters: services.clusters.clone(),
+        redact: crate::load::redact,
+    });
+    let tasks = &services.tasks;
+    let traffic = TrafficHistory::new(&services.server_families, &services.unexported_families);
+    tasks.spawn(traffic::run(
+        traffic.clone(),
+        Arc::clone(&services.failed_names),
+        Arc::clone(&view),
+    ));
+    tasks.spawn(unreachable::run(Arc::clone(&view)));
+    Console::new(ConsoleHandles {
+        view,
         unfinished_restore: portolan_console::backup::unfinished_restore(&services.state_directory),
         access: services.access.clone(),
-        clusters: services.clusters.clone(),
         member_requests: services.member_requests.clone(),
         reports: MemberReports::default(),
-        failed_names: Arc::clone(&services.failed_names),
         notices: PendingNotices::default(),
         plugins,
         caches: services.caches.clone(),
@@ -39,10 +54,9 @@ pub(crate) fn start(
         wan: services.sources.wan.clone(),
         readiness: readiness.clone(),
         metrics: metrics.clone(),
-        traffic: TrafficHistory::new(&services.server_families, &services.unexported_families),
+        traffic,
         version: crate::version::VERSION,
         started: wall_time(),
-        redact: crate::load::redact,
         tasks: services.tasks.clone(),
     })
 }

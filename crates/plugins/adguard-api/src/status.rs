@@ -7,16 +7,16 @@ use crate::api::ApiClient;
 use crate::protection::BlockState;
 
 pub(crate) fn status(client: &ApiClient<'_>, state: &BlockState) -> Value {
-    let handles = client.console.handles();
-    let mut listeners = handles.server.listeners();
+    let console = client.console;
+    let mut listeners = console.view.server.listeners();
     listeners.retain(|listener| listener.scheme == ServerBlockScheme::Dns);
     let ports = || listeners.iter().map(|listener| listener.port);
     let dns_port = ports().find(|port| *port == 53).or_else(|| ports().min());
     json!({
         // Clients compare a bare number with the versions of AdGuard Home, and call it outdated.
-        "version": format!("portolan {}", handles.version),
+        "version": format!("portolan {}", console.version),
         "language": "en",
-        "dns_addresses": Vec::from_iter(client.console.configured_address()),
+        "dns_addresses": Vec::from_iter(client.console.view.configured_address()),
         "dns_port": dns_port.unwrap_or(53),
         "http_port": client.request.identity.port().unwrap_or(80),
         "running": true,

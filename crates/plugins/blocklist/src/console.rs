@@ -103,7 +103,7 @@ impl RoutePlugin for BlocklistService {
             ))
         });
         let clients = handler(state, async |state, request| {
-            let configured = state.console.handles().clients.configured_names();
+            let configured = state.console.view.clients.configured_names();
             let clients = NamedClientItem::all(&state.service.index(), &configured);
             respond(paginated(&request.query, clients, |client| {
                 client.name.clone()
@@ -276,7 +276,7 @@ impl BackupPlugin for BlocklistService {
 impl BlockingConsole {
     fn block_lists(&self, is_authorized: bool) -> Vec<BlockListItem> {
         let lists = self.service.lists().into_iter();
-        let lists = lists.map(|list| BlockListItem::new(&list, self.console.handles().redact));
+        let lists = lists.map(|list| BlockListItem::new(&list, self.console.view.redact));
         lists
             .map(|list| {
                 if is_authorized {
@@ -298,7 +298,7 @@ impl BlockingConsole {
                 status: 503,
                 detail: format!(
                     "the catalog of services is not loaded: {}",
-                    (self.console.handles().redact)(&error)
+                    (self.console.view.redact)(&error)
                 ),
             })?;
         Ok(catalog

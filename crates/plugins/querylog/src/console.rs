@@ -244,11 +244,7 @@ impl QueryLogConsole {
     }
 
     fn has_lists(&self) -> bool {
-        self.console
-            .handles()
-            .active_config
-            .load()
-            .has_block_lists()
+        self.console.view.active_config.load().has_block_lists()
     }
 
     fn state(&self, query: &str) -> Result<QueryLogStateItem, RequestError> {
@@ -272,7 +268,7 @@ impl QueryLogConsole {
 
     /// Returns the text that a person has typed as the name of a client.
     fn label(&self, client: &ClientIdentity) -> Option<String> {
-        typed_label(&self.console.household(), client).map(str::to_owned)
+        typed_label(&self.console.view.household(), client).map(str::to_owned)
     }
 
     fn add_labels(&self, items: &mut [LoggedQuery]) {
@@ -336,7 +332,7 @@ impl QueryLogConsole {
         }
         let identity = request.identity.clone();
         // In a task of its own, the change is logged even if the sender disconnects.
-        let task = self.console.handles().tasks.spawn_to_end(async move {
+        let task = self.console.tasks.spawn_to_end(async move {
             let cleared = history.clear(selected).await;
             tracing::info!(
                 plugin = "querylog",

@@ -68,7 +68,7 @@ impl Console {
                 ));
             }
         };
-        let plugins = self.0.plugins.converters.clone();
+        let plugins = self.plugins.converters.clone();
         let read = blocking(move || match Backup::from_json(&file) {
             Ok(backup) => Ok(ConvertedBackup {
                 backup,
@@ -96,13 +96,13 @@ impl Console {
         is_dry_run: bool,
     ) -> Result<RestoreReport, RequestError> {
         let turn = TURN.lock().await;
-        let are_settings_lost = self.0.settings.are_lost().await;
+        let are_settings_lost = self.view.settings.are_lost().await;
         match are_settings_lost {
             true => self.wait_for_members().await?,
             false => self.wait_for_settings().await?,
         }
         let (console, request) = (self.clone(), request.clone());
-        let task = self.0.tasks.spawn_to_end(async move {
+        let task = self.tasks.spawn_to_end(async move {
             let _turn = turn;
             let mut plan = console.plan_restore(&file, &request).await?;
             if !is_dry_run {
@@ -148,7 +148,7 @@ impl Console {
         file: &Arc<ConvertedBackup>,
         request: &AdminRequest,
     ) -> Result<RestorePlan, RequestError> {
-        let (parts, current) = (self.backup_parts(), self.0.settings.snapshot());
+        let (parts, current) = (self.backup_parts(), self.view.settings.snapshot());
         let mut report = RestoreReport::default();
         let settings = settings::check(file, &current, &mut report)?;
         let records = file.backup.zones.iter().flat_map(|zone| &zone.records);
@@ -158,7 +158,7 @@ impl Console {
         for part in &parts {
             steps.extend(part.plan(&file.backup, request, &mut report)?);
         }
-        for member in self.0.clusters.members() {
+        for member in self.view.clusters.members() {
             if changes_settings && !matches!(&*member.state, "self" | "alive") {
                 report.notes.push(unreachable_member(&member.name));
             }
@@ -186,13 +186,13 @@ impl Console {
         mut plan: RestorePlan,
         request: &AdminRequest,
     ) -> Result<RestorePlan, RequestError> {
-        if !plan.steps.is_empty() || self.0.settings.are_lost().await {
+        if !plan.steps.is_empty() || self.view.settings.are_lost().await {
             self.update_notice(|notice| notice.store(unix_time())).await;
         }
         let mut has_replaced = false;
         let applied = async {
-            if self.0.settings.are_lost().await {
-                self.0.settings.replace_if_lost().await?;
+            if self.view.settings.are_lost().await {
+                self.view.settings.replace_if_lost().await?;
                 has_replaced = true;
             }
             for part in self.backup_parts() {
@@ -236,7 +236,7 @@ impl Console {
         }
         // Even without a difference, this writes the file again if it was deleted.
         if plan.changes_settings || !backup.settings.is_empty() {
-            let store = &self.0.settings;
+            let store = &self.view.settings;
             store.open().await;
             let settings = Arc::clone(&plan.settings);
             let update = store.update(&author, move |current, edits| {
@@ -291,7 +291,7 @@ impl Console {
     }
 
     async fn update_notice(&self, update: impl FnOnce(&StoredNotice) + Send + 'static) {
-        let notice = self.0.unfinished_restore.clone();
+        let notice = self.unfinished_restore.clone();
         // The task fails only if the runtime is shutting down.
         drop(scan::run(move || update(&notice)).await);
     }

@@ -65,7 +65,7 @@ pub const RECENT_HOURS: usize = 24;
 impl Console {
     /// Returns the clients of all members in the last `hours`, if a plugin counts queries.
     pub async fn client_activity(&self, hours: usize) -> Option<ActivityReport> {
-        for plugin in &self.0.plugins.activity {
+        for plugin in &self.plugins.activity {
             if let Some(report) = plugin.client_activity(hours).await {
                 return Some(report);
             }
@@ -75,7 +75,7 @@ impl Console {
 
     /// Gives devices the labels that people have typed for them.
     pub fn with_labels(&self, mut devices: Vec<Device>) -> Vec<Device> {
-        let household = self.household();
+        let household = self.view.household();
         for device in &mut devices {
             device.typed_label = typed_label(&household, &device.identity).map(str::to_owned);
         }
@@ -90,7 +90,7 @@ impl Console {
         value: fn(&Device) -> String,
     ) -> Vec<[String; 2]> {
         let report = self.client_activity(RECENT_HOURS).await.unwrap_or_default();
-        let devices = self.with_labels(Device::all(&self.0.clients, &report.clients));
+        let devices = self.with_labels(Device::all(&self.view.clients, &report.clients));
         let mut choices = Vec::from_iter(
             devices
                 .iter()

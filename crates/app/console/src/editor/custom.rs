@@ -53,7 +53,7 @@ impl<'l> CustomRecords<'l> {
     }
 
     pub(super) fn rrset(&self, name: &Name, rtype: Rtype) -> Option<DynamicRrset> {
-        as_dynamic(self.console.household().rrset(name, rtype)?)
+        as_dynamic(self.console.view.household().rrset(name, rtype)?)
     }
 
     /// Converts an RRset to its form in the API. If queries do not get it, also returns why.
@@ -158,6 +158,7 @@ impl<'l> CustomRecords<'l> {
         let mut obstacle = None;
         for trace in self
             .console
+            .view
             .probe(&request)
             .into_iter()
             .map(|(_, trace)| trace)

@@ -88,7 +88,7 @@ pub(super) enum RecordFormAction {
 impl RecordEditor {
     /// Returns the controls for the list that `request` asks for, if any record can be changed.
     pub(crate) fn new(console: &Console, request: &AdminRequest) -> Option<Self> {
-        let config = console.handles().active_config.load();
+        let config = console.view.active_config.load();
         if console.editable_zones(&config).is_empty() {
             config.custom_records().next()?;
         }

@@ -66,7 +66,7 @@ impl Console {
         request: &AdminRequest,
     ) -> Result<RecordPage, RequestError> {
         let rights = PageRights::of(request);
-        let layout = self.handles().active_config.load();
+        let layout = self.view.active_config.load();
         let target = wanted.target(self, &layout)?;
         let (set, rdata) = target.find_value(&wanted.id)?;
         let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
@@ -107,7 +107,7 @@ impl Console {
 
     /// Applies the change in a form, and returns to the list of records.
     pub(super) async fn submit_record_form(&self, request: &AdminRequest) -> AdminResponse {
-        let layout = self.handles().active_config.load().clone();
+        let layout = self.view.active_config.load().clone();
         let form = RecordForm {
             domain: obvious_domain(self),
             ..RecordForm::parse(&request.body)

@@ -44,7 +44,7 @@ pub(super) struct ModifyRequest {
 impl Console {
     /// Responds with a dynamic RRset and its entity tag.
     pub(super) fn get_rrset(&self, request: &AdminRequest) -> Result<AdminResponse, RequestError> {
-        let config = self.handles().active_config.load();
+        let config = self.view.active_config.load();
         let target = RrsetTarget::find(self, &config, requested(request)?)?;
         let Some(set) = target.rrset()? else {
             let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
@@ -66,7 +66,7 @@ impl Console {
         method: RouteMethod,
         request: &AdminRequest,
     ) -> Result<AdminResponse, RequestError> {
-        let config = self.handles().active_config.load().clone();
+        let config = self.view.active_config.load().clone();
         let target = RrsetTarget::find(self, &config, requested(request)?)?;
         let action = match method {
             RouteMethod::Put => replacement(&target, &request.body)?,

@@ -44,8 +44,7 @@ const MAX_LISTED_ZONES: usize = 5;
 impl Console {
     /// Returns the names of the editable zones of all plugins.
     pub(super) fn editable_zones(&self, config: &ActiveConfigSnapshot) -> Vec<Name> {
-        self.0
-            .plugins
+        self.plugins
             .zones
             .iter()
             .flat_map(|plugin| plugin.editable_zones(config))
@@ -58,8 +57,7 @@ impl Console {
         config: &'c ActiveConfigSnapshot,
         name: &Name,
     ) -> Result<Option<Box<dyn EditableZone + 'c>>, RequestError> {
-        self.0
-            .plugins
+        self.plugins
             .zones
             .iter()
             .find_map(|plugin| plugin.editable_zone(config, name).transpose())

@@ -8,9 +8,9 @@ use portolan_clients::{ClientIdentity, NamedClient};
 use portolan_household::Household;
 
 use super::query::ExplainClientParam;
-use crate::Console;
 use crate::clients::selection::typed_label;
 use crate::items::SecondaryAnswerCause;
+use crate::view::ServerView;
 
 /// The client of a simulated query.
 pub(super) struct SimulatedClient {
@@ -28,11 +28,11 @@ const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 impl SimulatedClient {
     /// Looks up the client that the `client` parameter selects. The default is the requester.
     pub(super) fn choose(
-        console: &Console,
+        view: &ServerView,
         wanted: Option<ExplainClientParam>,
         request: &AdminRequest,
     ) -> Result<Self, UrlParameterError> {
-        let directory = &console.0.clients;
+        let directory = &view.clients;
         let is_authorized = request.identity.author().is_some();
         let client = match wanted {
             None => return Ok(Self::undescribed(request.client.unwrap_or(LOCALHOST))),
@@ -43,7 +43,7 @@ impl SimulatedClient {
                     .is_some_and(|own| own.to_canonical() == address);
                 // The answer would show which lists and rules the device has.
                 if !is_own
-                    && console
+                    && view
                         .household()
                         .has_own_settings(&directory.by_address(address))
                 {
@@ -70,7 +70,7 @@ impl SimulatedClient {
         if client.is_placeholder {
             simulated.label = client.identity.to_string();
         }
-        simulated.note = describe(&client, &console.household()).map(|text| SecondaryAnswerCause {
+        simulated.note = describe(&client, &view.household()).map(|text| SecondaryAnswerCause {
             cause: "client".to_owned(),
             text,
             remedy: None,

@@ -4,9 +4,9 @@ use portolan_runtime::BoxFuture;
 use portolan_server::{QueryTrace, QueryTraceRequest};
 
 use super::facts::collect::CollectedQueryFacts;
-use crate::Console;
 use crate::active::block::ActiveServerBlock;
 use crate::items::QueryExplanation;
+use crate::view::ServerView;
 
 /// A plugin that adds to explanations.
 pub trait ExplainPlugin: Send + Sync {
@@ -20,8 +20,8 @@ pub trait ExplainPlugin: Send + Sync {
 
 /// Everything that is known about a query that is being explained.
 pub struct ExplainContext<'a> {
-    /// The console.
-    pub console: &'a Console,
+    /// The running server.
+    pub view: &'a ServerView,
     /// The simulated query.
     pub request: &'a QueryTraceRequest,
     /// Its path through the server.

@@ -117,7 +117,7 @@ impl Console {
         let date = time.split('T').next().unwrap_or_default();
         Ok(AdminResponse::Download {
             media_type: "application/json",
-            file_name: format!("portolan-{}-{date}.json", self.host()),
+            file_name: format!("portolan-{}-{date}.json", self.view.host()),
             body: self.back_up().await?.into_bytes(),
         })
     }
@@ -155,7 +155,7 @@ impl BackupConsole {
             file,
         });
         let (pending, expired) = (Arc::clone(&self.pending), id.clone());
-        self.console.0.tasks.spawn(async move {
+        self.console.tasks.spawn(async move {
             tokio::time::sleep(PREVIEW_LIFETIME).await;
             pending.lock().take_if(|it| it.id == expired);
         });

@@ -48,8 +48,8 @@ impl Console {
                           as the password";
             return Err((401, detail.to_owned()));
         };
-        let are_loaded = self.0.settings.ensure_loaded().await.is_ok();
-        self.0.access.apply_settings(&self.0.settings);
+        let are_loaded = self.view.settings.ensure_loaded().await.is_ok();
+        self.access.apply_settings(&self.view.settings);
         let _turn = TURN.lock().await;
         match identity.authenticate(&secret) {
             Ok(()) => return Ok(()),

@@ -14,10 +14,10 @@ impl Console {
         query: &str,
     ) -> Result<ListPage<NameChangeItem>, UrlParameterError> {
         let page = parameters::pagination(query)?;
-        let changes = self.0.builder.change_log().last(usize::MAX);
+        let changes = self.view.builder.change_log().last(usize::MAX);
         let list = ListPage::paginate(changes, &page, |entry| entry.id.to_string());
         let ListPage { items, total, next } = list.ok_or_else(parameters::stale_cursor)?;
-        let host = self.host();
+        let host = self.view.host();
         let items = items
             .iter()
             .map(|entry| change_item(entry, &host))

@@ -39,7 +39,7 @@ impl Console {
         request: &AdminRequest,
     ) -> Result<AdminResponse, RequestError> {
         let (events, receiver) = mpsc::channel(MAX_QUEUED_EVENTS);
-        let plugins = self.0.plugins.pages.events.iter();
+        let plugins = self.plugins.pages.events.iter();
         let offers = Vec::from_iter(plugins.filter_map(|plugin| plugin.events(request, &events)));
         let plugin_kinds = Vec::from_iter(offers.iter().map(|offer| offer.kind));
         let kinds = parameters::event_kinds(&request.query, &plugin_kinds)?;
@@ -49,7 +49,7 @@ impl Console {
                 streams.push(offer.subscribe.await?);
             }
         }
-        let count = *self.0.builder.change_log().count().borrow();
+        let count = *self.view.builder.change_log().count().borrow();
         let last = request.last_event.as_ref().and_then(|id| id.parse().ok());
         let subscriber = EventSubscriber {
             console: self.clone(),
@@ -60,7 +60,7 @@ impl Console {
         let last_change_id = last.filter(|last| *last <= count).unwrap_or(count);
         streams.push(Box::pin(subscriber.run(last_change_id)));
         for stream in streams {
-            self.0.tasks.spawn(stream);
+            self.tasks.spawn(stream);
         }
         Ok(AdminResponse::Events(receiver))
     }
@@ -89,10 +89,10 @@ impl EventSubscriber {
 
     /// Sends an event for each addition or removal of a name after the one with `last_id`.
     async fn send_changes(&self, mut last_id: u64) -> Result<Infallible, SubscriberDisconnected> {
-        let log = self.console.0.builder.change_log();
+        let log = self.console.view.builder.change_log();
         let mut count = log.count();
         loop {
-            let host = self.console.host();
+            let host = self.console.view.host();
             for entry in log.since(last_id) {
                 let item = change_item(&entry, &host);
                 self.send("change", Some(entry.id), &item).await?;

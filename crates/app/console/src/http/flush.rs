@@ -109,7 +109,6 @@ impl Console {
         self.answer_members(TOPIC, async |console, request| {
             let flush = move || {
                 console
-                    .0
                     .caches
                     .flush(&String::from_utf8_lossy(&request.body))
             };
@@ -136,9 +135,8 @@ impl Console {
 
     /// Removes the entries that a query string selects, here and on the other members.
     pub(super) async fn flush(&self, query: &str) -> Result<CacheFlushReport, String> {
-        let report = self.0.caches.flush(query)?;
+        let report = self.caches.flush(query)?;
         let outcome = self
-            .0
             .member_requests
             .send(TOPIC, query.as_bytes(), MEMBER_TRAVEL_TIME)
             .await;

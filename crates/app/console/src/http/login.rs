@@ -122,7 +122,7 @@ impl Console {
 
     /// Returns what the login form asks for.
     pub(super) fn secret_kind(&self) -> &'static str {
-        match password::is_set(&self.0.settings) {
+        match password::is_set(&self.view.settings) {
             true => "password",
             false => "token",
         }

@@ -67,9 +67,9 @@ impl Console {
         next: &str,
         notice: &str,
     ) -> String {
-        let settings = &self.0.settings;
+        let settings = &self.view.settings;
         if request.identity.author().is_none() {
-            self.0.access.log_setup_code(settings).await;
+            self.access.log_setup_code(settings).await;
         }
         let title = match password::is_set(settings) {
             true => "Change the password",
@@ -140,7 +140,7 @@ impl Console {
             None if self.accepts_setup_code().await => {
                 (identity.check_setup_code(&form.code), "code".to_owned())
             }
-            None if !form.code.is_empty() && password::is_set(&self.0.settings) => {
+            None if !form.code.is_empty() && password::is_set(&self.view.settings) => {
                 return Err(failure(409, password::ALREADY_SET));
             }
             None => return Err(failure(401, NOT_LOGGED_IN)),

@@ -91,7 +91,7 @@ impl Console {
             self.client_activity(RECENT_HOURS),
         );
         let (has_counts, report) = (report.is_some(), report.unwrap_or_default());
-        let directory = &self.0.clients;
+        let directory = &self.view.clients;
         let mut devices = self.with_labels(Device::all(directory, &report.clients));
         let known = Device::all(directory, &known.unwrap_or_default().clients);
         let new = new_devices(&devices, &known);
@@ -111,7 +111,7 @@ impl Console {
         let frame = self
             .page_layout(request)
             .with_title(&count(list.total, noun));
-        let plugins = || self.0.plugins.pages.clients.iter();
+        let plugins = || self.plugins.pages.clients.iter();
         let rows = Vec::from_iter(list.items.into_iter().map(|device| DeviceRow {
             group: plugins().find_map(|plugin| plugin.client_group(&device.identity)),
             is_new: new.contains(&device.key),
@@ -120,7 +120,7 @@ impl Console {
         }));
         AdminResponse::Page(render(&ClientsPage {
             question: &params.text,
-            is_recorded: self.0.clients.is_maintained(),
+            is_recorded: self.view.clients.is_maintained(),
             has_counts,
             has_groups: rows.iter().any(|row| row.group.is_some()),
             notes: report.notes,
@@ -140,11 +140,11 @@ impl Console {
         let word = frame.parameter("client");
         let report = self.client_activity(RECENT_HOURS).await;
         let (has_counts, report) = (report.is_some(), report.unwrap_or_default());
-        let mut devices = Device::all(&self.0.clients, &report.clients);
+        let mut devices = Device::all(&self.view.clients, &report.clients);
         let is_recent = Device::find(&devices, &word).is_some();
         if !is_recent {
             let earlier = self.client_activity(usize::MAX).await.unwrap_or_default();
-            devices = Device::active(&self.0.clients, &earlier.clients);
+            devices = Device::active(&self.view.clients, &earlier.clients);
         }
         let devices = self.with_labels(devices);
         let Some(device) = Device::find(&devices, &word) else {
@@ -160,7 +160,7 @@ impl Console {
             .not_found("client");
         };
         let mut sections = ClientSections::default();
-        for plugin in &self.0.plugins.pages.clients {
+        for plugin in &self.plugins.pages.clients {
             plugin
                 .client_sections(self, &frame, device, &mut sections)
                 .await;

@@ -37,24 +37,23 @@ impl Console {
         let (status, name_counts, upstreams) = self.status_with_details(Some(request)).await;
         let frame = self.page_layout(request);
         let changes = self
-            .0
+            .view
             .builder
             .change_log()
             .last_matching(MAX_MARKERS, is_forward_name);
         let mut home = HomePageData {
             lead: self
-                .0
                 .plugins
                 .pages
                 .overview
                 .iter()
                 .find_map(|it| it.overview_lead(&frame)),
-            label: self.0.active_config.load().label(),
-            samples: self.0.traffic.samples(),
+            label: self.view.active_config.load().label(),
+            samples: self.traffic.samples(),
             sources: self.source_lines(&status, &name_counts),
             names_by_source: name_counts.origins.values().sum(),
             has_zones: self
-                .0
+                .view
                 .active_config
                 .load()
                 .blocks
@@ -62,7 +61,6 @@ impl Console {
                 .any(|it| !it.zones.all().is_empty()),
             upstreams: upstreams.iter().map(upstream_line).collect(),
             sections: self
-                .0
                 .plugins
                 .pages
                 .overview
@@ -71,7 +69,7 @@ impl Console {
                 .collect(),
             ..HomePageData::default()
         };
-        for plugin in &self.0.plugins.pages.overview {
+        for plugin in &self.plugins.pages.overview {
             home.history = home.history.or(plugin.overview(self, &frame).await);
         }
         for entry in &changes {
@@ -100,7 +98,7 @@ impl Console {
                     };
                     let who = match change.is_added {
                         true => owner.phrase(),
-                        false if is_member_unreachable(&self.0, &change.source) => {
+                        false if is_member_unreachable(&self.view, &change.source) => {
                             format!("{} is unreachable", owner.host)
                         }
                         false if owner.kind == "container" => "container stopped".to_owned(),
@@ -125,18 +123,19 @@ impl Console {
         }
         match self.explain(request).await {
             Ok(explanation) => {
-                let plugins = self.0.plugins.pages.controls.iter();
+                let plugins = self.plugins.pages.controls.iter();
                 let actions: Vec<_> = plugins
                     .filter_map(|it| it.explain_actions(&explanation, request))
                     .collect();
                 let frame = self.page_layout(request);
-                let clients = match frame.rights.is_authorized() && self.0.clients.is_maintained() {
-                    true => {
-                        self.client_choices(&frame.parameter("client"), Device::name_or_address)
-                            .await
-                    }
-                    false => Vec::new(),
-                };
+                let clients =
+                    match frame.rights.is_authorized() && self.view.clients.is_maintained() {
+                        true => {
+                            self.client_choices(&frame.parameter("client"), Device::name_or_address)
+                                .await
+                        }
+                        false => Vec::new(),
+                    };
                 AdminResponse::Page(explain_page(
                     frame,
                     &explanation,
@@ -162,7 +161,7 @@ impl Console {
         let list = self.records(filter).await;
         let controls = RecordEditor::new(self, request).map(|editor| editor.controls(&list.items));
         let mut changes = self
-            .0
+            .view
             .builder
             .change_log()
             .last_matching(usize::MAX, is_forward_name);
@@ -204,7 +203,7 @@ impl Console {
             }
         }
         others.sort_unstable();
-        let layout = self.0.active_config.load();
+        let layout = self.view.active_config.load();
         others.extend(zones::all(&layout).iter().map(|zone| {
             let summary = zone
                 .state
@@ -219,7 +218,7 @@ impl Console {
             others.push((count(more, "more source"), String::new()));
         }
         let mut members: BTreeMap<String, String> = BTreeMap::new();
-        for member in self.0.clusters.members() {
+        for member in self.view.clusters.members() {
             let summary = match &*member.state {
                 "self" => continue,
                 _ if member.held => {

@@ -70,8 +70,7 @@ impl Console {
     pub fn page_layout(&self, request: &AdminRequest) -> PageLayout {
         let page = request.path.strip_prefix('/').unwrap_or_default();
         let mut of_plugins = Vec::from_iter(
-            self.0
-                .plugins
+            self.plugins
                 .pages
                 .routes
                 .iter()
@@ -79,8 +78,8 @@ impl Console {
         );
         of_plugins.sort_by_key(|link| link.label);
         let mut frame = PageLayout {
-            host: self.host(),
-            address: self.configured_address(),
+            host: self.view.host(),
+            address: self.view.configured_address(),
             rights: PageRights::of(request),
             links: [&[OVERVIEW, CLIENTS], &*of_plugins, &[RECORDS]].concat(),
             section: page.to_owned(),
@@ -90,11 +89,10 @@ impl Console {
                 query => format!("{page}?{query}"),
             },
             rejected_form: request.body.clone(),
-            notice: self.0.notices.take(request),
+            notice: self.notices.take(request),
             ..PageLayout::default()
         };
         frame.banners = self
-            .0
             .plugins
             .pages
             .controls
@@ -102,17 +100,6 @@ impl Console {
             .filter_map(|plugin| plugin.banners(self, &frame))
             .collect();
         frame
-    }
-
-    /// Returns `host_ip`, or else an address in `bind` that other hosts can reach.
-    pub fn configured_address(&self) -> Option<String> {
-        self.0.active_config.load().host_ip().or_else(|| {
-            let listeners = self.0.server.listeners();
-            let bound = listeners.iter().filter(|listener| listener.scope == 0);
-            let bound = bound.filter_map(|listener| listener.ip);
-            let reachable = bound.filter(|ip| !ip.is_loopback() && !ip.is_unspecified());
-            Some(reachable.min()?.to_string())
-        })
     }
 
     /// Responds with a page that says why a request has failed.

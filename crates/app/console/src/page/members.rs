@@ -52,12 +52,11 @@ impl Console {
     pub(crate) async fn members_page(&self, request: &AdminRequest) -> AdminResponse {
         let _turn = TURN.lock().await;
         let versions = self
-            .0
             .member_requests
             .send(VERSION_TOPIC, &[], MEMBER_REPLY_TIMEOUT)
             .await;
         let (problems, _) = self.all_problems(request.identity.author().is_some());
-        let all = self.0.clusters.members();
+        let all = self.view.clusters.members();
         // After a crash, the former process of a host stays in the list for a while.
         let is_replaced = |member: &MemberStatus| {
             !member.held
@@ -72,10 +71,10 @@ impl Console {
                 .cloned()
                 .map(|member| MemberLine {
                     fault: fault(&member, &problems),
-                    is_reporting: member.state == "self" || self.0.reports.is_reporting(&member.id),
+                    is_reporting: member.state == "self" || self.reports.is_reporting(&member.id),
                     problems: count_problems(&member, &problems),
                     version: match &*member.state {
-                        "self" => self.0.version.to_owned(),
+                        "self" => self.version.to_owned(),
                         _ => version_of(&member, &versions),
                     },
                     name: member.name.clone(),
@@ -95,7 +94,7 @@ impl Console {
             }
         }
         let troubled = rows.iter().filter(|row| row.problems > 0).count();
-        let host = self.host();
+        let host = self.view.host();
         let title = match (
             rows.len(),
             rows.iter().filter(|row| row.fault.is_some()).count(),
@@ -108,7 +107,7 @@ impl Console {
         };
         AdminResponse::Page(render(&MembersPage {
             frame: self.page_layout(request).with_title(&title),
-            version: self.0.version,
+            version: self.version,
             problems: match rows.is_empty() {
                 true => Vec::new(),
                 false => ServerProblemItem::abridged(
@@ -126,7 +125,7 @@ impl Console {
                 ),
             },
             rows,
-            not_reporting: self.0.reports.not_reporting(),
+            not_reporting: self.reports.not_reporting(),
         }))
     }
 }

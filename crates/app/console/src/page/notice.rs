@@ -69,7 +69,7 @@ impl Console {
         let url = local_page(next);
         let (path, query) = url.split_once('?').unwrap_or((&url, ""));
         let path = path.trim_start_matches('.').to_owned();
-        let (viewer, mut pending) = (viewer(request), self.0.notices.0.lock());
+        let (viewer, mut pending) = (viewer(request), self.notices.0.lock());
         pending.retain(|earlier| earlier.viewer != viewer || earlier.path != path);
         pending.truncate(MAX_PENDING - 1);
         pending.push_front(PendingNotice {

@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::hidden::{EARLIER_STAGE, NOT_ASKED, TableRecordsOfName};
-use crate::ConsoleHandles;
+use crate::ServerView;
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::text::display_name;
@@ -47,11 +47,11 @@ impl TableObserver for RecordChangeNotifier {
 
 /// Reports the names that no query can reach, checking again after each change of the record table
 /// or the configuration. Never returns.
-pub(crate) async fn run(handles: Arc<ConsoleHandles>) {
-    let (reporter, changed) = (ProblemReporter::new(), handles.active_config.replaced());
+pub async fn run(view: Arc<ServerView>) {
+    let (reporter, changed) = (ProblemReporter::new(), view.active_config.replaced());
     let observer = Arc::new(RecordChangeNotifier(Arc::clone(&changed)));
     let weak = Arc::<RecordChangeNotifier>::downgrade(&observer);
-    handles.builder.add_observer(weak).await;
+    view.builder.add_observer(weak).await;
     loop {
         changed.notified().await;
         let quiet = async { while timeout(QUIET_PERIOD, changed.notified()).await.is_ok() {} };
@@ -60,13 +60,13 @@ pub(crate) async fn run(handles: Arc<ConsoleHandles>) {
             changed.notify_one();
         }
         let started = Instant::now();
-        reporter.replace(UNREACHABLE_NAME, check(&handles).await.unwrap_or_default());
+        reporter.replace(UNREACHABLE_NAME, check(&view).await.unwrap_or_default());
         sleep((started.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE)).await;
     }
 }
 
-async fn check(handles: &ConsoleHandles) -> Option<Vec<Problem>> {
-    let layout = Arc::clone(&handles.active_config.load());
+async fn check(view: &ServerView) -> Option<Vec<Problem>> {
+    let layout = Arc::clone(&view.active_config.load());
     if !layout.has_docker()
         && layout
             .sources
@@ -75,8 +75,8 @@ async fn check(handles: &ConsoleHandles) -> Option<Vec<Problem>> {
     {
         return None;
     }
-    let listing = handles.builder.list_rows().await?;
-    let snapshot = handles.server.table().load_full();
+    let listing = view.builder.list_rows().await?;
+    let snapshot = view.server.table().load_full();
     let found = tokio::task::spawn_blocking(move || problems(&listing, &snapshot, &layout));
     found.await.ok()
 }

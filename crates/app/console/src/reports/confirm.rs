@@ -60,18 +60,18 @@ const LIST_WAIT: Duration = Duration::from_secs(2);
 impl Console {
     /// Returns the version of the settings, which [`Self::confirm_on_members`] needs from before a change.
     pub fn settings_version(&self) -> u64 {
-        self.0.settings.snapshot().version()
+        self.view.settings.snapshot().version()
     }
 
     /// Returns sentences about the other members on which the changes after the version `before` have no
     /// effect, or none so far.
     pub async fn confirm_on_members(&self, before: u64, changed: &ChangedSetting) -> Vec<String> {
-        if self.0.member_requests.local_member().is_none() {
+        if self.member_requests.local_member().is_none() {
             return Vec::new();
         }
         let request = ConfirmationRequest {
             changes: self
-                .0
+                .view
                 .settings
                 .snapshot()
                 .local_versions_after(before, MAX_KEYS),
@@ -79,7 +79,6 @@ impl Console {
         };
         let timeout = request.wait() + MEMBER_TRAVEL_TIME;
         let mut outcome = self
-            .0
             .member_requests
             .send(TOPIC, json(&request).as_bytes(), timeout)
             .await;
@@ -110,7 +109,7 @@ impl Console {
                     obstacle(&reply.member.name, &report.facts, lacks_change, kind)
                 }),
             );
-            self.0.reports.store(&reply.member, report);
+            self.reports.store(&reply.member, report);
         }
         let (away, others): (Vec<_>, Vec<_>) = outcome
             .failures
@@ -142,9 +141,11 @@ impl Console {
     ) -> Result<Vec<u8>, String> {
         let request: ConfirmationRequest =
             serde_json::from_slice(&request.body).map_err(|error| error.to_string())?;
-        let (deadline, mut snapshots) =
-            (Instant::now() + request.wait(), self.0.settings.subscribe());
-        let mut lacks_change = *self.0.settings.opened().borrow();
+        let (deadline, mut snapshots) = (
+            Instant::now() + request.wait(),
+            self.view.settings.subscribe(),
+        );
+        let mut lacks_change = *self.view.settings.opened().borrow();
         if lacks_change {
             let arrival = snapshots.wait_for(|settings| {
                 request
@@ -154,14 +155,14 @@ impl Console {
             });
             lacks_change = timeout_at(deadline, arrival).await.is_err();
         }
-        self.0.access.apply_settings(&self.0.settings);
-        for plugin in &self.0.plugins.blocking {
+        self.access.apply_settings(&self.view.settings);
+        for plugin in &self.plugins.blocking {
             // The report says what is still missing.
             drop(timeout_at(deadline, plugin.apply_settings(request.awaits_lists)).await);
         }
         Ok(json(&Confirmation {
             lacks_change,
-            accepts_tokens: *self.0.settings.opened().borrow(),
+            accepts_tokens: *self.view.settings.opened().borrow(),
             report: self.own_report(),
         })
         .into_bytes())

@@ -47,7 +47,7 @@ struct Attempt {
 
 /// Keeps the reports and the differences current. Never returns.
 pub(super) async fn run(console: Console) {
-    let reports = &console.0.reports;
+    let reports = &console.reports;
     let mut attempts: BTreeMap<String, Attempt> = BTreeMap::new();
     let (mut revision, mut revised) = (0, (MemberReport::default(), now()));
     loop {
@@ -118,17 +118,16 @@ impl Attempt {
 
 impl Console {
     pub(super) fn answer_report(&self, request: &MemberRequest) -> Result<Vec<u8>, String> {
-        self.0
-            .reports
+        self.reports
             .store(&request.from, MemberReport::decode(&request.body)?);
         Ok(self.own_report().encode())
     }
 
     /// Adds the members that have joined, forgets those that are gone, and returns the IDs of all.
     fn follow_members(&self) -> Vec<String> {
-        let mut running = self.0.clusters.members();
+        let mut running = self.view.clusters.members();
         running.retain(|member| matches!(&*member.state, "alive" | "silent"));
-        let mut members = self.0.reports.members.lock();
+        let mut members = self.reports.members.lock();
         members.retain(|id, _| running.iter().any(|member| member.id == *id));
         for member in running {
             members
@@ -147,13 +146,12 @@ impl Console {
             return Vec::new();
         }
         let outcome = self
-            .0
             .member_requests
             .send_to(Some(ids), TOPIC, &own.encode(), TIMEOUT)
             .await;
         let replies = outcome.replies.into_iter().map(|reply| {
             let stored = MemberReport::decode(&reply.body)
-                .map(|report| self.0.reports.store(&reply.member, report));
+                .map(|report| self.reports.store(&reply.member, report));
             (reply.member.id, stored.map_err(MemberFailureReason::Failed))
         });
         let failures = outcome
@@ -164,7 +162,7 @@ impl Console {
     }
 
     fn compare_reports(&self, own: &MemberReport) {
-        let (host, members) = (self.host(), self.0.reports.members());
+        let (host, members) = (self.view.host(), self.reports.members());
         let own = ComparedMember {
             name: &host,
             clock: own.clock,
@@ -179,7 +177,7 @@ impl Console {
             })
         });
         let found = others.flat_map(|other| differences::between(own, other));
-        differences::report(&self.0.reports.differences, found.collect());
+        differences::report(&self.reports.differences, found.collect());
     }
 }
 

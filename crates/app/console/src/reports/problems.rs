@@ -10,12 +10,11 @@ impl Console {
     /// Returns the problems of all members and the differences between them, worst first, and the
     /// number of problems that did not fit into the reports.
     pub(crate) fn all_problems(&self, is_authorized: bool) -> (Vec<ServerProblemItem>, usize) {
-        let (redact, members) = (self.0.redact, self.0.reports.members());
+        let (redact, members) = (self.view.redact, self.reports.members());
         let own = own(redact)
             .into_iter()
             .map(|problem| problem.into_item(is_authorized));
         let differences = self
-            .0
             .reports
             .differences()
             .active()
@@ -35,7 +34,7 @@ impl Console {
             .fold(0, usize::saturating_add);
         (
             merge(
-                &self.host(),
+                &self.view.host(),
                 own.chain(differences).collect(),
                 &reports,
                 is_authorized,

@@ -28,7 +28,7 @@ const PROBE: [u8; 12] = [0, 0, 0x10, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 
 /// Probes the members that should answer at their cluster address. Never returns.
 pub(super) async fn run(console: Console) {
-    let (reports, mut failures) = (&console.0.reports, BTreeMap::<IpAddr, u32>::new());
+    let (reports, mut failures) = (&console.reports, BTreeMap::<IpAddr, u32>::new());
     for turn in (0..usize::MAX).cycle() {
         sleep(INTERVAL).await;
         let members = reports.members();
@@ -56,7 +56,7 @@ pub(super) async fn run(console: Console) {
         });
         reports.differences.replace(
             DNS_UNREACHABLE,
-            silent.map(|(address, name)| problem(name, *address, &console.host())),
+            silent.map(|(address, name)| problem(name, *address, &console.view.host())),
         );
     }
 }

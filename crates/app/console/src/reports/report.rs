@@ -116,17 +116,16 @@ const MAX_PER_CODE: usize = 3;
 impl Console {
     /// Returns this member's current report.
     pub(super) fn own_report(&self) -> MemberReport {
-        let number = self.0.reports.next_number.fetch_add(1, Ordering::Relaxed);
-        let mut problems = problems::own(self.0.redact);
+        let number = self.reports.next_number.fetch_add(1, Ordering::Relaxed);
+        let mut problems = problems::own(self.view.redact);
         // Each member finds the other differences by itself, but none can test its own firewall.
         let unreachable = self
-            .0
             .reports
             .differences
             .active()
             .into_iter()
             .filter(|active| active.problem.kind == DNS_UNREACHABLE);
-        problems.extend(unreachable.map(|active| DetailedProblem::new(active, self.0.redact)));
+        problems.extend(unreachable.map(|active| DetailedProblem::new(active, self.view.redact)));
         problems.sort_by_key(|problem| problem.item.rank());
         MemberReport {
             number,
@@ -137,22 +136,24 @@ impl Console {
     }
 
     pub(super) fn own_facts(&self) -> MemberFacts {
-        let (config, settings) = (self.0.active_config.load(), self.0.settings.snapshot());
+        let (config, settings) = (
+            self.view.active_config.load(),
+            self.view.settings.snapshot(),
+        );
         let mut blocking = self
-            .0
             .plugins
             .blocking
             .iter()
             .find_map(|plugin| plugin.blocking_report());
         for list in blocking.iter_mut().flat_map(|blocking| &mut blocking.lists) {
-            list.name = (self.0.redact)(&list.name);
+            list.name = (self.view.redact)(&list.name);
         }
         if let Some(BlockingReport { lists, .. }) = &mut blocking {
             lists.sort_by_key(|list| list.rules.is_some());
             lists.truncate(MAX_LISTS);
         }
         let own = self
-            .0
+            .view
             .clusters
             .members()
             .into_iter()
@@ -161,7 +162,7 @@ impl Console {
             .and_then(|member| member.address?.parse().ok())
             .as_ref()
             .map(SocketAddr::ip);
-        let listeners = self.0.server.listeners().into_iter();
+        let listeners = self.view.server.listeners().into_iter();
         MemberFacts {
             is_resolver: config
                 .resolvers()

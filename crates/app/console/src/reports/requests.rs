@@ -24,7 +24,7 @@ impl Console {
     {
         // The console owns its handlers.
         let handles = Arc::downgrade(&self.0);
-        self.0.member_requests.register(topic, move |request| {
+        self.member_requests.register(topic, move |request| {
             let reply = handles
                 .upgrade()
                 .map(|handles| answer(Self(handles), request));

@@ -34,7 +34,7 @@ impl Console {
     }
 
     pub(super) fn service_level(&self, config: &ActiveConfigSnapshot) -> ServiceLevel {
-        let readiness = self.0.readiness.status();
+        let readiness = self.readiness.status();
         // Without its engine a server is not ready either, but only its own containers are affected.
         let is_loading = readiness != ReadinessStatus::Ready && !config.is_docker_unreachable();
         let results = Vec::from_iter(config.resolvers().filter_map(Resolver::resolves_all_names));
@@ -42,21 +42,20 @@ impl Console {
             _ if readiness == ReadinessStatus::ShuttingDown => ServiceLevel::Stopping,
             (true, false) => ServiceLevel::NoUpstream,
             (true, true) => ServiceLevel::SomeUpstreams,
-            _ if is_loading || self.0.settings.is_incomplete() => ServiceLevel::Starting,
+            _ if is_loading || self.view.settings.is_incomplete() => ServiceLevel::Starting,
             _ => ServiceLevel::Full,
         }
     }
 
     fn reason_to_yield(&self) -> Option<&'static str> {
-        let (own, members) = (self.own_facts(), self.0.reports.members());
+        let (own, members) = (self.own_facts(), self.reports.members());
         let mut lists = own.blocking.iter().flat_map(|blocking| &blocking.lists);
         let is_loading = own.service == ServiceLevel::Starting
             || lists.any(|list| list.rules.is_none() && !list.has_failed);
         // After a restart, the first reports take a moment. An exchange that fails ends the wait.
-        let is_awaited = |member: &MemberStatus| {
-            member.state == "alive" && !self.0.reports.has_tried(&member.id)
-        };
-        if is_loading && self.0.clusters.members().iter().any(is_awaited) {
+        let is_awaited =
+            |member: &MemberStatus| member.state == "alive" && !self.reports.has_tried(&member.id);
+        if is_loading && self.view.clusters.members().iter().any(is_awaited) {
             return Some("the server is starting, and has not heard from the other members yet");
         }
         let reporting = members.iter().filter(|member| member.is_reporting());
@@ -68,10 +67,10 @@ impl Console {
 
     /// Probes the upstreams now and then. On a standby, clients would otherwise be the first to find them gone.
     fn probe_upstreams(&self) {
-        let mut last_probe = self.0.reports.last_probe.lock();
+        let mut last_probe = self.reports.last_probe.lock();
         if last_probe.is_none_or(|last| last + PROBE_INTERVAL <= now()) {
             *last_probe = Some(now());
-            self.0
+            self.view
                 .active_config
                 .load()
                 .resolvers()

@@ -6,7 +6,7 @@ use portolan_forward::Resolver;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_server::{FailedName, QueryTotals};
 
-use crate::ConsoleHandles;
+use crate::ServerView;
 use crate::text::display_name;
 
 const FAILURES: ProblemKind = ProblemKind::critical("failures");
@@ -30,9 +30,10 @@ pub(crate) fn report<'a>(
     reporter: &ProblemReporter,
     minute: &QueryTotals,
     failed_names: impl Iterator<Item = &'a FailedName>,
-    handles: &ConsoleHandles,
+    has_recovered: bool,
+    view: &ServerView,
 ) {
-    let config = handles.active_config.load();
+    let config = view.active_config.load();
     let has_working_upstream = |failed: &&FailedName| {
         let stanzas = config.resolvers().flat_map(Resolver::stanzas);
         let mut broken = stanzas.filter(|stanza| !stanza.works());
@@ -47,14 +48,8 @@ pub(crate) fn report<'a>(
     let excused: u64 = dead.iter().map(|failed| failed.count).sum();
     let failures = failures(minute.all(), minute.failed.saturating_sub(excused));
     let is_harmless = failures.is_none() && excused >= MIN_FAILURES;
-    reporter.replace(
-        DEAD_DOMAIN,
-        is_harmless.then(|| dead_domain(&dead, handles)),
-    );
-    reporter.replace(
-        FAILURES,
-        failures.filter(|_| !handles.traffic.has_recovered()),
-    );
+    reporter.replace(DEAD_DOMAIN, is_harmless.then(|| dead_domain(&dead, view)));
+    reporter.replace(FAILURES, failures.filter(|_| !has_recovered));
     reporter.replace(OVERLOADED, overloaded(minute.rejected));
     reporter.replace(QUERIES_REFUSED, refused(minute.all(), minute.refused));
 }
@@ -74,14 +69,14 @@ fn most_failed<'a>(counts: impl Iterator<Item = &'a FailedName>) -> Vec<FailedNa
     sums
 }
 
-fn dead_domain(dead: &[FailedName], handles: &ConsoleHandles) -> Problem {
+fn dead_domain(dead: &[FailedName], view: &ServerView) -> Problem {
     let sentences = dead.iter().map(
         |FailedName {
              name,
              client,
              count,
          }| {
-            let device = match handles.clients.by_address(*client).name {
+            let device = match view.clients.by_address(*client).name {
                 Some(device) => format!("{device} ({client})"),
                 None => client.to_string(),
             };

@@ -9,13 +9,13 @@ use portolan_table::{MAX_NAME_CHANGES, RecordSource};
 
 use crate::list::ListPage;
 use crate::text::is_forward_name;
-use crate::{Console, ConsoleHandles, parameters};
+use crate::{Console, ServerView, parameters};
 
 impl Console {
     /// Returns the requested page of cluster members.
     pub(crate) fn members(&self, query: &str) -> Result<ListPage<MemberStatus>, UrlParameterError> {
         let page = parameters::pagination(query)?;
-        let members = self.0.clusters.members();
+        let members = self.view.clusters.members();
         let list = ListPage::paginate(members, &page, |member| member.id.clone());
         list.ok_or_else(parameters::stale_cursor)
     }
@@ -28,7 +28,7 @@ impl Console {
             RecordSource::Remote { member, .. } => **member == *id,
             _ => false,
         };
-        let changes = self.0.builder.change_log().last(usize::MAX);
+        let changes = self.view.builder.change_log().last(usize::MAX);
         // The member may have lost more names than the change log holds.
         let oldest = changes.get(MAX_NAME_CHANGES - 1);
         if oldest.is_some_and(|entry| of_member(entry) && !entry.change.is_added) {
@@ -44,11 +44,11 @@ impl Console {
 }
 
 /// Returns whether `source` belongs to a cluster member that is not alive.
-pub(crate) fn is_member_unreachable(handles: &ConsoleHandles, source: &RecordSource) -> bool {
+pub(crate) fn is_member_unreachable(view: &ServerView, source: &RecordSource) -> bool {
     let RecordSource::Remote { member, .. } = source else {
         return false;
     };
-    let members = handles.clusters.members();
+    let members = view.clusters.members();
     let mut members = members.iter();
     !members.any(|it| *it.id == **member && matches!(&*it.state, "self" | "alive") && !it.behind)
 }

@@ -32,13 +32,12 @@ impl Console {
 
     /// Returns all pools, followed by the containers whose health checks fail.
     fn pool_items(&self) -> impl Iterator<Item = AddressPoolItem> {
-        let failing = failing_checks(&self.0.active_config.load());
+        let failing = failing_checks(&self.view.active_config.load());
         let containers: Vec<_> = failing
             .chunk_by(|one, next| one.source == next.source)
             .filter_map(container_item)
             .collect();
-        self.0
-            .pools
+        self.pools
             .statuses()
             .into_iter()
             .map(pool_item)

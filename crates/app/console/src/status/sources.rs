@@ -23,9 +23,9 @@ impl Console {
         query: &str,
     ) -> Result<ListPage<RecordSourceItem>, UrlParameterError> {
         let page = parameters::pagination(query)?;
-        let (name_counts, _) = self.0.builder.counts().await;
+        let (name_counts, _) = self.view.builder.counts().await;
         let mut items = self.all_sources(&name_counts);
-        let layout = Arc::clone(&self.0.active_config.load());
+        let layout = Arc::clone(&self.view.active_config.load());
         let zones = scan::run(move || zones::sources(&layout));
         items.extend(zones.await.unwrap_or_default());
         let list = ListPage::paginate(items, &page, |source| {
@@ -36,7 +36,7 @@ impl Console {
 
     /// Returns all sources except zones: engines first, then files and the configuration itself.
     pub(crate) fn all_sources(&self, name_counts: &NameCounts) -> Vec<RecordSourceItem> {
-        let layout = self.0.active_config.load();
+        let layout = self.view.active_config.load();
         let mut names = names_by_source(name_counts);
         let mut items: Vec<RecordSourceItem> = Vec::new();
         for engine in layout.engines() {
@@ -63,8 +63,7 @@ impl Console {
         }
         items.extend(kubernetes::sources(&layout, name_counts));
         items.extend(
-            self.0
-                .plugins
+            self.plugins
                 .status
                 .iter()
                 .flat_map(|plugin| plugin.sources(&layout)),

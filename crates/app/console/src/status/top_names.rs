@@ -8,7 +8,7 @@ use crate::list::ListPage;
 impl Console {
     /// Returns the most frequently queried names since sampling was turned on, in descending order.
     pub(crate) fn top_names(&self) -> ListPage<TopQueriedName> {
-        let most = self.0.server.watch_names(MAX_TOP_NAMES).into_iter();
+        let most = self.view.server.watch_names(MAX_TOP_NAMES).into_iter();
         let items: Vec<TopQueriedName> = most
             .map(|(name, count)| TopQueriedName {
                 name: name.to_string(),

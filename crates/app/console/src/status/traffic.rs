@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
-use portolan_server::{QueryTotals, ServerMetrics};
+use portolan_server::{FailedNameLog, QueryTotals, ServerMetrics};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::failures;
 use super::summary::ServerStatus;
-use crate::ConsoleHandles;
+use crate::view::ServerView;
 
 /// The sampling interval, chosen so that the ten-minute chart has one sample per point.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(5_357);
@@ -34,20 +34,21 @@ pub struct TrafficHistory {
 }
 
 /// Takes a snapshot every `SAMPLE_INTERVAL`, and reports the failures of the last minute. Never returns.
-pub(crate) async fn run(handles: Arc<ConsoleHandles>) {
-    let (history, reporter) = (&handles.traffic, ProblemReporter::new());
+pub async fn run(history: TrafficHistory, failure_log: Arc<FailedNameLog>, view: Arc<ServerView>) {
+    let reporter = ProblemReporter::new();
     let mut failed_names = VecDeque::new();
     let mut ticks = tokio::time::interval(SAMPLE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        failed_names.push_front(handles.failed_names.take());
+        failed_names.push_front(failure_log.take());
         failed_names.truncate(SAMPLES_PER_MINUTE);
         failures::report(
             &reporter,
             &history.last_minute().0,
             failed_names.iter().flatten(),
-            &handles,
+            history.has_recovered(),
+            &view,
         );
         let snapshot = (Instant::now(), history.totals());
         let mut snapshots = history.snapshots.lock();

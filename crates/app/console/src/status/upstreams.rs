@@ -16,7 +16,7 @@ impl Console {
     ) -> Result<ListPage<UpstreamItem>, UrlParameterError> {
         let page = parameters::pagination(query)?;
         let [sent] = &self.series(&["coredns_forward_requests_total"]);
-        let layout = self.0.active_config.load();
+        let layout = self.view.active_config.load();
         let upstreams = upstreams(&layout).into_iter();
         let items = upstreams.map(|(upstream, written)| {
             let sent = sent.iter().find(|(to, _)| *to == upstream.address);

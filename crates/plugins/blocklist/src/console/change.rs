@@ -65,7 +65,7 @@ impl BlockingConsole {
         };
         let client = identity.client();
         // In a task of its own, the change is completed and logged even if the sender disconnects.
-        let task = self.console.handles().tasks.spawn_to_end(async move {
+        let task = self.console.tasks.spawn_to_end(async move {
             let version = request.console.settings_version();
             let mut report = Box::pin(request.apply(route.action, fields)).await?;
             if report.changed {

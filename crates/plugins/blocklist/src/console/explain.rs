@@ -57,7 +57,7 @@ pub(super) async fn explain(
         is_authorized,
         ..
     } = *context;
-    let handles = context.console.handles();
+    let view = context.view;
     let is_blocked = trace.blocked.is_some();
     let is_forwarded = (trace.preview.is_some()
         || trace.cached.is_some()
@@ -79,12 +79,12 @@ pub(super) async fn explain(
     let subject = BlockingSubject {
         name: display_name(&query.name),
         client: match is_authorized {
-            true => durable_client(&handles.clients.by_address(request.client)),
+            true => durable_client(&view.clients.by_address(request.client)),
             false => request.client.to_string(),
         },
         is_authorized,
         has_chosen_client: context.has_chosen_client,
-        redact: handles.redact,
+        redact: view.redact,
     };
     let found = service.explain(&query, true).await;
     // The rules or the upstream's answer may have changed since the trace.
@@ -169,7 +169,7 @@ impl BlockingSubject {
             client: client.to_string(),
             is_authorized: true,
             has_chosen_client: false,
-            redact: console.handles().redact,
+            redact: console.view.redact,
         }
     }
 

@@ -241,7 +241,7 @@ impl Banners<'_> {
         let mac = pause.client.as_deref().and_then(MacAddress::parse);
         let device = mac.and_then(|mac| {
             known_clients(
-                &self.console.handles().clients,
+                &self.console.view.clients,
                 &ClientPattern::Id(ClientId::Mac(mac)),
             )
             .into_iter()

@@ -76,7 +76,7 @@ impl ListedDynamicZone<'_> {
                 source,
                 is_added: !existed,
             };
-            let log = console.handles().builder.change_log();
+            let log = console.view.builder.change_log();
             log.record(std::iter::once(change));
         }
         let after = after.map(|set| self.item(&name, &set, true));

@@ -39,7 +39,7 @@ pub(crate) fn explain(
         is_authorized,
         ..
     } = *context;
-    let host = &context.console.host();
+    let host = &context.view.host();
     collected.facts.zone.as_ref()?;
     let block = context.block()?;
     let served = block.zones.enclosing(&trace.effective_name)?.content.ok()?;

@@ -18,7 +18,7 @@ pub(super) async fn export_zone(
     console: &Console,
     request: &AdminRequest,
 ) -> Result<AdminResponse, RequestError> {
-    let layout = Arc::clone(&console.handles().active_config.load());
+    let layout = Arc::clone(&console.view.active_config.load());
     let zone = ListedDynamicZone::requested(&layout, request)?;
     let apex = zone.handle.apex().clone();
     zone.ensure_loaded()?;

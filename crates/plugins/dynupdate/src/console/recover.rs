@@ -34,7 +34,7 @@ pub(super) async fn recover_zone(
     console: &Console,
     request: &AdminRequest,
 ) -> Result<AdminResponse, RequestError> {
-    let config = console.handles().active_config.load().clone();
+    let config = console.view.active_config.load().clone();
     let apex = requested_apex(request)?;
     // Of several views with separate records, this means one whose store has failed.
     let mut zones = ListedDynamicZone::all(&config).into_iter();

@@ -95,12 +95,11 @@ impl QueryLogConsole {
     /// Returns whether a blocked query is known to be answered now.
     fn passes_now(&self, item: &LoggedQuery, device: &Device) -> bool {
         let client = device.identity.address;
-        let is_known =
-            durable_client(&self.console.handles().clients.by_address(client)) == device.key;
+        let is_known = durable_client(&self.console.view.clients.by_address(client)) == device.key;
         let Some(qname) = item.name.parse().ok().filter(|_| is_known) else {
             return false;
         };
-        let traces = self.console.probe(&QueryTraceRequest {
+        let traces = self.console.view.probe(&QueryTraceRequest {
             qname,
             qtype: Rtype::A,
             client,

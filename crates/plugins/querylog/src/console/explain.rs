@@ -23,7 +23,7 @@ pub(super) async fn history_note(
         return None;
     }
     // A client's name covers all of its addresses.
-    let clients = &query.console.handles().clients;
+    let clients = &query.view.clients;
     let client = query
         .has_chosen_client
         .then(|| clients.by_address(query.request.client).to_string());

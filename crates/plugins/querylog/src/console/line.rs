@@ -55,7 +55,7 @@ impl QueryLogConsole {
         let mut lines = LookupLine::combine(items);
         for line in &mut lines {
             if let Some(earlier) = line.item.identity() {
-                let client = current_client(earlier, &self.console.handles().clients);
+                let client = current_client(earlier, &self.console.view.clients);
                 line.device_filter = client.to_string();
                 line.device_key = durable_client(&client);
             }

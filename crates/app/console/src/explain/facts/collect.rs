@@ -29,7 +29,7 @@ use crate::records::type_and_value;
 use crate::status::members::is_member_unreachable;
 use crate::status::upstreams::failure;
 use crate::text::{display_name, elapsed_since};
-use crate::{ConsoleHandles, scan};
+use crate::{ServerView, scan};
 
 /// The data collected to explain one query.
 pub struct CollectedQueryFacts {
@@ -51,7 +51,7 @@ pub struct CollectedQueryFacts {
 
 /// The inputs from which the facts about one query are derived.
 struct QueryFactCollector<'a> {
-    handles: &'a ConsoleHandles,
+    view: &'a ServerView,
     /// The active configuration.
     layout: &'a ActiveConfigSnapshot,
     /// The server block that handles the query, if any.
@@ -69,14 +69,14 @@ struct QueryFactCollector<'a> {
 impl CollectedQueryFacts {
     /// Collects the facts about a query that was answered as `trace` describes.
     pub(crate) async fn collect(
-        handles: &ConsoleHandles,
+        view: &ServerView,
         host: String,
         trace_request: &QueryTraceRequest,
         trace: &QueryTrace,
     ) -> Self {
-        let layout = Arc::clone(&handles.active_config.load());
+        let layout = Arc::clone(&view.active_config.load());
         let block = trace.block.as_ref().and_then(|block| layout.block(block));
-        let mut rows = attributed(handles, trace, block, &host).await;
+        let mut rows = attributed(view, trace, block, &host).await;
         let decider = trace.local.decider;
         let answering = rows.iter().find(|entry| Some(entry.row.layer) == decider);
         let name = answering.map_or(&trace.effective_name, |entry| &entry.name);
@@ -85,7 +85,7 @@ impl CollectedQueryFacts {
             source_matches.complete_owner(&entry.row, &mut entry.owner);
         }
         let collector = QueryFactCollector {
-            handles,
+            view,
             layout: &layout,
             block,
             trace_request,
@@ -102,13 +102,13 @@ impl CollectedQueryFacts {
             kubernetes::add_facts(&layout, block, trace, &mut facts);
             if facts.zone.is_none() && facts.known == LocalRecordPresence::Nothing {
                 facts.deeper_name =
-                    name_blocking_wildcard(handles, block, &trace.effective_name).await;
+                    name_blocking_wildcard(view, block, &trace.effective_name).await;
             }
         }
-        let (_, stats) = handles.builder.counts().await;
+        let (_, stats) = view.builder.counts().await;
         if facts.known == LocalRecordPresence::Nothing
             && trace.block.is_some()
-            && let Some(listing) = handles.builder.list_rows().await
+            && let Some(listing) = view.builder.list_rows().await
         {
             collector
                 .add_history_and_similar_names(listing, &mut facts)
@@ -220,7 +220,7 @@ impl QueryFactCollector<'_> {
             hidden_types: self
                 .block
                 .and_then(|it| split::hidden_types(self.layout, it, trace)),
-            bypassed: split::bypassed(&self.handles.server, self.trace_request, trace),
+            bypassed: split::bypassed(&self.view.server, self.trace_request, trace),
             is_special: trace.is_special,
             cached: trace.cached.as_ref().map(|entry| CacheEntryFacts {
                 remaining: entry.remaining,
@@ -567,7 +567,7 @@ impl QueryFactCollector<'_> {
     ) {
         let name = self.trace.effective_name.clone();
         facts.former_owner = self
-            .handles
+            .view
             .builder
             .change_log()
             .last_removal(&name)
@@ -578,7 +578,7 @@ impl QueryFactCollector<'_> {
                 FormerNameSource {
                     owner: owner(source, self.host),
                     ago: elapsed_since(entry.time),
-                    is_member_unreachable: is_member_unreachable(self.handles, source),
+                    is_member_unreachable: is_member_unreachable(self.view, source),
                 }
             });
         let similar = scan::run(move || similar_names(&name, &listing));

@@ -5,7 +5,7 @@ use portolan_server::QueryTrace;
 use portolan_table::{RecordServingStatus, TableLayerId};
 
 use super::BlockingZoneName;
-use crate::ConsoleHandles;
+use crate::ServerView;
 use crate::active::block::ActiveServerBlock;
 use crate::items::RecordProvenance;
 use crate::records::hidden::TableRecordsOfName;
@@ -26,16 +26,16 @@ pub(crate) struct RecordWithProvenance {
 
 /// Returns the table's rows for the queried name, and those of the wildcard that answers for it.
 pub(crate) async fn attributed(
-    handles: &ConsoleHandles,
+    view: &ServerView,
     trace: &QueryTrace,
     block: Option<&ActiveServerBlock>,
     host: &str,
 ) -> Vec<RecordWithProvenance> {
     let all = async |name: &Name| -> Vec<RecordWithProvenance> {
-        let rows = handles.builder.explain(name.clone()).await;
+        let rows = view.builder.explain(name.clone()).await;
         let rows = rows.unwrap_or_default();
         let of_name = TableRecordsOfName {
-            snapshot: &handles.server.table().load_full(),
+            snapshot: &view.server.table().load_full(),
             owner: name,
             all: &rows,
         };
@@ -72,7 +72,7 @@ pub(crate) async fn attributed(
 /// Returns the name above `name` that keeps a wildcard of the same directive from matching it
 /// (RFC 4592 §2.2.1).
 pub(crate) async fn name_blocking_wildcard(
-    handles: &ConsoleHandles,
+    view: &ServerView,
     block: &ActiveServerBlock,
     name: &Name,
 ) -> Option<BlockingZoneName> {
@@ -84,7 +84,7 @@ pub(crate) async fn name_blocking_wildcard(
             .any(|it| it.layer == *id && !it.is_hosts)
     };
     let layers_with = async |name: Name| -> Vec<TableLayerId> {
-        let rows = handles.builder.explain(name).await.unwrap_or_default();
+        let rows = view.builder.explain(name).await.unwrap_or_default();
         rows.iter()
             .map(|row| row.layer)
             .filter(has_multi_label_wildcards)

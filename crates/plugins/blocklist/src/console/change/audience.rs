@@ -30,7 +30,7 @@ impl ChangeRequest {
         if network.prefix_len() < network.max_prefix_len() || network.addr().is_loopback() {
             return String::new();
         }
-        let remedy = match durable_id(&self.console.handles().clients.by_address(network.addr())) {
+        let remedy = match durable_id(&self.console.view.clients.by_address(network.addr())) {
             ClientId::Mac(mac) => format!("To follow the device, use its MAC address, {mac}"),
             ClientId::Network(_) => "Give the device a fixed address in the router".to_owned(),
         };

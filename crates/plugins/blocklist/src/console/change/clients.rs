@@ -37,7 +37,7 @@ impl ChangeRequest {
         }
         let (ids, mut notes): (Vec<_>, String) = found.into_iter().unzip();
         let former = self.before.household.client(from.unwrap_or(name));
-        let directory = &self.console.handles().clients;
+        let directory = &self.console.view.clients;
         let devices = Vec::from_iter(
             ids.iter()
                 .flat_map(|id| known_clients(directory, &ClientPattern::Id(*id))),
@@ -159,7 +159,7 @@ impl ChangeRequest {
         if self.before.household.client(name).is_some() || self.is_configured(name) {
             return None;
         }
-        let client = client_named(&self.console.handles().clients, word);
+        let client = client_named(&self.console.view.clients, word);
         let id = durable_id(&client.filter(|client| !client.is_name_trusted)?);
         let kind = match id {
             ClientId::Mac(_) => "MAC address",
@@ -178,14 +178,14 @@ impl ChangeRequest {
             .household
             .client(name)
             .is_some_and(|client| !client.ids.is_empty());
-        let found = || self.console.handles().clients.by_name(name);
+        let found = || self.console.view.clients.by_name(name);
         self.is_configured(name)
             || !has_ids && found().is_some_and(|client| client.identity.is_name_trusted)
     }
 
     fn is_configured(&self, name: ClientName) -> bool {
         self.console
-            .handles()
+            .view
             .clients
             .configured_names()
             .iter()

@@ -88,7 +88,7 @@ impl ChangeRequest {
             _ => {}
         }
         let examined = scan::run(move || {
-            let directory = &trial.console.handles().clients;
+            let directory = &trial.console.view.clients;
             let known = directory
                 .identities()
                 .into_iter()
@@ -172,7 +172,7 @@ impl Trial {
 
     /// Traces a client's query at each listener, and returns each trace with its server block.
     fn trace(&self, client: &TrialClient, name: &Name) -> Vec<(Option<usize>, QueryTrace)> {
-        self.console.probe(&QueryTraceRequest {
+        self.console.view.probe(&QueryTraceRequest {
             qname: name.clone(),
             qtype: Rtype::A,
             client: client.identity.address,

@@ -148,7 +148,7 @@ impl ChangeRequest {
     ) -> ChangeResult<ChangeReport> {
         let lists = self.service.refresh();
         let (others, failures) =
-            refresh_members(&self.console.handles().member_requests, self.member_timeout).await;
+            refresh_members(&self.console.member_requests, self.member_timeout).await;
         let elsewhere = match others.is_empty() {
             true => String::new(),
             false => format!(
@@ -226,7 +226,7 @@ impl ChangeRequest {
                 Remedy::ShowBlocking,
             )),
             Some(error) => {
-                let error = (self.console.handles().redact)(&error);
+                let error = (self.console.view.redact)(&error);
                 Some(Warning::new(format!(
                     "It cannot be downloaded: {error}. The download is retried."
                 )))

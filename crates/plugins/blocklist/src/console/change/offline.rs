@@ -99,7 +99,7 @@ impl ChangeRequest {
 
     /// Finds the one device that a word stands for.
     fn requested_device(&self, typed: &TypedClient) -> Result<RequestedDevice, ChangeError> {
-        let (directory, household) = (&self.console.handles().clients, &self.before.household);
+        let (directory, household) = (&self.console.view.clients, &self.before.household);
         let is_one = match &typed.pattern {
             ClientPattern::Id(ClientId::Network(network)) => {
                 network.prefix_len() == network.max_prefix_len()

@@ -138,7 +138,7 @@ impl ChangeRequest {
         let catalog = match self.service.catalog().await {
             Ok(catalog) => catalog,
             Err(error) => {
-                let error = (self.console.handles().redact)(&error);
+                let error = (self.console.view.redact)(&error);
                 return Ok(Some(Warning::new(format!(
                     "The catalog of services is not loaded: {error}. The rule applies once it is."
                 ))));

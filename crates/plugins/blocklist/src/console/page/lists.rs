@@ -45,7 +45,7 @@ impl BlockingConsole {
 
     pub(super) fn list_page(&self, request: &AdminRequest) -> AdminResponse {
         let frame = self.console.page_layout(request).below("block");
-        let (name, redact) = (frame.parameter("name"), self.console.handles().redact);
+        let (name, redact) = (frame.parameter("name"), self.console.view.redact);
         let Some(status) = self
             .service
             .lists()

@@ -59,7 +59,7 @@ impl BlockingConsole {
                     });
                 }
                 Err(error) => {
-                    let error = (self.console.handles().redact)(&error);
+                    let error = (self.console.view.redact)(&error);
                     failure = Some(format!("The catalog of services is not loaded: {error}."));
                 }
             }

@@ -111,7 +111,7 @@ impl Trial {
 
     /// Returns why one of a client's IDs does not give a device its name.
     pub(in crate::console::change) fn naming_obstacle(&self, client: &Client) -> Option<Warning> {
-        let directory = &self.console.handles().clients;
+        let directory = &self.console.view.clients;
         let seen = BTreeSet::from_iter(
             directory
                 .list()

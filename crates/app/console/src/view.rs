@@ -1,0 +1,72 @@
+//! The handles through which the running server is read.
+
+use std::sync::Arc;
+
+use portolan_clients::ClientDirectory;
+use portolan_cluster::ActiveClusters;
+use portolan_household::Household;
+use portolan_runtime::clock::now;
+use portolan_server::{QueryTrace, QueryTraceRequest, Server};
+use portolan_state::SharedSettings;
+use portolan_table::writer::TableBuilderHandle;
+
+use crate::active::ActiveConfig;
+
+/// The parts of the running server that every kind of inspection reads.
+pub struct ServerView {
+    /// The DNS server, which traces queries and holds the record table.
+    pub server: Arc<Server>,
+    /// The handle to the task that writes the record table, which knows the source of each record.
+    pub builder: TableBuilderHandle,
+    /// The active configuration.
+    pub active_config: ActiveConfig,
+    /// The clients that send queries.
+    pub clients: ClientDirectory,
+    /// The settings that the members of a cluster share.
+    pub settings: SharedSettings,
+    /// The running clusters.
+    pub clusters: ActiveClusters,
+    /// Replaces each secret of the configuration in a text with a placeholder.
+    pub redact: fn(&str) -> String,
+}
+
+impl ServerView {
+    /// Returns the display name of this host: its cluster member name if it has one, otherwise its
+    /// host name.
+    pub fn host(&self) -> String {
+        let members = self.clusters.members();
+        let own = members.into_iter().find(|member| member.state == "self");
+        own.map_or_else(
+            || self.active_config.load().host.clone(),
+            |member| member.name,
+        )
+    }
+
+    /// Returns the household in the current settings.
+    pub fn household(&self) -> Arc<Household> {
+        Household::of(&self.settings.snapshot(), now())
+    }
+
+    /// Runs a query through each listener, as far as it gets without an upstream. Each trace comes
+    /// with the index of its server block.
+    pub fn probe(&self, request: &QueryTraceRequest) -> Vec<(Option<usize>, QueryTrace)> {
+        let (listeners, active) = (
+            self.server.listeners().into_iter(),
+            self.active_config.load(),
+        );
+        let traces = listeners.filter_map(|listener| self.server.trace(request, Some(listener)));
+        let index = |trace: &QueryTrace| active.block_index(trace.block.as_ref()?);
+        traces.map(|trace| (index(&trace), trace)).collect()
+    }
+
+    /// Returns `host_ip`, or else an address in `bind` that other hosts can reach.
+    pub fn configured_address(&self) -> Option<String> {
+        self.active_config.load().host_ip().or_else(|| {
+            let listeners = self.server.listeners();
+            let bound = listeners.iter().filter(|listener| listener.scope == 0);
+            let bound = bound.filter_map(|listener| listener.ip);
+            let reachable = bound.filter(|ip| !ip.is_loopback() && !ip.is_unspecified());
+            Some(reachable.min()?.to_string())
+        })
+    }
+}
