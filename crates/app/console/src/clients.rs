@@ -3,18 +3,13 @@
 pub mod devices;
 pub mod selection;
 
-use portolan_admin::error::UrlParameterError;
-use portolan_admin::fields::Fields;
 use portolan_clients::{ClientNameSource, ClientSummary};
 use portolan_household::Household;
 use portolan_runtime::clock::wall_time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::list::{ListPage, PageRequest};
-use crate::parameters::PageParameters;
 use crate::text::format_timestamp;
-use crate::{Console, parameters};
 
 /// A client with its addresses, as listed in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -42,46 +37,8 @@ pub struct ClientItem {
     pub idle_s: Option<u64>,
 }
 
-/// The parameters of a request for the list of clients.
-pub(crate) struct ClientListParams {
-    /// The lower-case text to find in the name, an address or the MAC address.
-    pub(crate) text: String,
-    pub(crate) page: PageRequest,
-}
-
-#[derive(Deserialize, JsonSchema)]
-pub(crate) struct ClientSearch {
-    /// Text to find in the name, an address or the MAC address.
-    q: Option<String>,
-}
-
-impl Console {
-    /// Returns one page of the clients that match the parameters.
-    pub(crate) fn clients(
-        &self,
-        params: &ClientListParams,
-    ) -> Result<ListPage<ClientItem>, UrlParameterError> {
-        let summaries = self.view.clients.list();
-        let household = self.view.household();
-        let items = (summaries.iter()).map(|summary| ClientItem::new(summary, &household));
-        let items = items.filter(|item| item.contains(&params.text)).collect();
-        ListPage::paginate(items, &params.page, ClientItem::key)
-            .ok_or_else(parameters::stale_cursor)
-    }
-}
-
-impl ClientListParams {
-    pub(crate) fn read(mut fields: Fields) -> Result<Self, UrlParameterError> {
-        let text = fields.take::<ClientSearch>()?.q.unwrap_or_default();
-        Ok(Self {
-            text: text.to_lowercase(),
-            page: fields.finish::<PageParameters<String>>()?.into(),
-        })
-    }
-}
-
 impl ClientItem {
-    fn new(summary: &ClientSummary, household: &Household) -> Self {
+    pub(crate) fn new(summary: &ClientSummary, household: &Household) -> Self {
         let last_query = summary.idle.and_then(|idle| wall_time().checked_sub(idle));
         let is_stored = summary.source == Some(ClientNameSource::Settings);
         let label = (summary.name.filter(|_| is_stored)).and_then(|name| household.label(name));
@@ -97,12 +54,12 @@ impl ClientItem {
     }
 
     /// Returns a text that no other client in the list has.
-    fn key(&self) -> String {
+    pub(crate) fn key(&self) -> String {
         let key = self.addresses.first().or(self.name.as_ref());
         key.cloned().unwrap_or_default()
     }
 
-    fn contains(&self, text: &str) -> bool {
+    pub(crate) fn contains(&self, text: &str) -> bool {
         let mut fields = self.name.iter().chain(&self.mac).chain(&self.addresses);
         let is_in_label = |label: &String| label.to_lowercase().contains(text);
         fields.any(|field| field.contains(text)) || self.label.iter().any(is_in_label)

@@ -1,4 +1,4 @@
-//! The `explain` endpoint, which reports how a query is answered and why.
+//! Reports how a query is answered and why.
 
 mod client;
 mod diagnose;
@@ -11,50 +11,57 @@ pub(crate) mod similar;
 mod steps;
 mod unsigned;
 
-use portolan_admin::AdminRequest;
-use portolan_admin::error::UrlParameterError;
+use std::sync::Arc;
+
 use portolan_proto::Rtype;
 use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
 
 use self::client::SimulatedClient;
 use self::diagnose::diagnose;
 use self::facts::collect::CollectedQueryFacts;
-use self::plugin::ExplainContext;
-use self::query::ExplainQueryParams;
+use self::plugin::{ExplainContext, ExplainPlugin};
+use self::query::{ExplainError, ExplainQueryParams, Reader};
+use crate::SecondaryAnswerCause;
 use crate::items::{ExplainedQuery, QueryExplanation};
 use crate::status::problems;
-use crate::{Console, SecondaryAnswerCause, parameters};
+use crate::view::ServerView;
 
-impl Console {
+/// The explainer of answers.
+pub struct Explainer {
+    /// The running server.
+    pub view: Arc<ServerView>,
+    /// The plugins that add their steps and causes.
+    pub plugins: Vec<Arc<dyn ExplainPlugin>>,
+}
+
+impl Explainer {
     /// Traces the query described by the request's parameters and explains the result.
     pub(crate) async fn explain(
         &self,
-        request: &AdminRequest,
-    ) -> Result<QueryExplanation, UrlParameterError> {
-        let params = parameters::explain_params(&request.query)?;
-        let client = SimulatedClient::choose(&self.view, params.client, request)?;
+        params: &ExplainQueryParams,
+        reader: Reader,
+    ) -> Result<QueryExplanation, ExplainError> {
+        let client = SimulatedClient::choose(&self.view, params.client, reader)?;
         let to = params
             .to
             .as_deref()
             .map(|to| self.listener(to))
             .transpose()?;
-        let ExplainQueryParams { name, rtype, .. } = &params;
+        let ExplainQueryParams { name, rtype, .. } = params;
         let trace_request = QueryTraceRequest {
             qname: name.clone(),
             qtype: *rtype,
             client: client.address,
         };
-        // A foreign page must not be able to make this server send queries.
-        let resolve = params.resolve && !request.is_cross_origin;
-        let trace = self.trace(&trace_request, to, resolve).await;
-        let trace = trace.ok_or_else(|| UrlParameterError::general("no listener is open yet"))?;
+        let trace = self.trace(&trace_request, to, params.resolve).await;
+        let trace = trace.ok_or(ExplainError::NotListening)?;
         if matches!(*rtype, Rtype::AXFR | Rtype::IXFR)
             && let Some(written) = self.transfer_location(&trace)
         {
             let detail = format!(
                 "transfer ({written}) controls zone transfers, which explain does not simulate"
             );
-            return Err(UrlParameterError::new("type", detail));
+            return Err(ExplainError::Type(detail));
         }
         let collected =
             CollectedQueryFacts::collect(&self.view, self.view.host(), &trace_request, &trace)
@@ -102,10 +109,10 @@ impl Console {
             request: &trace_request,
             trace: &trace,
             collected: &collected,
-            is_authorized: request.identity.author().is_some(),
+            is_authorized: reader.is_authorized,
             has_chosen_client: params.client.is_some(),
         };
-        for plugin in &self.plugins.explain {
+        for plugin in &self.plugins {
             plugin.explain(&mut explanation, &query).await;
         }
         Ok(match self.required_tsig_location(&trace, &trace_request) {
@@ -180,7 +187,7 @@ impl Console {
     }
 
     /// Finds the listener that `text` names: `:54`, `54` or `192.0.2.1:54`.
-    fn listener(&self, text: &str) -> Result<ListenAddr, UrlParameterError> {
+    fn listener(&self, text: &str) -> Result<ListenAddr, ExplainError> {
         let listeners = self.view.server.listeners();
         let is_match = |listener: &&ListenAddr| {
             let port = text.strip_prefix(':').unwrap_or(text);
@@ -188,7 +195,7 @@ impl Console {
         };
         listeners.iter().find(is_match).copied().ok_or_else(|| {
             let known: Vec<String> = listeners.iter().map(ToString::to_string).collect();
-            UrlParameterError::new("to", format!("{text:?} is not one of {}", known.join(", ")))
+            ExplainError::Listener(format!("{text:?} is not one of {}", known.join(", ")))
         })
     }
 }

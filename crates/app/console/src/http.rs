@@ -1,8 +1,8 @@
 //! The HTTP routes of the console and the API.
 
+mod api;
 mod backup;
 mod basic;
-mod changes;
 mod events;
 pub(crate) mod flush;
 mod login;
@@ -10,16 +10,10 @@ mod password;
 mod tokens;
 pub(crate) mod wan;
 
-use portolan_admin::error::RequestError;
-use portolan_admin::fields::{Fields, expect_none};
-use portolan_admin::handler::{asset, get, handler, json, respond, route};
-use portolan_admin::{
-    AdminResponse, AdminRoute, FALLBACK_PATH, NamedTokenAccess, RouteAccessLevel, RouteHandler,
-    RouteMethod,
-};
+use portolan_admin::handler::{asset, get, handler, route};
+use portolan_admin::{AdminRoute, FALLBACK_PATH, RouteAccessLevel, RouteHandler, RouteMethod};
 
 use crate::Console;
-use crate::clients::ClientListParams;
 use crate::page::{HEALTHY_ICON, HOME_SCREEN_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
 
 impl Console {
@@ -76,74 +70,6 @@ impl Console {
             asset("/well.svg", "image/svg+xml", HEALTHY_ICON.as_bytes()),
             asset("/unwell.svg", "image/svg+xml", UNHEALTHY_ICON.as_bytes()),
             asset("/apple-touch-icon.png", "image/png", HOME_SCREEN_ICON),
-        ]
-    }
-
-    fn api_routes(&self) -> Vec<AdminRoute> {
-        let clients = handler(self, async |console, request| {
-            let params = Fields::parse(&request.query).and_then(ClientListParams::read);
-            respond(params.and_then(|params| console.clients(&params)))
-        });
-        vec![
-            get("/api/v1/openapi.json", self, async |console, _| {
-                AdminResponse::Json(console.openapi_document().to_string())
-            }),
-            get("/api/v1/status", self, async |console, request| {
-                respond(match expect_none(&request.query) {
-                    Ok(()) => Ok(console.status_with_details(Some(&request)).await.0),
-                    Err(error) => Err(error),
-                })
-            })
-            .with_named_tokens(NamedTokenAccess::All),
-            get("/api/v1/explain", self, async |console, request| {
-                respond(console.explain(&request).await)
-            }),
-            get("/api/v1/records", self, async |console, request| {
-                console.tagged_records(&request).await
-            }),
-            get("/api/v1/changes", self, async |console, request| {
-                respond(console.changes(&request.query))
-            }),
-            get("/api/v1/members", self, async |console, request| {
-                respond(console.members(&request.query))
-            }),
-            get("/api/v1/sources", self, async |console, request| {
-                respond(console.sources(&request.query).await)
-            }),
-            get("/api/v1/upstreams", self, async |console, request| {
-                respond(console.upstreams(&request.query))
-            }),
-            get("/api/v1/pools", self, async |console, request| {
-                respond(console.pools(&request.query))
-            }),
-            get("/api/v1/wan", self, async |console, request| {
-                respond(expect_none(&request.query).map(|()| wan::document(&console.wan)))
-            }),
-            get("/api/v1/events", self, async |console, request| {
-                console
-                    .events(&request)
-                    .await
-                    .unwrap_or_else(RequestError::into_response)
-            }),
-            self.authorized_route(RouteMethod::Get, "/api/v1/clients", clients),
-            AdminRoute {
-                access: RouteAccessLevel::Owner,
-                ..get("/api/v1/top", self, async |console, _| {
-                    AdminResponse::Json(json(&console.top_names()))
-                })
-            },
-            AdminRoute {
-                method: RouteMethod::Post,
-                access: RouteAccessLevel::Local,
-                ..get(
-                    "/api/v1/flush",
-                    self,
-                    async |console, request| match console.flush(&request.query).await {
-                        Ok(report) => AdminResponse::Json(json(&report)),
-                        Err(detail) => AdminResponse::BadParameter { name: None, detail },
-                    },
-                )
-            },
         ]
     }
 

@@ -52,13 +52,10 @@ mod view;
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
-use portolan_runtime::readiness::Readiness;
 use portolan_state::{MemberRequests, StoredNotice};
-use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_wan::WanMonitor;
 
 pub use self::access::ConsoleAccess;
@@ -69,6 +66,8 @@ pub use self::active::inspector::{
 pub use self::active::states::PluginStates;
 pub use self::active::{ActiveConfig, ActiveConfigSnapshot};
 pub use self::clients::ClientItem;
+use self::clients::devices::DeviceList;
+use self::explain::Explainer;
 pub use self::explain::plugin::ExplainContext;
 pub use self::household::{DismissalReport, this_moment};
 pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path};
@@ -86,10 +85,12 @@ pub use self::plugin::{
     OverviewPlugin, OverviewSection, PageLink, PagePlugins, PluginEvents, PluginRegistry,
     RoutePlugin,
 };
+use self::records::RecordList;
 pub use self::reports::MemberReports;
 pub use self::reports::confirm::ChangedSetting;
 pub use self::reports::report::{BlockingReport, ListReport};
 pub use self::reports::requests::{MEMBER_TRAVEL_TIME, unreached_members};
+use self::status::StatusCollector;
 pub use self::status::etcd::EtcdSourceItem;
 pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem};
 pub use self::status::summary::ServerStatus;
@@ -103,6 +104,14 @@ pub struct Console(Arc<ConsoleHandles>);
 
 /// Handles to the server components that the console reports on.
 pub struct ConsoleHandles {
+    /// The status, the sources and the upstreams.
+    pub status: StatusCollector,
+    /// The explainer of answers.
+    pub explainer: Explainer,
+    /// The list of records.
+    pub records: RecordList,
+    /// The list of devices.
+    pub devices: DeviceList,
     /// The running server.
     pub view: Arc<ServerView>,
     /// The notice of a restore that was cut off, from [`backup::unfinished_restore`].
@@ -123,16 +132,6 @@ pub struct ConsoleHandles {
     pub pools: PoolRegistry,
     /// The monitor that discovers this host's public IP address.
     pub wan: WanMonitor,
-    /// The readiness of the process.
-    pub readiness: Readiness,
-    /// The metrics, some of which the console shows.
-    pub metrics: MetricsRegistry,
-    /// Recent query statistics.
-    pub traffic: TrafficHistory,
-    /// The version of the program.
-    pub version: &'static str,
-    /// The time at which the server started.
-    pub started: SystemTime,
     /// The console's background tasks and event streams.
     pub tasks: Tasks,
 }

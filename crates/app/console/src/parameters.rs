@@ -230,6 +230,29 @@ pub fn paginated<T>(
     ListPage::paginate(items, &pagination(query)?, key).ok_or_else(stale_cursor)
 }
 
+/// The parameters of a request for the list of clients.
+pub(crate) struct ClientListParams {
+    /// The lower-case text to find in the name, an address or the MAC address.
+    pub(crate) text: String,
+    pub(crate) page: PageRequest,
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct ClientSearch {
+    /// Text to find in the name, an address or the MAC address.
+    q: Option<String>,
+}
+
+impl ClientListParams {
+    pub(crate) fn read(mut fields: Fields) -> Result<Self, UrlParameterError> {
+        let text = fields.take::<ClientSearch>()?.q.unwrap_or_default();
+        Ok(Self {
+            text: text.to_lowercase(),
+            page: fields.finish::<PageParameters<String>>()?.into(),
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -11,9 +11,6 @@ mod zones;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use portolan_admin::error::RequestError;
-use portolan_admin::handler::json;
-use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_proto::{Name, Rdata};
 use portolan_table::{RecordServingStatus, TableRecordListing, TableSnapshot};
 
@@ -26,32 +23,24 @@ use self::zones::ZoneRecords;
 use crate::active::ActiveConfigSnapshot;
 use crate::items::{RecordItem, RecordProvenance};
 use crate::list::ListPage;
-use crate::{Console, parameters, scan};
+use crate::scan;
+use crate::view::ServerView;
 
-impl Console {
-    /// Returns the requested records with an entity tag, or "not modified" if the client's tag is
-    /// current.
-    pub(crate) async fn tagged_records(&self, request: &AdminRequest) -> AdminResponse {
-        let filter = match parameters::record_filter(&request.query) {
-            Ok(filter) => filter,
-            Err(error) => return RequestError::from(error).into_response(),
-        };
-        // The tag is never newer than the records, so a client misses no change.
-        let (name_counts, _) = self.view.builder.counts().await;
-        let tag = self.entity_tag(name_counts.revision);
-        if request.matches_etag(&tag) {
-            return AdminResponse::Unchanged(tag);
-        }
-        let list = self.records(filter).await;
-        AdminResponse::Tagged {
-            tag,
-            text: json(&list),
-        }
-    }
+/// The list of the records of all sources.
+pub struct RecordList {
+    /// The running server.
+    pub view: Arc<ServerView>,
+    /// The plugins that keep records outside the record table.
+    pub plugins: Vec<Arc<dyn PluginRecords>>,
+    /// The time at which the process started.
+    pub started: SystemTime,
+}
 
+impl RecordList {
     /// Returns the entity tag for a table revision. The tag also changes with the process, the
     /// configuration and the zones.
-    fn entity_tag(&self, revision: u64) -> String {
+    pub(crate) async fn version(&self) -> String {
+        let revision = self.view.builder.counts().await.0.revision;
         let millis = |time: Option<SystemTime>| {
             let since = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
             since.unwrap_or_default().as_millis()
@@ -59,22 +48,22 @@ impl Console {
         let started = millis(Some(self.started));
         let layout = self.view.active_config.load();
         let (loaded, zones) = (millis(layout.loaded), ZoneRecords::new(&layout).digest());
-        let plugins = self.plugins.records.iter().map(Arc::as_ref);
+        let plugins = self.plugins.iter().map(Arc::as_ref);
         let zones = plugins.fold(zones, |digest, plugin| digest ^ plugin.digest(&layout));
         format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
 
     /// Returns the page of records that match `filter`.
-    pub(crate) async fn records(&self, filter: RecordFilter) -> ListPage<RecordItem> {
+    pub(crate) async fn page(&self, filter: RecordFilter) -> ListPage<RecordItem> {
         let host = self.view.host();
         let layout = self.view.active_config.load().clone();
         let Some(listing) = self.view.builder.list_rows().await else {
             return RecordPageBuilder::new(&filter).finish();
         };
         let snapshot = self.view.server.table().load_full();
-        let console = self.clone();
+        let plugins = self.plugins.clone();
         let page = scan::run(move || {
-            let plugins = Vec::from_iter(console.plugins.records.iter().map(Arc::as_ref));
+            let plugins = Vec::from_iter(plugins.iter().map(Arc::as_ref));
             build_page(&listing, &snapshot, &filter, &layout, &plugins, &host)
         });
         // The task is not expected to fail.

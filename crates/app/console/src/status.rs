@@ -9,27 +9,29 @@ pub(crate) mod problems;
 mod series;
 mod sources;
 pub(crate) mod summary;
-mod top_names;
 pub mod traffic;
 pub(crate) mod upstreams;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::SystemTime;
 
-use portolan_admin::AdminRequest;
 use portolan_cluster::MemberStatus;
 use portolan_forward::UpstreamStatus;
-use portolan_runtime::readiness::ReadinessStatus as Readiness;
+use portolan_runtime::readiness::{Readiness, ReadinessStatus};
 use portolan_table::{NameCounts, RecordSourceGroup};
+use portolan_telemetry::metrics::MetricsRegistry;
 
 use self::series::series;
 use self::summary::{ServerStatus, ServerStatusOverview};
 use self::traffic::TrafficHistory;
 use self::upstreams::upstreams;
-use crate::Console;
 use crate::active::ActiveConfigSnapshot;
 use crate::items::RecordSourceItem;
+use crate::items::problem::ServerProblemItem;
 use crate::sources::kubernetes;
 use crate::text::{elapsed_since, format_timestamp};
+use crate::view::ServerView;
 
 /// A plugin that adds to the status.
 pub trait StatusPlugin: Send + Sync {
@@ -42,23 +44,32 @@ pub trait StatusPlugin: Send + Sync {
     }
 }
 
-impl Console {
-    /// Returns the server's current status, as anyone may see it.
-    pub(crate) async fn status(&self) -> ServerStatus {
-        self.status_with_details(None).await.0
-    }
+/// The collector of this server's status, sources and upstreams.
+pub struct StatusCollector {
+    /// The running server.
+    pub view: Arc<ServerView>,
+    /// The plugins that add their fields and sources.
+    pub plugins: Vec<Arc<dyn StatusPlugin>>,
+    /// The readiness that `/ready` reports.
+    pub readiness: Readiness,
+    /// The metrics of the process.
+    pub metrics: MetricsRegistry,
+    /// The queries of the last ten minutes.
+    pub traffic: TrafficHistory,
+    /// The version of the server.
+    pub version: &'static str,
+    /// The time at which the process started.
+    pub started: SystemTime,
+}
 
-    /// Returns the status as the sender of `request` may see it, with the name counts and upstream states
-    /// that it was computed from.
-    pub(crate) async fn status_with_details(
+impl StatusCollector {
+    /// Returns the status, with the name counts and upstream states that it was computed from.
+    /// `problems` returns the problems to show, and the number of further ones.
+    pub async fn collect(
         &self,
-        request: Option<&AdminRequest>,
+        is_authorized: bool,
+        problems: impl FnOnce() -> (Vec<ServerProblemItem>, usize),
     ) -> (ServerStatus, NameCounts, Vec<UpstreamStatus>) {
-        let is_authorized = request.is_some_and(|request| request.identity.author().is_some());
-        let lost_changes = match request {
-            Some(request) => self.lost_changes(request).await,
-            None => Vec::new(),
-        };
         let layout = self.view.active_config.load().clone();
         let (name_counts, stats) = self.view.builder.counts().await;
         let origins = || name_counts.origins.keys();
@@ -77,14 +88,14 @@ impl Console {
         let sum = |series: &[(String, u64)]| series.iter().map(|(_, value)| value).sum();
         let unanswered = || upstreams.iter().filter(|it| it.round_trip.is_none());
         let mut status = ServerStatus::default();
-        for plugin in &self.plugins.status {
+        for plugin in &self.plugins {
             plugin.fill_status(&mut status, &layout);
         }
         status.offline.retain(|_| is_authorized);
-        let (problems, omitted_problems) = self.all_problems(is_authorized);
+        let (problems, omitted_problems) = problems();
         let overview = ServerStatusOverview {
-            is_stopping: readiness == Readiness::ShuttingDown,
-            is_starting: matches!(readiness, Readiness::Unready(_))
+            is_stopping: readiness == ReadinessStatus::ShuttingDown,
+            is_starting: matches!(readiness, ReadinessStatus::Unready(_))
                 && !is_docker_unreachable
                 && kubernetes::handles(&layout).all(|source| source.errors().is_empty()),
             awaits_containers: is_docker_unreachable,
@@ -134,15 +145,13 @@ impl Console {
             version: self.version.to_owned(),
             host: self.view.host(),
             uptime_s: elapsed_since(self.started).as_secs(),
-            ready: readiness == Readiness::Ready,
+            ready: readiness == ReadinessStatus::Ready,
             names: name_counts.names,
             rows: stats.rows,
             hidden: stats.hidden,
             docker: has_docker.then(|| docker.to_owned()),
             members: (!members.is_empty()).then_some(members.len()),
             members_away: (!members.is_empty()).then_some(members_away),
-            not_reporting: self.reports.not_reporting(),
-            lost_changes,
             upstreams: upstreams.len(),
             upstreams_down: upstreams.iter().filter(|it| it.fails()).count(),
             cache_entries: sum(entries),
@@ -151,9 +160,6 @@ impl Console {
             loaded: layout.loaded.map(format_timestamp),
             ..overview.describe(status)
         };
-        if request.is_some_and(|request| request.identity.is_read_only()) {
-            status.hide_problems();
-        }
         let may_block = layout.has_block_lists() && !self.view.settings.is_on_standby();
         TrafficHistory::fill_status(&minute, span, may_block, &mut status);
         (status, name_counts, upstreams)

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use portolan_console::clients::devices::DeviceList;
+use portolan_console::explain::Explainer;
 use portolan_console::page::notice::PendingNotices;
-use portolan_console::records::unreachable;
-use portolan_console::status::traffic;
+use portolan_console::records::{RecordList, unreachable};
+use portolan_console::status::{StatusCollector, traffic};
 use portolan_console::{
     Console, ConsoleHandles, MemberReports, PluginRegistry, ServerView, TrafficHistory,
 };
@@ -41,7 +43,30 @@ pub(crate) fn start(
         Arc::clone(&view),
     ));
     tasks.spawn(unreachable::run(Arc::clone(&view)));
+    let started = wall_time();
     Console::new(ConsoleHandles {
+        status: StatusCollector {
+            view: Arc::clone(&view),
+            plugins: plugins.status.clone(),
+            readiness: readiness.clone(),
+            metrics: metrics.clone(),
+            traffic,
+            version: crate::version::VERSION,
+            started,
+        },
+        explainer: Explainer {
+            view: Arc::clone(&view),
+            plugins: plugins.explain.clone(),
+        },
+        records: RecordList {
+            view: Arc::clone(&view),
+            plugins: plugins.records.clone(),
+            started,
+        },
+        devices: DeviceList {
+            view: Arc::clone(&view),
+            plugins: plugins.activity.clone(),
+        },
         view,
         unfinished_restore: portolan_console::backup::unfinished_restore(&services.state_directory),
         access: services.access.clone(),
@@ -52,11 +77,6 @@ pub(crate) fn start(
         caches: services.caches.clone(),
         pools: services.sources.pools.clone(),
         wan: services.sources.wan.clone(),
-        readiness: readiness.clone(),
-        metrics: metrics.clone(),
-        traffic,
-        version: crate::version::VERSION,
-        started: wall_time(),
         tasks: services.tasks.clone(),
     })
 }

@@ -14,9 +14,9 @@ pub(crate) fn status(client: &ApiClient<'_>, state: &BlockState) -> Value {
     let dns_port = ports().find(|port| *port == 53).or_else(|| ports().min());
     json!({
         // Clients compare a bare number with the versions of AdGuard Home, and call it outdated.
-        "version": format!("portolan {}", console.version),
+        "version": format!("portolan {}", console.status.version),
         "language": "en",
-        "dns_addresses": Vec::from_iter(client.console.view.configured_address()),
+        "dns_addresses": Vec::from_iter(console.view.configured_address()),
         "dns_port": dns_port.unwrap_or(53),
         "http_port": client.request.identity.port().unwrap_or(80),
         "running": true,

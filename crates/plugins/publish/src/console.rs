@@ -65,7 +65,7 @@ impl RoutePlugin for PublisherManager {
             access: RouteAccessLevel::Local,
             ..route
         };
-        let mut routes = crate::routes(self, &console.readiness);
+        let mut routes = crate::routes(self, &console.status.readiness);
         routes.extend([
             get("/api/v1/publish", self, async |manager, request| {
                 respond(paginated(&request.query, manager.zones(), |report| {

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_admin::url::link;
 use portolan_clients::{ClientDirectory, ClientIdentity, ClientName, ClientPattern};
 use portolan_runtime::BoxFuture;
 
 use super::selection::{durable_client, name_of_label, typed_label};
-use crate::Console;
 use crate::text::age::age;
+use crate::view::ServerView;
 
 /// A plugin that counts the queries of clients.
 pub trait ActivityPlugin: Send + Sync {
@@ -62,10 +62,18 @@ pub struct ActivityReport {
 /// The number of hours that the counts of a device cover.
 pub const RECENT_HOURS: usize = 24;
 
-impl Console {
+/// The list of devices.
+pub struct DeviceList {
+    /// The running server.
+    pub view: Arc<ServerView>,
+    /// The plugins that count queries.
+    pub plugins: Vec<Arc<dyn ActivityPlugin>>,
+}
+
+impl DeviceList {
     /// Returns the clients of all members in the last `hours`, if a plugin counts queries.
     pub async fn client_activity(&self, hours: usize) -> Option<ActivityReport> {
-        for plugin in &self.plugins.activity {
+        for plugin in &self.plugins {
             if let Some(report) = plugin.client_activity(hours).await {
                 return Some(report);
             }
@@ -188,11 +196,6 @@ impl Device {
             }
             _ => self.label(),
         }
-    }
-
-    /// Returns the URL of the device's page.
-    pub fn link(&self) -> String {
-        link("client", &[("client", &self.key)])
     }
 
     /// Returns the word that selects the device in an explanation, which takes no MAC address.

@@ -2,12 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use portolan_admin::AdminRequest;
-use portolan_admin::error::UrlParameterError;
 use portolan_clients::{ClientIdentity, NamedClient};
 use portolan_household::Household;
 
-use super::query::ExplainClientParam;
+use super::query::{ExplainClientParam, ExplainError, Reader};
 use crate::clients::selection::typed_label;
 use crate::items::SecondaryAnswerCause;
 use crate::view::ServerView;
@@ -30,16 +28,16 @@ impl SimulatedClient {
     pub(super) fn choose(
         view: &ServerView,
         wanted: Option<ExplainClientParam>,
-        request: &AdminRequest,
-    ) -> Result<Self, UrlParameterError> {
+        reader: Reader,
+    ) -> Result<Self, ExplainError> {
         let directory = &view.clients;
-        let is_authorized = request.identity.author().is_some();
+        let is_authorized = reader.is_authorized;
         let client = match wanted {
-            None => return Ok(Self::undescribed(request.client.unwrap_or(LOCALHOST))),
+            None => return Ok(Self::undescribed(reader.address.unwrap_or(LOCALHOST))),
             Some(ExplainClientParam::Address(address)) if !is_authorized => {
                 let address = address.to_canonical();
-                let is_own = request
-                    .client
+                let is_own = reader
+                    .address
                     .is_some_and(|own| own.to_canonical() == address);
                 // The answer would show which lists and rules the device has.
                 if !is_own
@@ -48,7 +46,7 @@ impl SimulatedClient {
                         .has_own_settings(&directory.by_address(address))
                 {
                     let detail = "this device can be simulated only with a login, a token, or root on the server's host";
-                    return Err(UrlParameterError::new("client", detail));
+                    return Err(ExplainError::Client(detail.to_owned()));
                 }
                 return Ok(Self::undescribed(address));
             }
@@ -59,11 +57,11 @@ impl SimulatedClient {
             Some(ExplainClientParam::Name(_)) if !is_authorized => {
                 let detail = "client names need a login, a token, or root on the server's host; \
                               give the client's address instead";
-                return Err(UrlParameterError::new("client", detail));
+                return Err(ExplainError::Client(detail.to_owned()));
             }
             Some(ExplainClientParam::Name(name)) => directory.by_name(name).ok_or_else(|| {
                 let detail = format!("no client is named {name:?}; portolan clients lists them");
-                UrlParameterError::new("client", detail)
+                ExplainError::Client(detail)
             })?,
         };
         let mut simulated = Self::undescribed(client.identity.address);

@@ -42,3 +42,29 @@ impl FromStr for ExplainClientParam {
             .ok_or_else(|| format!("{text:?} is not an IP address or a client name"))
     }
 }
+
+/// The person or program that asks for an explanation.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reader {
+    /// Its address, unless it uses the local socket.
+    pub address: Option<IpAddr>,
+    /// Whether it may see data about clients.
+    pub is_authorized: bool,
+}
+
+/// The reason why a query cannot be explained.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ExplainError {
+    /// The client is unknown, or the reader may not simulate it.
+    #[error("{0}")]
+    Client(String),
+    /// The listener is unknown.
+    #[error("{0}")]
+    Listener(String),
+    /// Queries of this type are not simulated.
+    #[error("{0}")]
+    Type(String),
+    /// The server has not opened its listeners.
+    #[error("no listener is open yet")]
+    NotListening,
+}

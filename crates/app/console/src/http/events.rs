@@ -82,7 +82,7 @@ impl EventSubscriber {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let status = self.console.status().await;
+            let (status, ..) = self.console.status_with_details(None).await;
             self.send("status", None, &status).await?;
         }
     }

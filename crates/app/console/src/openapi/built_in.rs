@@ -5,9 +5,8 @@ use serde_json::json;
 
 use super::Operation;
 use crate::backup::{Backup, RestoreReport};
-use crate::clients::ClientSearch;
 use crate::http::wan::WanReport;
-use crate::parameters::{EventParameters, ExplainParameters, RecordParameters};
+use crate::parameters::{ClientSearch, EventParameters, ExplainParameters, RecordParameters};
 use crate::password::{NewPassword, PasswordChange};
 use crate::tokens::{NewTokenParameters, TokenChange, TokenItem, TokenParameters};
 use crate::{

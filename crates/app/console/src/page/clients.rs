@@ -15,10 +15,9 @@ use serde::Deserialize;
 use super::notice::Notice;
 use super::render;
 use super::view::PageLayout;
-use crate::clients::ClientListParams;
 use crate::clients::devices::{Device, RECENT_HOURS};
 use crate::clients::selection::durable_client;
-use crate::parameters::stale_cursor;
+use crate::parameters::{ClientListParams, stale_cursor};
 use crate::text::{count, grouped};
 use crate::{ClientSections, Console, ListPage};
 
@@ -87,12 +86,14 @@ impl Console {
         // The longer period is counted first, so that a query in between does not look like an old one.
         let (known, report) = tokio::join!(
             biased;
-            self.client_activity(KNOWN_HOURS),
-            self.client_activity(RECENT_HOURS),
+            self.devices.client_activity(KNOWN_HOURS),
+            self.devices.client_activity(RECENT_HOURS),
         );
         let (has_counts, report) = (report.is_some(), report.unwrap_or_default());
         let directory = &self.view.clients;
-        let mut devices = self.with_labels(Device::all(directory, &report.clients));
+        let mut devices = self
+            .devices
+            .with_labels(Device::all(directory, &report.clients));
         let known = Device::all(directory, &known.unwrap_or_default().clients);
         let new = new_devices(&devices, &known);
         let viewer = request.client.filter(|_| !request.is_proxied);
@@ -138,15 +139,19 @@ impl Console {
     pub async fn client_page(&self, request: &AdminRequest) -> AdminResponse {
         let frame = self.page_layout(request).below("clients");
         let word = frame.parameter("client");
-        let report = self.client_activity(RECENT_HOURS).await;
+        let report = self.devices.client_activity(RECENT_HOURS).await;
         let (has_counts, report) = (report.is_some(), report.unwrap_or_default());
         let mut devices = Device::all(&self.view.clients, &report.clients);
         let is_recent = Device::find(&devices, &word).is_some();
         if !is_recent {
-            let earlier = self.client_activity(usize::MAX).await.unwrap_or_default();
+            let earlier = self
+                .devices
+                .client_activity(usize::MAX)
+                .await
+                .unwrap_or_default();
             devices = Device::active(&self.view.clients, &earlier.clients);
         }
-        let devices = self.with_labels(devices);
+        let devices = self.devices.with_labels(devices);
         let Some(device) = Device::find(&devices, &word) else {
             let notice = (!report.notes.is_empty()).then(|| Notice {
                 text: report.notes.join(" "),

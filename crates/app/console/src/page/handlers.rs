@@ -18,7 +18,7 @@ use crate::explain::facts::zones;
 use crate::explain::query::ExplainClientParam;
 use crate::items::RecordProvenance;
 use crate::records::owner::owner;
-use crate::status::members::is_member_unreachable;
+use crate::status::members::{is_member_unreachable, withdrawn};
 use crate::status::summary::ServerStatus;
 use crate::status::traffic::CHART_SPAN;
 use crate::status::upstreams::describe_state;
@@ -49,7 +49,7 @@ impl Console {
                 .iter()
                 .find_map(|it| it.overview_lead(&frame)),
             label: self.view.active_config.load().label(),
-            samples: self.traffic.samples(),
+            samples: self.status.traffic.samples(),
             sources: self.source_lines(&status, &name_counts),
             names_by_source: name_counts.origins.values().sum(),
             has_zones: self
@@ -121,7 +121,7 @@ impl Console {
         if names_client && request.identity.author().is_none() {
             return self.require_login("/explain", request).await;
         }
-        match self.explain(request).await {
+        match self.explanation(request).await {
             Ok(explanation) => {
                 let plugins = self.plugins.pages.controls.iter();
                 let actions: Vec<_> = plugins
@@ -131,7 +131,8 @@ impl Console {
                 let clients =
                     match frame.rights.is_authorized() && self.view.clients.is_maintained() {
                         true => {
-                            self.client_choices(&frame.parameter("client"), Device::name_or_address)
+                            self.devices
+                                .client_choices(&frame.parameter("client"), Device::name_or_address)
                                 .await
                         }
                         false => Vec::new(),
@@ -158,7 +159,7 @@ impl Console {
         filter.is_forward_only = filter.text.is_none() && filter.rtype.is_none();
         let text = filter.text.clone().unwrap_or_default();
         let rtype = filter.rtype.clone().unwrap_or_default();
-        let list = self.records(filter).await;
+        let list = self.records.page(filter).await;
         let controls = RecordEditor::new(self, request).map(|editor| editor.controls(&list.items));
         let mut changes = self
             .view
@@ -225,7 +226,7 @@ impl Console {
                     let names = elsewhere.get(&*member.id).copied().unwrap_or(0);
                     format!("down, {} held", count(names, "name"))
                 }
-                "failed" | "silent" => match self.withdrawn(&member.id) {
+                "failed" | "silent" => match withdrawn(&self.view, &member.id) {
                     Some((names, _)) => format!("unreachable, {} removed", count(names, "name")),
                     None => "unreachable".to_owned(),
                 },

@@ -42,7 +42,7 @@ const VERSION_TOPIC: &str = "version/1";
 static TURN: Mutex<()> = Mutex::const_new(());
 
 pub(crate) fn announce_version(handles: &ConsoleHandles) {
-    let version = handles.version;
+    let version = handles.status.version;
     handles
         .member_requests
         .register(VERSION_TOPIC, move |_| ready(Ok(version.into())));
@@ -74,7 +74,7 @@ impl Console {
                     is_reporting: member.state == "self" || self.reports.is_reporting(&member.id),
                     problems: count_problems(&member, &problems),
                     version: match &*member.state {
-                        "self" => self.version.to_owned(),
+                        "self" => self.status.version.to_owned(),
                         _ => version_of(&member, &versions),
                     },
                     name: member.name.clone(),
@@ -107,7 +107,7 @@ impl Console {
         };
         AdminResponse::Page(render(&MembersPage {
             frame: self.page_layout(request).with_title(&title),
-            version: self.version,
+            version: self.status.version,
             problems: match rows.is_empty() {
                 true => Vec::new(),
                 false => ServerProblemItem::abridged(

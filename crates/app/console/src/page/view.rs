@@ -3,6 +3,7 @@
 use portolan_admin::url::link;
 
 pub use super::layout::PageLayout;
+use crate::clients::devices::Device;
 use crate::items::problem::ServerProblemItem;
 use crate::items::{ExplanationStep, RecordItem};
 use crate::status::summary::ServerStatus;
@@ -250,4 +251,9 @@ fn wrap_points(word: &str) -> Vec<String> {
         true => word.split_inclusive('.').map(str::to_owned).collect(),
         false => vec![word.to_owned()],
     }
+}
+
+/// Returns the URL of the page of a device.
+pub fn device_link(device: &Device) -> String {
+    link("client", &[("client", &device.key)])
 }

@@ -34,7 +34,7 @@ impl Console {
     }
 
     pub(super) fn service_level(&self, config: &ActiveConfigSnapshot) -> ServiceLevel {
-        let readiness = self.readiness.status();
+        let readiness = self.status.readiness.status();
         // Without its engine a server is not ready either, but only its own containers are affected.
         let is_loading = readiness != ReadinessStatus::Ready && !config.is_docker_unreachable();
         let results = Vec::from_iter(config.resolvers().filter_map(Resolver::resolves_all_names));

@@ -1,46 +1,31 @@
-//! The API's list of cluster members, in the same form as `/members`.
+//! What has become of the names of other members.
 
 use std::time::SystemTime;
 
-use portolan_admin::error::UrlParameterError;
-use portolan_cluster::MemberStatus;
 use portolan_table::change_history::ChangeLogEntry;
 use portolan_table::{MAX_NAME_CHANGES, RecordSource};
 
-use crate::list::ListPage;
+use crate::ServerView;
 use crate::text::is_forward_name;
-use crate::{Console, ServerView, parameters};
 
-impl Console {
-    /// Returns the requested page of cluster members.
-    pub(crate) fn members(&self, query: &str) -> Result<ListPage<MemberStatus>, UrlParameterError> {
-        let page = parameters::pagination(query)?;
-        let members = self.view.clusters.members();
-        let list = ListPage::paginate(members, &page, |member| member.id.clone());
-        list.ok_or_else(parameters::stale_cursor)
+/// Returns the number of names, not counting reverse names, that were last removed for the
+/// cluster member `id`, and the time of the removal. Returns `None` if the change log no longer
+/// covers the whole removal.
+pub(crate) fn withdrawn(view: &ServerView, id: &str) -> Option<(usize, SystemTime)> {
+    let of_member = |entry: &ChangeLogEntry| match &entry.change.source {
+        RecordSource::Remote { member, .. } => **member == *id,
+        _ => false,
+    };
+    let changes = view.builder.change_log().last(usize::MAX);
+    // The member may have lost more names than the change log holds.
+    let oldest = changes.get(MAX_NAME_CHANGES - 1);
+    if oldest.is_some_and(|entry| of_member(entry) && !entry.change.is_added) {
+        return None;
     }
-
-    /// Returns the number of names, not counting reverse names, that were last removed for the
-    /// cluster member `id`, and the time of the removal. Returns `None` if the change log no longer
-    /// covers the whole removal.
-    pub(crate) fn withdrawn(&self, id: &str) -> Option<(usize, SystemTime)> {
-        let of_member = |entry: &ChangeLogEntry| match &entry.change.source {
-            RecordSource::Remote { member, .. } => **member == *id,
-            _ => false,
-        };
-        let changes = self.view.builder.change_log().last(usize::MAX);
-        // The member may have lost more names than the change log holds.
-        let oldest = changes.get(MAX_NAME_CHANGES - 1);
-        if oldest.is_some_and(|entry| of_member(entry) && !entry.change.is_added) {
-            return None;
-        }
-        let changes = changes.into_iter();
-        let changes =
-            changes.filter(|entry| of_member(entry) && is_forward_name(&entry.change.name));
-        let gone: Vec<ChangeLogEntry> =
-            changes.take_while(|entry| !entry.change.is_added).collect();
-        Some((gone.len(), gone.first()?.time))
-    }
+    let changes = changes.into_iter();
+    let changes = changes.filter(|entry| of_member(entry) && is_forward_name(&entry.change.name));
+    let gone: Vec<ChangeLogEntry> = changes.take_while(|entry| !entry.change.is_added).collect();
+    Some((gone.len(), gone.first()?.time))
 }
 
 /// Returns whether `source` belongs to a cluster member that is not alive.

@@ -2,47 +2,27 @@
 
 pub(crate) mod item;
 
-use portolan_admin::error::UrlParameterError;
 use portolan_docker::FailingContainerCheck;
-use portolan_pool::PoolStatus;
+use portolan_pool::{PoolRegistry, PoolStatus};
 
 use self::item::{AddressPoolItem, PoolHostItem, PoolTargetItem};
 use crate::active::ActiveConfigSnapshot;
-use crate::list::ListPage;
-use crate::{Console, parameters};
 
-impl Console {
-    /// Returns the requested page of pools.
-    pub(crate) fn pools(
-        &self,
-        query: &str,
-    ) -> Result<ListPage<AddressPoolItem>, UrlParameterError> {
-        // Pools in different blocks may share a name, so the cursor is the index.
-        let all = self.pool_items().enumerate().collect();
-        let list = ListPage::paginate(all, &parameters::pagination(query)?, |(index, _)| {
-            index.to_string()
-        });
-        let ListPage { items, total, next } = list.ok_or_else(parameters::stale_cursor)?;
-        Ok(ListPage {
-            items: items.into_iter().map(|(_, pool)| pool).collect(),
-            total,
-            next,
-        })
-    }
-
-    /// Returns all pools, followed by the containers whose health checks fail.
-    fn pool_items(&self) -> impl Iterator<Item = AddressPoolItem> {
-        let failing = failing_checks(&self.view.active_config.load());
-        let containers: Vec<_> = failing
-            .chunk_by(|one, next| one.source == next.source)
-            .filter_map(container_item)
-            .collect();
-        self.pools
-            .statuses()
-            .into_iter()
-            .map(pool_item)
-            .chain(containers)
-    }
+/// Returns all pools, followed by the containers whose health checks fail.
+pub(crate) fn pool_items(
+    pools: &PoolRegistry,
+    config: &ActiveConfigSnapshot,
+) -> impl Iterator<Item = AddressPoolItem> {
+    let failing = failing_checks(config);
+    let containers: Vec<_> = failing
+        .chunk_by(|one, next| one.source == next.source)
+        .filter_map(container_item)
+        .collect();
+    pools
+        .statuses()
+        .into_iter()
+        .map(pool_item)
+        .chain(containers)
 }
 
 /// Converts a pool's status to its API form.

@@ -4,34 +4,26 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_admin::error::UrlParameterError;
 use portolan_table::{NameCounts, RecordSourceGroup};
 
+use super::StatusCollector;
 use crate::items::RecordSourceItem;
-use crate::list::ListPage;
+use crate::scan;
 use crate::sources::{kubernetes, zones};
 use crate::text::format_timestamp;
-use crate::{Console, parameters, scan};
 
 /// The kind and name that identify a source.
 type RecordSourceKey = (&'static str, Arc<str>);
 
-impl Console {
-    /// Returns the requested page of the API's list of record sources.
-    pub(crate) async fn sources(
-        &self,
-        query: &str,
-    ) -> Result<ListPage<RecordSourceItem>, UrlParameterError> {
-        let page = parameters::pagination(query)?;
+impl StatusCollector {
+    /// Returns the sources of names.
+    pub async fn sources(&self) -> Vec<RecordSourceItem> {
         let (name_counts, _) = self.view.builder.counts().await;
         let mut items = self.all_sources(&name_counts);
         let layout = Arc::clone(&self.view.active_config.load());
         let zones = scan::run(move || zones::sources(&layout));
         items.extend(zones.await.unwrap_or_default());
-        let list = ListPage::paginate(items, &page, |source| {
-            format!("{} {}", source.kind, source.name)
-        });
-        list.ok_or_else(parameters::stale_cursor)
+        items
     }
 
     /// Returns all sources except zones: engines first, then files and the configuration itself.
@@ -64,7 +56,6 @@ impl Console {
         items.extend(kubernetes::sources(&layout, name_counts));
         items.extend(
             self.plugins
-                .status
                 .iter()
                 .flat_map(|plugin| plugin.sources(&layout)),
         );

@@ -1,20 +1,14 @@
 //! The API's list of upstreams and their health.
 
-use portolan_admin::error::UrlParameterError;
 use portolan_forward::UpstreamStatus;
 
+use super::StatusCollector;
 use crate::active::ActiveConfigSnapshot;
 use crate::items::UpstreamItem;
-use crate::list::ListPage;
-use crate::{Console, parameters};
 
-impl Console {
-    /// Returns the requested page of upstreams.
-    pub(crate) fn upstreams(
-        &self,
-        query: &str,
-    ) -> Result<ListPage<UpstreamItem>, UrlParameterError> {
-        let page = parameters::pagination(query)?;
+impl StatusCollector {
+    /// Returns the upstreams of all server blocks.
+    pub fn upstreams(&self) -> Vec<UpstreamItem> {
         let [sent] = &self.series(&["coredns_forward_requests_total"]);
         let layout = self.view.active_config.load();
         let upstreams = upstreams(&layout).into_iter();
@@ -34,9 +28,7 @@ impl Console {
                 address: upstream.address,
             }
         });
-        let items = items.collect();
-        let list = ListPage::paginate(items, &page, |upstream| upstream.address.clone());
-        list.ok_or_else(parameters::stale_cursor)
+        items.collect()
     }
 }
 

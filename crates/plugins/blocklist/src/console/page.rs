@@ -212,6 +212,7 @@ impl BlockingConsole {
             }));
             audiences.extend(
                 self.console
+                    .devices
                     .client_choices("", |device| device.key.clone())
                     .await,
             );

@@ -11,7 +11,7 @@ use portolan_console::OverviewSection;
 use portolan_console::clients::devices::Device;
 use portolan_console::page::chart::{TimeAxis, history_chart};
 use portolan_console::page::render;
-use portolan_console::page::view::PageLayout;
+use portolan_console::page::view::{PageLayout, device_link};
 use portolan_console::status::traffic::ChartSample;
 use portolan_console::text::age::age;
 use portolan_console::text::grouped;
@@ -194,7 +194,7 @@ impl QueryLogConsole {
         };
         let clients = devices.iter().map(|device| TopLine {
             text: device.distinct_label(&devices),
-            href: device.link(),
+            href: device_link(&device),
             count: device.queries,
         });
         let end = Duration::from_hours(now_ms() / HOUR_MS + 1);
@@ -220,7 +220,7 @@ impl QueryLogConsole {
         let directory = self.service.clients();
         let mut devices = Device::active(directory, &report.activity(directory));
         devices.sort_by_key(|device| Reverse(device.queries));
-        self.console.with_labels(devices)
+        self.console.devices.with_labels(devices)
     }
 }
 

@@ -63,6 +63,7 @@ impl QueryLogConsole {
         let selected = page.client.clone();
         let (clients, result) = tokio::join!(
             self.console
+                .devices
                 .client_choices(&selected, |device| device.key.clone()),
             self.add_entries(&mut page, &request.query)
         );

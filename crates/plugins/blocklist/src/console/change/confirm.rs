@@ -78,6 +78,7 @@ impl ChangeRequest {
             Some(ClientPattern::Id(ClientId::Mac(_))) => {
                 let activity = self
                     .console
+                    .devices
                     .client_activity(RECENT_HOURS)
                     .await
                     .unwrap_or_default();
