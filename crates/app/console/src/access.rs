@@ -4,8 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use parking_lot::Mutex;
-use portolan_admin::{AdminAccessPolicy, AdminCredentials};
+use portolan_admin::AdminAccessPolicy;
 use portolan_basic::acl::{AclRule, restricts};
 use portolan_certificates::ServerTls;
 use portolan_config::{ConsoleEndpoint, ValidatedConfig};
@@ -16,13 +15,14 @@ use portolan_server::Server;
 use portolan_server::bind::interfaces;
 use portolan_state::SharedSettings;
 
+use crate::accounts::{Accounts, password};
+
 /// The console's access rules from the active configuration. Clones share their state.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone)]
 pub struct ConsoleAccess {
     rules: Arc<ArcSwap<ConsoleAccessRules>>,
-    credentials: AdminCredentials,
-    /// Held while the settings are applied, so that an older state cannot replace a newer one.
-    settings_update: Arc<Mutex<()>>,
+    /// The password, the logins and the tokens.
+    pub accounts: Accounts,
 }
 
 /// The rules that decide who may read the console.
@@ -48,6 +48,14 @@ struct ConsoleAccessRules {
 }
 
 impl ConsoleAccess {
+    /// Creates the access control, which has no rules yet.
+    pub fn new(settings: SharedSettings) -> Self {
+        Self {
+            rules: Arc::default(),
+            accounts: Accounts::new(settings),
+        }
+    }
+
     /// Replaces the rules with those of `config`.
     pub fn replace(
         &self,
@@ -62,7 +70,9 @@ impl ConsoleAccess {
         });
         let allowed = console.and_then(|console| console.allow_from.as_ref());
         let token = console.and_then(|console| console.token.clone());
-        self.credentials.set_token(token.map(|token| token.0));
+        self.accounts
+            .credentials()
+            .set_token(token.map(|token| token.0));
         self.rules.store(Arc::new(ConsoleAccessRules {
             clients: AllowedClients::new(allowed, neighbors),
             acls: config
@@ -82,26 +92,10 @@ impl ConsoleAccess {
         }));
     }
 
-    /// Makes requests use the current password, logins and tokens of `settings`.
-    pub fn apply_settings(&self, settings: &SharedSettings) {
-        let _update = self.settings_update.lock();
-        let snapshot = settings.snapshot();
-        crate::password::apply(&snapshot, &self.credentials);
-        crate::tokens::apply(&snapshot, &self.credentials);
-    }
-
-    /// Applies the changes that other members make to the settings.
-    pub(crate) async fn follow(self, settings: SharedSettings) {
-        let mut snapshots = settings.subscribe();
-        while snapshots.changed().await.is_ok() {
-            self.apply_settings(&settings);
-        }
-    }
-
     /// Logs the code with which the console sets the first password, if `settings` have none.
     pub async fn log_setup_code(&self, settings: &SharedSettings) {
-        if !self.rules.load().is_off && crate::password::is_missing(settings).await {
-            self.credentials.log_setup_code();
+        if !self.rules.load().is_off && password::is_missing(settings).await {
+            self.accounts.credentials().log_setup_code();
         }
     }
 
@@ -125,7 +119,7 @@ impl ConsoleAccess {
                 let name = name.parse::<Name>();
                 name.is_ok_and(|name| names.rules.load().is_own_host_name(&name, &server))
             }),
-            credentials: self.credentials.clone(),
+            credentials: self.accounts.credentials().clone(),
         }
     }
 }

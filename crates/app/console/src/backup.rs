@@ -11,9 +11,9 @@ mod restore;
 mod settings;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use portolan_admin::error::{RequestError, failure};
+use portolan_admin::settings::wait_for_settings;
 use portolan_memory::ensure_room;
 use portolan_runtime::clock::wall_time;
 use tokio::sync::Mutex;
@@ -28,11 +28,6 @@ use crate::{Console, scan};
 
 /// Held during a backup or a restore, so that neither sees half of a restore.
 static TURN: Mutex<()> = Mutex::const_new(());
-
-/// The time for which a member that has just started waits for the settings of the others.
-const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
-
-const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const EMPTY_MEMBER: &str =
     "this member has no settings and reaches no other member: make the backup on another one";
@@ -50,7 +45,7 @@ impl Console {
     /// Returns the content of a new backup file.
     pub(crate) async fn back_up(&self) -> Result<String, RequestError> {
         let turn = TURN.lock().await;
-        self.wait_for_settings().await?;
+        wait_for_settings(&self.view.settings).await?;
         let console = self.clone();
         blocking(move || {
             let _turn = turn;
@@ -79,28 +74,6 @@ impl Console {
             Ok(file)
         })
         .await
-    }
-
-    /// Fails unless this server knows all settings, from its own file and from other members.
-    pub(crate) async fn wait_for_settings(&self) -> Result<(), RequestError> {
-        let settings = &self.view.settings;
-        settings
-            .ensure_loaded()
-            .await
-            .map_err(|error| failure(503, error))?;
-        self.wait_for_members().await
-    }
-
-    /// Fails unless this server has received the settings of the other members.
-    pub(crate) async fn wait_for_members(&self) -> Result<(), RequestError> {
-        let settings = &self.view.settings;
-        let synced = tokio::time::timeout(SYNC_TIMEOUT, async {
-            while settings.is_incomplete() {
-                tokio::time::sleep(SYNC_POLL_INTERVAL).await;
-            }
-        });
-        let detail = "this member is still receiving the settings of the others: try again, or use another member";
-        synced.await.map_err(|_| failure(503, detail))
     }
 
     fn backup_parts(&self) -> Vec<Box<dyn BackupPart>> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use portolan_admin::error::{RequestError, failure};
 use portolan_admin::fields::{expect_none, read_or_default};
 use portolan_admin::handler::{handler, respond};
+use portolan_admin::settings::wait_for_settings;
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 use portolan_household::change::Draft;
 use portolan_household::merge::MAX_LOST_CHANGES;
@@ -123,7 +124,7 @@ impl Console {
     async fn dismiss(&self, request: &AdminRequest) -> Result<DismissalReport, RequestError> {
         expect_none(&request.query)?;
         // A conflict may be only the first half of another member's changes.
-        self.wait_for_settings().await?;
+        wait_for_settings(&self.view.settings).await?;
         let author = request
             .identity
             .author()
@@ -239,7 +240,7 @@ fn describe(conflicts: &[Conflict]) -> Vec<String> {
 mod tests {
     use portolan_household::merge::LOST_PREFIX;
 
-    use crate::password::PRIVATE_PREFIX;
+    use crate::accounts::password::PRIVATE_PREFIX;
 
     #[test]
     fn backups_leave_out_the_descriptions_of_lost_changes() {

@@ -2,11 +2,10 @@
 
 mod api;
 mod backup;
-mod basic;
 mod events;
 pub(crate) mod flush;
 mod login;
-mod password;
+pub(crate) mod password;
 mod tokens;
 pub(crate) mod wan;
 

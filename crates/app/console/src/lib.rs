@@ -27,6 +27,7 @@
 #![forbid(unsafe_code)]
 
 mod access;
+pub mod accounts;
 pub mod active;
 pub mod backup;
 pub mod clients;
@@ -39,7 +40,6 @@ mod list;
 mod openapi;
 pub mod page;
 pub mod parameters;
-pub mod password;
 mod plugin;
 pub mod records;
 pub mod reports;
@@ -47,7 +47,6 @@ pub mod scan;
 pub mod sources;
 pub mod status;
 pub mod text;
-pub mod tokens;
 mod view;
 
 use std::ops::Deref;
@@ -141,7 +140,7 @@ impl Console {
     pub fn new(handles: ConsoleHandles) -> Self {
         let handles = Arc::new(handles);
         let tasks = &handles.tasks;
-        tasks.spawn(handles.access.clone().follow(handles.view.settings.clone()));
+        tasks.spawn(handles.access.accounts.clone().follow());
         tasks.spawn(household::report_lost_changes(
             handles.view.settings.clone(),
         ));

@@ -7,7 +7,7 @@ use portolan_basic::CounterRegistry;
 use portolan_certificates::CertificateWatcher;
 use portolan_clients::ClientDirectory;
 use portolan_cluster::ActiveClusters;
-use portolan_console::password::PRIVATE_PREFIX;
+use portolan_console::accounts::password::PRIVATE_PREFIX;
 use portolan_console::{ActiveCaches, ActiveConfig, ConsoleAccess};
 use portolan_forward as forward;
 use portolan_health::HealthProber;
@@ -191,12 +191,12 @@ impl SharedServices {
             forward_families: portolan_forward::ForwardMetrics::register(registry)?,
             cluster_families: portolan_cluster::ClusterMetrics::new(registry)?,
             clusters: ActiveClusters::default(),
+            access: ConsoleAccess::new(settings.clone()),
             settings,
             state_directory,
             member_requests,
             caches,
             active_config: ActiveConfig::default(),
-            access: ConsoleAccess::default(),
             plugin_enabled: register_plugin_enabled(registry)?,
             queries: queries.clone(),
             pending: limits.pending,

@@ -30,6 +30,7 @@ mod origin;
 mod peer;
 mod route;
 mod routes;
+pub mod settings;
 mod setup_code;
 mod sharing;
 mod socket;

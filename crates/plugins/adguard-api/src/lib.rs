@@ -52,7 +52,10 @@ impl RoutePlugin for AdGuardApi {
                     Err(ApiError { status, detail }) => AdminResponse::ErrorText { status, detail },
                 }
             });
-            console.basic_route(method, "/control/{*route}", handle)
+            console
+                .access
+                .accounts
+                .basic_route(method, "/control/{*route}", handle)
         };
         [Get, Post, Put, Patch, Delete].map(route).into()
     }

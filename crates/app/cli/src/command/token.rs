@@ -5,7 +5,7 @@ use std::iter::once;
 
 use clap::Subcommand;
 use portolan_console::ListPage;
-use portolan_console::tokens::{TokenChange, TokenItem};
+use portolan_console::accounts::tokens::{TokenChange, TokenItem};
 use portolan_daemon::ServerOptions;
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, post, show};

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use portolan_admin::error::RequestError;
+use portolan_admin::settings::{wait_for_members, wait_for_settings};
 use portolan_admin::{AdminRequest, UploadError};
 use portolan_household::SettingKind;
 use portolan_memory::ensure_room;
@@ -98,8 +99,8 @@ impl Console {
         let turn = TURN.lock().await;
         let are_settings_lost = self.view.settings.are_lost().await;
         match are_settings_lost {
-            true => self.wait_for_members().await?,
-            false => self.wait_for_settings().await?,
+            true => wait_for_members(&self.view.settings).await?,
+            false => wait_for_settings(&self.view.settings).await?,
         }
         let (console, request) = (self.clone(), request.clone());
         let task = self.tasks.spawn_to_end(async move {

@@ -16,7 +16,7 @@ use portolan_state::{
 
 use super::file::parse_time;
 use super::{BackupSetting, ConvertedBackup, RestoreReport, failure, invalid_entry};
-use crate::password::PRIVATE_PREFIX;
+use crate::accounts::password::PRIVATE_PREFIX;
 use crate::text::format_timestamp;
 
 /// The settings that a restore stores. They are those of the file, which is not copied, with a few

@@ -8,8 +8,9 @@ use portolan_admin::{
 };
 use serde::Deserialize;
 
+use crate::Console;
+use crate::accounts::password;
 use crate::page::login::login_page;
-use crate::{Console, password};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -53,7 +54,11 @@ impl Console {
                 console.submit_password(request).await
             })),
             post(get("/logout", self, async |console, request| {
-                console.end_password_login(&request.identity).await;
+                console
+                    .access
+                    .accounts
+                    .end_password_login(&request.identity)
+                    .await;
                 redirect("", Some(request.identity.log_out()))
             })),
         ]
@@ -88,16 +93,20 @@ impl Console {
         let (status, notice) = match request.identity.log_in(secret.trim()) {
             Ok(cookie) => return redirect(&next, Some(cookie)),
             Err(TokenRejection::NotConfigured) => (401, String::new()),
-            Err(TokenRejection::Wrong) => match self.verify_password(secret).await {
-                Some(hash) => match self
-                    .log_in_with_password(&mut request.identity, &hash)
-                    .await
-                {
-                    Ok(cookie) => return redirect(&next, Some(cookie)),
-                    Err(error) => (507, format!("The login failed: {error}.")),
-                },
-                None => describe_rejection(TokenRejection::Wrong, kind),
-            },
+            Err(TokenRejection::Wrong) => {
+                match self.access.accounts.verify_password(secret).await {
+                    Some(hash) => match self
+                        .access
+                        .accounts
+                        .log_in_with_password(&mut request.identity, &hash)
+                        .await
+                    {
+                        Ok(cookie) => return redirect(&next, Some(cookie)),
+                        Err(error) => (507, format!("The login failed: {error}.")),
+                    },
+                    None => describe_rejection(TokenRejection::Wrong, kind),
+                }
+            }
             Err(rejection) => describe_rejection(rejection, kind),
         };
         let html = self.login_form(&request, &next, &notice).await;

@@ -1,17 +1,21 @@
 //! The form that sets the first password with the code from the log, or changes the password.
 
 use askama::Template;
-use portolan_admin::error::{RequestError, failure};
+use portolan_admin::error::{RequestError, UrlParameterError, failure};
 use portolan_admin::fields::read_or_default;
 use portolan_admin::{AdminRequest, AdminResponse, ChangeAuthor, TokenRejection};
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::login::{NOT_LOGGED_IN, describe_rejection, redirect};
+use crate::Console;
+use crate::accounts::password;
+use crate::accounts::password::PasswordChange;
 use crate::page::notice::Notice;
 use crate::page::render;
 use crate::page::view::PageLayout;
+use crate::reports::confirm::ChangedSetting;
 use crate::text::capitalize;
-use crate::{Console, password};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -38,6 +42,56 @@ struct PasswordPage<'a> {
 }
 
 impl Console {
+    /// Sets the password that a request contains, and ends all logins.
+    pub(crate) async fn set_password(
+        &self,
+        request: &AdminRequest,
+    ) -> Result<PasswordChange, RequestError> {
+        let author = request.identity.author();
+        let Some(author) =
+            author.filter(|author| matches!(author, ChangeAuthor::Token | ChangeAuthor::User(_)))
+        else {
+            return Err(RequestError::Server {
+                status: 403,
+                detail: "a login cannot change the password through the API: use the console's \
+                         form or token_file, or run portolan password on the server's host"
+                    .to_owned(),
+            });
+        };
+        let (password, author) = (read_password(&request.body)?, author.to_string());
+        let stored = self.store_password(password, &author, request, false);
+        Ok(stored.await?.1)
+    }
+
+    /// Returns whether the code from the log can set the first password now.
+    pub(crate) async fn accepts_setup_code(&self) -> bool {
+        let (access, settings) = (&self.access, &self.view.settings);
+        let is_shared = *settings.opened().borrow();
+        // A member that does not share the settings cannot know whether the others have a password.
+        let is_alone = access.has_private_pages() && self.view.clusters.members().is_empty();
+        (is_shared || is_alone) && password::is_missing(settings).await
+    }
+
+    /// Stores a password, and adds to the report what the other members say.
+    async fn store_password(
+        &self,
+        password: String,
+        author: &str,
+        request: &AdminRequest,
+        is_first: bool,
+    ) -> Result<(String, PasswordChange), RequestError> {
+        let stored = self
+            .access
+            .accounts
+            .store_password(password, author, &request.identity, is_first)
+            .await?;
+        let elsewhere = self
+            .confirm_on_members(stored.version_before, &ChangedSetting::Other)
+            .await;
+        let text = [vec![stored.text.to_owned()], elsewhere].concat().join(" ");
+        Ok((stored.hash, PasswordChange { text }))
+    }
+
     pub(super) async fn password_page(&self, request: &AdminRequest) -> AdminResponse {
         if !self.may_use_password_form(request).await {
             return self.require_login("/password", request).await;
@@ -105,7 +159,9 @@ impl Console {
         let (hash, change) = stored.await?;
         let cookie = match author {
             None | Some(ChangeAuthor::Login) => Some(
-                self.log_in_with_password(&mut request.identity, &hash)
+                self.access
+                    .accounts
+                    .log_in_with_password(&mut request.identity, &hash)
                     .await?,
             ),
             Some(_) => None,
@@ -131,7 +187,12 @@ impl Console {
             Some(_) => {
                 let checked = identity.check_token(form.current.trim());
                 if checked == Err(TokenRejection::Wrong)
-                    && self.verify_password(form.current.clone()).await.is_some()
+                    && self
+                        .access
+                        .accounts
+                        .verify_password(form.current.clone())
+                        .await
+                        .is_some()
                 {
                     return Ok(());
                 }
@@ -150,4 +211,20 @@ impl Console {
             failure(status, detail)
         })
     }
+}
+
+/// The body of the request that sets the password.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewPassword {
+    /// The password, of 8 to 256 characters.
+    password: String,
+}
+
+fn read_password(body: &str) -> Result<String, UrlParameterError> {
+    // The parser's message could quote the password.
+    let NewPassword { password } = serde_json::from_str(body).map_err(|_| {
+        UrlParameterError::new("password", r#"send a body such as {"password":"..."}"#)
+    })?;
+    Ok(password)
 }

@@ -9,12 +9,13 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::Console;
+use crate::accounts::tokens::{TokenChange, TokenItem};
 use crate::page::notice::Notice;
 use crate::page::render;
 use crate::page::view::PageLayout;
 use crate::parameters::paginated;
+use crate::reports::confirm::ChangedSetting;
 use crate::text::capitalize;
-use crate::tokens::{TokenChange, TokenItem};
 
 #[derive(Template)]
 #[template(path = "tokens.html")]
@@ -49,7 +50,14 @@ impl Console {
                     token.name.clone()
                 })
             };
-            respond(console.tokens().await.and_then(|tokens| Ok(page(tokens)?)))
+            respond(
+                console
+                    .access
+                    .accounts
+                    .tokens()
+                    .await
+                    .and_then(|tokens| Ok(page(tokens)?)),
+            )
         });
         let change = |action| {
             handler(
@@ -100,16 +108,28 @@ impl Console {
         fields: Fields,
         request: &AdminRequest,
     ) -> Result<TokenChange, RequestError> {
-        match action {
-            TokenAction::Add => self.add_token(fields.finish()?, &request.identity).await,
-            TokenAction::Remove => self.remove_token(fields.finish()?, &request.identity).await,
+        let (accounts, identity) = (&self.access.accounts, &request.identity);
+        let ((mut change, version_before), kind) = match action {
+            TokenAction::Add => (
+                accounts.add_token(fields.finish()?, identity).await?,
+                ChangedSetting::Token,
+            ),
+            TokenAction::Remove => (
+                accounts.remove_token(fields.finish()?, identity).await?,
+                ChangedSetting::Other,
+            ),
+        };
+        if let Some(before) = version_before {
+            let elsewhere = self.confirm_on_members(before, &kind).await;
+            change.text = [vec![change.text], elsewhere].concat().join(" ");
         }
+        Ok(change)
     }
 
     async fn tokens_page(&self, request: &AdminRequest) -> Result<TokensPage, RequestError> {
         Ok(TokensPage {
             frame: self.page_layout(request).with_title("Tokens"),
-            tokens: self.tokens().await?,
+            tokens: self.access.accounts.tokens().await?,
             secret: None,
         })
     }

@@ -4,11 +4,12 @@ use portolan_cluster::MemberStatus;
 use serde_json::json;
 
 use super::Operation;
+use crate::accounts::password::PasswordChange;
+use crate::accounts::tokens::{NewTokenParameters, TokenChange, TokenItem, TokenParameters};
 use crate::backup::{Backup, RestoreReport};
+use crate::http::password::NewPassword;
 use crate::http::wan::WanReport;
 use crate::parameters::{ClientSearch, EventParameters, ExplainParameters, RecordParameters};
-use crate::password::{NewPassword, PasswordChange};
-use crate::tokens::{NewTokenParameters, TokenChange, TokenItem, TokenParameters};
 use crate::{
     AddressPoolItem, CacheFlushReport, ClientItem, DismissalReport, NameChangeItem,
     QueryExplanation, RecordItem, RecordSourceItem, ServerStatus, UpstreamItem,

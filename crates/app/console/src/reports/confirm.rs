@@ -155,7 +155,7 @@ impl Console {
             });
             lacks_change = timeout_at(deadline, arrival).await.is_err();
         }
-        self.access.apply_settings(&self.view.settings);
+        self.access.accounts.apply_settings();
         for plugin in &self.plugins.blocking {
             // The report says what is still missing.
             drop(timeout_at(deadline, plugin.apply_settings(request.awaits_lists)).await);

@@ -1,7 +1,7 @@
 //! Opens the stored state that a configuration uses, and releases the rest.
 
 use portolan_config::ValidatedConfig;
-use portolan_console::{password, tokens};
+use portolan_console::accounts::{password, tokens};
 
 use super::Supervisor;
 use crate::{clusters, crashes};
@@ -52,7 +52,7 @@ impl Supervisor {
         if !is_needed && !password::is_set(settings) && !tokens::are_in_use(settings) {
             settings.close().await;
         }
-        services.access.apply_settings(settings);
+        services.access.accounts.apply_settings();
         let is_open = *settings.opened().borrow();
         if is_open {
             services.access.log_setup_code(settings).await;

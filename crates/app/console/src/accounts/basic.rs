@@ -7,13 +7,13 @@ use portolan_admin::{
 };
 use tokio::sync::Mutex;
 
-use crate::Console;
+use super::Accounts;
 
 /// Held while credentials are checked. Programs send several requests at once, and only the first
 /// should have to hash the password.
 static TURN: Mutex<()> = Mutex::const_new(());
 
-impl Console {
+impl Accounts {
     /// Creates a route that needs a token or the password in Basic credentials, or a sender that is
     /// authorized in another way. `handle` also gets the requests of read-only tokens.
     pub fn basic_route(
@@ -23,13 +23,16 @@ impl Console {
         handle: RouteHandler,
     ) -> AdminRoute {
         let state = &(self.clone(), handle);
-        let guarded = handler(state, async |(console, handle), mut request| match console
-            .authenticate(&mut request.identity)
-            .await
-        {
-            Ok(()) => handle.respond(request).await,
-            Err((status, detail)) => AdminResponse::ErrorText { status, detail },
-        });
+        let guarded = handler(
+            state,
+            async |(accounts, handle), mut request| match accounts
+                .authenticate(&mut request.identity)
+                .await
+            {
+                Ok(()) => handle.respond(request).await,
+                Err((status, detail)) => AdminResponse::ErrorText { status, detail },
+            },
+        );
         AdminRoute {
             method,
             access: RouteAccessLevel::Basic,
@@ -48,8 +51,8 @@ impl Console {
                           as the password";
             return Err((401, detail.to_owned()));
         };
-        let are_loaded = self.view.settings.ensure_loaded().await.is_ok();
-        self.access.apply_settings(&self.view.settings);
+        let are_loaded = self.settings.ensure_loaded().await.is_ok();
+        self.apply_settings();
         let _turn = TURN.lock().await;
         match identity.authenticate(&secret) {
             Ok(()) => return Ok(()),

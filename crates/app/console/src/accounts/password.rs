@@ -9,30 +9,31 @@ use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _};
 use argon2::{Algorithm, Argon2, Params, Version};
 use portolan_admin::error::{RequestError, UrlParameterError};
-use portolan_admin::{
-    AdminCredentials, AdminRequest, ChangeAuthor, LOGIN_LIFETIME, MAX_LOGINS, RequestIdentity,
-};
+use portolan_admin::settings::wait_for_members;
+use portolan_admin::{AdminCredentials, ChangeAuthor, LOGIN_LIFETIME, MAX_LOGINS, RequestIdentity};
 use portolan_runtime::clock::now;
 use portolan_state::{SettingEdits, SettingsError, SettingsSnapshot, SharedSettings};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
-use crate::{ChangedSetting, Console};
-
-/// The body of the request that sets the password.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct NewPassword {
-    /// The password, of 8 to 256 characters.
-    password: String,
-}
+use super::Accounts;
 
 /// The result of setting the password.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PasswordChange {
     /// A sentence that describes the result.
     pub text: String,
+}
+
+/// A password that has just been stored.
+pub struct StoredPassword {
+    /// Its hash.
+    pub hash: String,
+    /// The sentence that reports the change.
+    pub text: &'static str,
+    /// The version of the settings before the change.
+    pub version_before: u64,
 }
 
 /// The start of the keys of the password, the logins and the tokens. Their values are never logged or
@@ -44,7 +45,7 @@ const PASSWORD_KEY: &str = "console/password";
 const LOGIN_PREFIX: &str = "console/login/";
 
 /// The reason why a code for the first password is no longer accepted.
-pub(crate) const ALREADY_SET: &str = "a password has been set already: log in with it";
+pub const ALREADY_SET: &str = "a password has been set already: log in with it";
 
 const MIN_CHARACTERS: usize = 8;
 
@@ -66,7 +67,7 @@ pub fn is_set(settings: &SharedSettings) -> bool {
 }
 
 /// Returns whether there is no password, not even in a file that could be read later.
-pub(crate) async fn is_missing(settings: &SharedSettings) -> bool {
+pub async fn is_missing(settings: &SharedSettings) -> bool {
     (settings.ensure_loaded().await.is_ok() || settings.are_lost().await) && !is_set(settings)
 }
 
@@ -78,58 +79,28 @@ pub(crate) fn apply(settings: &SettingsSnapshot, credentials: &AdminCredentials)
     credentials.set_password(hash, logins);
 }
 
-impl Console {
-    /// Sets the password that a request contains, and ends all logins.
-    pub(crate) async fn set_password(
-        &self,
-        request: &AdminRequest,
-    ) -> Result<PasswordChange, RequestError> {
-        let author = request.identity.author();
-        let Some(author) =
-            author.filter(|author| matches!(author, ChangeAuthor::Token | ChangeAuthor::User(_)))
-        else {
-            return Err(RequestError::Server {
-                status: 403,
-                detail: "a login cannot change the password through the API: use the console's \
-                         form or token_file, or run portolan password on the server's host"
-                    .to_owned(),
-            });
-        };
-        let (password, author) = (read_password(&request.body)?, author.to_string());
-        let stored = self.store_password(password, &author, request, false);
-        Ok(stored.await?.1)
-    }
-
-    /// Returns whether the code from the log can set the first password now.
-    pub(crate) async fn accepts_setup_code(&self) -> bool {
-        let (access, settings) = (&self.access, &self.view.settings);
-        let is_shared = *settings.opened().borrow();
-        // A member that does not share the settings cannot know whether the others have a password.
-        let is_alone = access.has_private_pages() && self.view.clusters.members().is_empty();
-        (is_shared || is_alone) && is_missing(settings).await
-    }
-
+impl Accounts {
     /// Stores a password, and ends all logins. Returns its hash and the report. With `is_first`, it
     /// fails if any member has a password.
     pub(crate) async fn store_password(
         &self,
         password: String,
         author: &str,
-        request: &AdminRequest,
+        identity: &RequestIdentity,
         is_first: bool,
-    ) -> Result<(String, PasswordChange), RequestError> {
+    ) -> Result<StoredPassword, RequestError> {
         check_length(&password)?;
         let hash = with_hasher(move || hash(&password)).await;
         let hash = hash.flatten().ok_or_else(|| RequestError::Server {
             status: 500,
             detail: "the password could not be hashed".to_owned(),
         })?;
-        let settings = &self.view.settings;
+        let settings = &self.settings;
         settings.open().await;
         if is_first {
-            self.wait_for_members().await?;
+            wait_for_members(&self.settings).await?;
         }
-        let (version, stored) = (self.settings_version(), hash.clone());
+        let (version, stored) = (self.settings.snapshot().version(), hash.clone());
         let decide = move |current: &SettingsSnapshot, edits: &mut SettingEdits| {
             if is_first && current.get(PASSWORD_KEY, now()).is_some() {
                 return Err(RequestError::Server {
@@ -149,8 +120,8 @@ impl Console {
             true => settings.update_even_if_unstored(author, decide).await?,
             false => settings.update(author, decide).await?,
         }
-        self.access.apply_settings(settings);
-        let client = request.identity.client();
+        self.apply_settings();
+        let client = identity.client();
         tracing::info!(plugin = "console", author, client, "password changed");
         let text = match settings.are_stored() {
             _ if is_unstored => {
@@ -158,22 +129,22 @@ impl Console {
                  damaged. Restore a backup to keep it."
             }
             true if is_first => "The password is set.",
-            true if request.identity.author() == Some(ChangeAuthor::Login) => {
+            true if identity.author() == Some(ChangeAuthor::Login) => {
                 "The password is set, and all other logins have ended."
             }
             true => "The password is set, and all logins have ended.",
             false => "The password is set until the server stops. Set STATE_DIRECTORY to keep it.",
         };
-        let elsewhere = self
-            .confirm_on_members(version, &ChangedSetting::Other)
-            .await;
-        let text = [vec![text.to_owned()], elsewhere].concat().join(" ");
-        Ok((hash, PasswordChange { text }))
+        Ok(StoredPassword {
+            hash,
+            text,
+            version_before: version,
+        })
     }
 
     /// Returns the hash of the password, if `given` is the password.
     pub(crate) async fn verify_password(&self, given: String) -> Option<String> {
-        let snapshot = self.view.settings.snapshot();
+        let snapshot = self.settings.snapshot();
         let hash = snapshot.get(PASSWORD_KEY, now())?.value.to_owned();
         with_hasher(move || verify(&given, &hash).then_some(hash)).await?
     }
@@ -185,7 +156,7 @@ impl Console {
         identity: &mut RequestIdentity,
         hash: &str,
     ) -> Result<String, SettingsError> {
-        let settings = &self.view.settings;
+        let settings = &self.settings;
         let (digest, cookie) = identity.log_in_with_password(hash);
         let author = ChangeAuthor::Login.to_string();
         // On a failing disk, a login is needed to download a backup.
@@ -199,7 +170,7 @@ impl Console {
             Ok::<_, SettingsError>(())
         });
         update.await?;
-        self.access.apply_settings(settings);
+        self.apply_settings();
         Ok(cookie)
     }
 
@@ -211,17 +182,9 @@ impl Console {
                 ChangeAuthor::Login.to_string(),
             );
             // A failure raises a problem, and the login still ends in this process.
-            drop(self.view.settings.delete(&key, &author).await);
+            drop(self.settings.delete(&key, &author).await);
         }
     }
-}
-
-fn read_password(body: &str) -> Result<String, UrlParameterError> {
-    // The parser's message could quote the password.
-    let NewPassword { password } = serde_json::from_str(body).map_err(|_| {
-        UrlParameterError::new("password", r#"send a body such as {"password":"..."}"#)
-    })?;
-    Ok(password)
 }
 
 fn check_length(password: &str) -> Result<(), UrlParameterError> {

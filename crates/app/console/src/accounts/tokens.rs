@@ -13,7 +13,7 @@ use portolan_state::{SettingEdits, SettingsSnapshot, SharedSettings};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{ChangedSetting, Console};
+use super::Accounts;
 
 /// A named token, as listed in the API.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -82,11 +82,11 @@ pub(crate) fn apply(settings: &SettingsSnapshot, credentials: &AdminCredentials)
     credentials.set_named_tokens(stored_tokens(settings));
 }
 
-impl Console {
+impl Accounts {
     /// Returns the tokens, ordered by name.
     pub(crate) async fn tokens(&self) -> Result<Vec<TokenItem>, RequestError> {
-        self.view.settings.ensure_loaded().await?;
-        let snapshot = self.view.settings.snapshot();
+        self.settings.ensure_loaded().await?;
+        let snapshot = self.settings.snapshot();
         let items = stored_tokens(&snapshot).map(|token| TokenItem {
             name: token.name.to_string(),
             read_only: token.is_read_only,
@@ -98,7 +98,7 @@ impl Console {
         &self,
         parameters: NewTokenParameters,
         identity: &RequestIdentity,
-    ) -> Result<TokenChange, RequestError> {
+    ) -> Result<(TokenChange, Option<u64>), RequestError> {
         let Parsed(TokenName(name)) = parameters.name;
         let is_read_only = parameters.read_only == Some(Switch(true));
         let (token, secret) = NamedToken::generate(&name, is_read_only);
@@ -115,54 +115,50 @@ impl Console {
             Ok(())
         };
         let before = self.change_token(&name, "add", identity, add).await?;
-        let elsewhere = self
-            .confirm_on_members(before, &ChangedSetting::Token)
-            .await;
         let kind = if is_read_only { "read-only " } else { "" };
         let mut sentences = vec![format!(
             "The {kind}token {name} is added. Copy it now, because it is not shown again."
         )];
-        if !self.view.settings.are_stored() {
+        if !self.settings.are_stored() {
             sentences.push(
                 "It ends when the server stops. Set STATE_DIRECTORY to keep tokens.".to_owned(),
             );
         }
-        Ok(TokenChange {
+        let change = TokenChange {
             changed: true,
-            text: [sentences, elsewhere].concat().join(" "),
+            text: sentences.join(" "),
             token: Some(secret),
-        })
+        };
+        Ok((change, Some(before)))
     }
 
     pub(crate) async fn remove_token(
         &self,
         parameters: TokenParameters,
         identity: &RequestIdentity,
-    ) -> Result<TokenChange, RequestError> {
+    ) -> Result<(TokenChange, Option<u64>), RequestError> {
         let Parsed(TokenName(name)) = parameters.name;
         let key = format!("{KEY_PREFIX}{name}");
-        self.view.settings.ensure_loaded().await?;
-        if self.view.settings.snapshot().get(&key, now()).is_none() {
-            return Ok(TokenChange {
+        self.settings.ensure_loaded().await?;
+        if self.settings.snapshot().get(&key, now()).is_none() {
+            let change = TokenChange {
                 changed: false,
                 text: format!("There is no token {name}."),
                 token: None,
-            });
+            };
+            return Ok((change, None));
         }
         let remove = move |_: &SettingsSnapshot, edits: &mut SettingEdits| {
             edits.delete(key);
             Ok(())
         };
         let before = self.change_token(&name, "remove", identity, remove).await?;
-        let elsewhere = self
-            .confirm_on_members(before, &ChangedSetting::Other)
-            .await;
-        let sentences = vec![format!("The token {name} is removed.")];
-        Ok(TokenChange {
+        let change = TokenChange {
             changed: true,
-            text: [sentences, elsewhere].concat().join(" "),
+            text: format!("The token {name} is removed."),
             token: None,
-        })
+        };
+        Ok((change, Some(before)))
     }
 
     /// Stores, applies and logs a change. Returns the version of the settings before it.
@@ -175,12 +171,15 @@ impl Console {
         + Send
         + 'static,
     ) -> Result<u64, RequestError> {
-        let settings = &self.view.settings;
+        let settings = &self.settings;
         settings.open().await;
         let author = identity.author().map(|author| author.to_string());
-        let (author, version) = (author.unwrap_or_default(), self.settings_version());
+        let (author, version) = (
+            author.unwrap_or_default(),
+            self.settings.snapshot().version(),
+        );
         settings.update(&author, change).await?;
-        self.access.apply_settings(settings);
+        self.apply_settings();
         let client = identity.client();
         tracing::info!(
             plugin = "console",
@@ -234,9 +233,9 @@ fn decode(name: &str, value: &str) -> Option<NamedToken> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::password::PRIVATE_PREFIX;
+    use crate::accounts::password::PRIVATE_PREFIX;
 
-    const SAMPLE: &str = include_str!("../samples/token-v1.json");
+    const SAMPLE: &str = include_str!("../../samples/token-v1.json");
 
     #[test]
     fn the_first_format_is_read_and_written_and_a_later_one_grants_nothing() {
