@@ -3,7 +3,6 @@
 mod api;
 mod backup;
 mod events;
-pub(crate) mod flush;
 mod login;
 pub(crate) mod password;
 mod tokens;

@@ -33,6 +33,7 @@ pub mod backup;
 pub mod clients;
 pub mod editor;
 pub mod explain;
+mod flush;
 mod household;
 pub mod http;
 pub mod items;
@@ -54,7 +55,7 @@ use std::sync::Arc;
 
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
-use portolan_state::{MemberRequests, StoredNotice};
+use portolan_state::StoredNotice;
 use portolan_wan::WanMonitor;
 
 pub use self::access::ConsoleAccess;
@@ -68,8 +69,8 @@ pub use self::clients::ClientItem;
 use self::clients::devices::DeviceList;
 use self::explain::Explainer;
 pub use self::explain::plugin::ExplainContext;
+pub use self::flush::{ActiveCaches, CacheFlushReport, flush_path};
 pub use self::household::{DismissalReport, this_moment};
-pub use self::http::flush::{ActiveCaches, CacheFlushReport, flush_path};
 pub use self::http::wan::{wan_page_route, wan_raw_route};
 pub use self::items::problem::ServerProblemItem;
 pub use self::items::{
@@ -85,10 +86,11 @@ pub use self::plugin::{
     RoutePlugin,
 };
 use self::records::RecordList;
-pub use self::reports::MemberReports;
 pub use self::reports::confirm::ChangedSetting;
 pub use self::reports::report::{BlockingReport, ListReport};
+use self::reports::reporter::MemberReporter;
 pub use self::reports::requests::{MEMBER_TRAVEL_TIME, unreached_members};
+pub use self::reports::store::MemberReports;
 use self::status::StatusCollector;
 pub use self::status::etcd::EtcdSourceItem;
 pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem};
@@ -103,6 +105,8 @@ pub struct Console(Arc<ConsoleHandles>);
 
 /// Handles to the server components that the console reports on.
 pub struct ConsoleHandles {
+    /// The reports between members.
+    pub members: Arc<MemberReporter>,
     /// The status, the sources and the upstreams.
     pub status: StatusCollector,
     /// The explainer of answers.
@@ -117,10 +121,6 @@ pub struct ConsoleHandles {
     pub unfinished_restore: StoredNotice,
     /// The access rules, which include the password.
     pub access: ConsoleAccess,
-    /// The requests to the other members.
-    pub member_requests: MemberRequests,
-    /// The reports of the other members.
-    pub reports: MemberReports,
     /// The results of submitted forms, until the next page shows them.
     pub notices: PendingNotices,
     /// The parts that plugins add, in the order of their list.
@@ -145,10 +145,7 @@ impl Console {
             handles.view.settings.clone(),
         ));
         page::members::announce_version(&handles);
-        let console = Self(handles);
-        console.start_reports();
-        console.answer_flush_requests();
-        console
+        Self(handles)
     }
 }
 

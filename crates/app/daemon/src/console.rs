@@ -6,6 +6,7 @@ use portolan_console::clients::devices::DeviceList;
 use portolan_console::explain::Explainer;
 use portolan_console::page::notice::PendingNotices;
 use portolan_console::records::{RecordList, unreachable};
+use portolan_console::reports::reporter::MemberReporter;
 use portolan_console::status::{StatusCollector, traffic};
 use portolan_console::{
     Console, ConsoleHandles, MemberReports, PluginRegistry, ServerView, TrafficHistory,
@@ -44,7 +45,19 @@ pub(crate) fn start(
     ));
     tasks.spawn(unreachable::run(Arc::clone(&view)));
     let started = wall_time();
+    let accounts = services.access.accounts.clone();
+    let members = Arc::new(MemberReporter {
+        view: Arc::clone(&view),
+        requests: services.member_requests.clone(),
+        reports: MemberReports::default(),
+        readiness: readiness.clone(),
+        plugins: plugins.blocking.clone(),
+        apply_credentials: Box::new(move || accounts.apply_settings()),
+    });
+    members.start(tasks);
+    services.caches.answer_members(&services.member_requests);
     Console::new(ConsoleHandles {
+        members,
         status: StatusCollector {
             view: Arc::clone(&view),
             plugins: plugins.status.clone(),
@@ -70,8 +83,6 @@ pub(crate) fn start(
         view,
         unfinished_restore: portolan_console::backup::unfinished_restore(&services.state_directory),
         access: services.access.clone(),
-        member_requests: services.member_requests.clone(),
-        reports: MemberReports::default(),
         notices: PendingNotices::default(),
         plugins,
         caches: services.caches.clone(),

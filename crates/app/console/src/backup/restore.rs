@@ -107,10 +107,11 @@ impl Console {
             let _turn = turn;
             let mut plan = console.plan_restore(&file, &request).await?;
             if !is_dry_run {
-                let version = console.settings_version();
+                let version = console.members.settings_version();
                 plan = console.apply_restore(&file, plan, &request).await?;
                 if plan.changes_settings {
                     let mut notes = console
+                        .members
                         .confirm_on_members(version, &ChangedSetting::All)
                         .await;
                     notes.retain(|note| !plan.report.notes.contains(note));

@@ -91,7 +91,7 @@ impl<'l> CustomRecords<'l> {
         edit: RecordEdit,
     ) -> Result<RecordChangeReport, RequestError> {
         let (name, rtype) = (&edit.name, edit.rtype);
-        let (request, version) = (edit.clone(), self.console.settings_version());
+        let (request, version) = (edit.clone(), self.console.members.settings_version());
         let update = self.console.change_household(&edit.author, move |draft| {
             let before = draft.household().rrset(&request.name, request.rtype);
             if !request
@@ -134,6 +134,7 @@ impl<'l> CustomRecords<'l> {
         if has_changed {
             obstacles.extend(
                 self.console
+                    .members
                     .confirm_on_members(version, &ChangedSetting::Records)
                     .await,
             );

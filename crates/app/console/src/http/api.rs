@@ -4,7 +4,8 @@ use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::fields::{Fields, expect_none};
 use portolan_admin::handler::{get, handler, json, respond};
 use portolan_admin::{
-    AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteAccessLevel, RouteMethod,
+    AdminRequest, AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel,
+    RouteMethod,
 };
 use portolan_forward::UpstreamStatus;
 use portolan_table::NameCounts;
@@ -13,6 +14,7 @@ use super::wan;
 use crate::Console;
 use crate::clients::ClientItem;
 use crate::explain::query::{ExplainError, Reader};
+use crate::flush::FLUSH_PATH;
 use crate::items::{NameChangeItem, QueryExplanation, TopQueriedName};
 use crate::list::ListPage;
 use crate::parameters::{self, ClientListParams, paginated};
@@ -93,13 +95,50 @@ impl Console {
                 ..get(
                     "/api/v1/flush",
                     self,
-                    async |console, request| match console.flush(&request.query).await {
+                    async |console, request| match console
+                        .caches
+                        .flush_everywhere(&console.members.requests, &request.query)
+                        .await
+                    {
                         Ok(report) => AdminResponse::Json(json(&report)),
                         Err(detail) => AdminResponse::BadParameter { name: None, detail },
                     },
                 )
             },
         ]
+    }
+
+    pub(super) fn flush_route(&self) -> AdminRoute {
+        AdminRoute {
+            serves: EndpointKind::Health,
+            method: RouteMethod::Post,
+            access: RouteAccessLevel::Local,
+            ..get(FLUSH_PATH, self, async |console, request| {
+                match console
+                    .caches
+                    .flush_everywhere(&console.members.requests, &request.query)
+                    .await
+                {
+                    Ok(report) => AdminResponse::Json(json(&report)),
+                    Err(error) => AdminResponse::BadRequest(error),
+                }
+            })
+        }
+    }
+
+    /// Returns `/serving`, the check for load balancers and keepalived.
+    pub(crate) fn serving_route(&self) -> AdminRoute {
+        AdminRoute {
+            serves: EndpointKind::Health,
+            access: RouteAccessLevel::Anyone,
+            ..get("/serving", self, async |console, _| {
+                console.members.probe_upstreams();
+                match console.members.reason_to_yield() {
+                    Some(reason) => AdminResponse::Unavailable(reason.to_owned()),
+                    None => AdminResponse::Text("OK".to_owned()),
+                }
+            })
+        }
     }
 
     /// Returns the status as the sender of `request` may see it, or as anyone may, with the name counts
@@ -113,10 +152,10 @@ impl Console {
             Some(request) => self.lost_changes(request).await,
             None => Vec::new(),
         };
-        let problems = || self.all_problems(is_authorized);
+        let problems = || self.members.all_problems(is_authorized);
         let (mut status, name_counts, upstreams) =
             self.status.collect(is_authorized, problems).await;
-        status.not_reporting = self.reports.not_reporting();
+        status.not_reporting = self.members.reports.not_reporting();
         status.lost_changes = lost_changes;
         if request.is_some_and(|request| request.identity.is_read_only()) {
             status.hide_problems();

@@ -86,6 +86,7 @@ impl Console {
             .store_password(password, author, &request.identity, is_first)
             .await?;
         let elsewhere = self
+            .members
             .confirm_on_members(stored.version_before, &ChangedSetting::Other)
             .await;
         let text = [vec![stored.text.to_owned()], elsewhere].concat().join(" ");

@@ -120,7 +120,7 @@ impl Console {
             ),
         };
         if let Some(before) = version_before {
-            let elsewhere = self.confirm_on_members(before, &kind).await;
+            let elsewhere = self.members.confirm_on_members(before, &kind).await;
             change.text = [vec![change.text], elsewhere].concat().join(" ");
         }
         Ok(change)

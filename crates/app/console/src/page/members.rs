@@ -44,7 +44,8 @@ static TURN: Mutex<()> = Mutex::const_new(());
 pub(crate) fn announce_version(handles: &ConsoleHandles) {
     let version = handles.status.version;
     handles
-        .member_requests
+        .members
+        .requests
         .register(VERSION_TOPIC, move |_| ready(Ok(version.into())));
 }
 
@@ -52,10 +53,13 @@ impl Console {
     pub(crate) async fn members_page(&self, request: &AdminRequest) -> AdminResponse {
         let _turn = TURN.lock().await;
         let versions = self
-            .member_requests
+            .members
+            .requests
             .send(VERSION_TOPIC, &[], MEMBER_REPLY_TIMEOUT)
             .await;
-        let (problems, _) = self.all_problems(request.identity.author().is_some());
+        let (problems, _) = self
+            .members
+            .all_problems(request.identity.author().is_some());
         let all = self.view.clusters.members();
         // After a crash, the former process of a host stays in the list for a while.
         let is_replaced = |member: &MemberStatus| {
@@ -71,7 +75,8 @@ impl Console {
                 .cloned()
                 .map(|member| MemberLine {
                     fault: fault(&member, &problems),
-                    is_reporting: member.state == "self" || self.reports.is_reporting(&member.id),
+                    is_reporting: member.state == "self"
+                        || self.members.reports.is_reporting(&member.id),
                     problems: count_problems(&member, &problems),
                     version: match &*member.state {
                         "self" => self.status.version.to_owned(),
@@ -125,7 +130,7 @@ impl Console {
                 ),
             },
             rows,
-            not_reporting: self.reports.not_reporting(),
+            not_reporting: self.members.reports.not_reporting(),
         }))
     }
 }

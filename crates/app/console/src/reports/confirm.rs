@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use portolan_admin::handler::json;
 use portolan_state::{MemberFailure, MemberFailureReason, MemberRequest};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 
-use super::report::{MemberFacts, MemberReport};
+use super::report::{MemberFacts, MemberReport, json};
+use super::reporter::MemberReporter;
 use super::requests::{MEMBER_TRAVEL_TIME, describe_failures};
-use crate::Console;
 use crate::text::{MAX_NAMED_MEMBERS, count};
 
 /// The kind of a change, which decides what a member needs to apply it.
@@ -57,7 +56,7 @@ const MAX_KEYS: usize = 16;
 const CHANGE_WAIT: Duration = Duration::from_secs(1);
 const LIST_WAIT: Duration = Duration::from_secs(2);
 
-impl Console {
+impl MemberReporter {
     /// Returns the version of the settings, which [`Self::confirm_on_members`] needs from before a change.
     pub fn settings_version(&self) -> u64 {
         self.view.settings.snapshot().version()
@@ -66,7 +65,7 @@ impl Console {
     /// Returns sentences about the other members on which the changes after the version `before` have no
     /// effect, or none so far.
     pub async fn confirm_on_members(&self, before: u64, changed: &ChangedSetting) -> Vec<String> {
-        if self.member_requests.local_member().is_none() {
+        if self.requests.local_member().is_none() {
             return Vec::new();
         }
         let request = ConfirmationRequest {
@@ -79,7 +78,7 @@ impl Console {
         };
         let timeout = request.wait() + MEMBER_TRAVEL_TIME;
         let mut outcome = self
-            .member_requests
+            .requests
             .send(TOPIC, json(&request).as_bytes(), timeout)
             .await;
         let mut found = Vec::new();
@@ -155,8 +154,8 @@ impl Console {
             });
             lacks_change = timeout_at(deadline, arrival).await.is_err();
         }
-        self.access.accounts.apply_settings();
-        for plugin in &self.plugins.blocking {
+        (self.apply_credentials)();
+        for plugin in &self.plugins {
             // The report says what is still missing.
             drop(timeout_at(deadline, plugin.apply_settings(request.awaits_lists)).await);
         }

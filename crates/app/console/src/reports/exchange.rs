@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_runtime::clock::now;
-use portolan_state::{MemberFailureReason, MemberIdentity, MemberRequest};
+use portolan_state::{MemberFailureReason, MemberRequest};
 
 use super::differences::{self, ComparedMember};
 use super::report::MemberReport;
-use super::{MemberReports, ReportingMember};
-use crate::Console;
+use super::reporter::MemberReporter;
+use super::store::ReportingMember;
 
 pub(super) const TOPIC: &str = "report/1";
 
@@ -46,25 +46,25 @@ struct Attempt {
 }
 
 /// Keeps the reports and the differences current. Never returns.
-pub(super) async fn run(console: Console) {
-    let reports = &console.reports;
+pub(super) async fn run(reporter: Arc<MemberReporter>) {
+    let reports = &reporter.reports;
     let mut attempts: BTreeMap<String, Attempt> = BTreeMap::new();
     let (mut revision, mut revised) = (0, (MemberReport::default(), now()));
     loop {
         tokio::time::sleep(ROUND_INTERVAL).await;
-        let ids = console.follow_members();
+        let ids = reporter.follow_members();
         attempts.retain(|id, _| ids.contains(id));
         if ids.is_empty() {
             differences::report(&reports.differences, Vec::new());
             continue;
         }
-        let own = console.own_report();
+        let own = reporter.own_report();
         if !own.has_same_facts_and_titles(&revised.0)
             || own.clock.abs_diff(clock_now(&revised.0, revised.1)) >= MIN_CLOCK_STEP
         {
             (revision, revised) = (revision + 1, (own.clone(), now()));
         }
-        console.compare_reports(&own);
+        reporter.compare_reports(&own);
         let refresh = REFRESH_INTERVAL * u32::try_from(ids.len()).unwrap_or(u32::MAX);
         let mut due = ids;
         due.retain(|id| {
@@ -74,7 +74,7 @@ pub(super) async fn run(console: Console) {
         });
         due.sort_by_key(|id| attempts.get(id).map(|last| last.time));
         due.truncate(MAX_RECIPIENTS);
-        for (id, outcome) in console.exchange_reports(&due, &own).await {
+        for (id, outcome) in reporter.exchange_reports(&due, &own).await {
             let failures = match &outcome {
                 Ok(()) => 0,
                 // These end only with a restart, which makes it another member.
@@ -116,7 +116,7 @@ impl Attempt {
     }
 }
 
-impl Console {
+impl MemberReporter {
     pub(super) fn answer_report(&self, request: &MemberRequest) -> Result<Vec<u8>, String> {
         self.reports
             .store(&request.from, MemberReport::decode(&request.body)?);
@@ -146,7 +146,7 @@ impl Console {
             return Vec::new();
         }
         let outcome = self
-            .member_requests
+            .requests
             .send_to(Some(ids), TOPIC, &own.encode(), TIMEOUT)
             .await;
         let replies = outcome.replies.into_iter().map(|reply| {
@@ -178,32 +178,6 @@ impl Console {
         });
         let found = others.flat_map(|other| differences::between(own, other));
         differences::report(&self.reports.differences, found.collect());
-    }
-}
-
-impl MemberReports {
-    /// Stores the report of a member, unless a later one has overtaken it.
-    pub(super) fn store(&self, from: &MemberIdentity, report: MemberReport) {
-        let mut members = self.members.lock();
-        let member = members
-            .entry(from.id.clone())
-            .or_insert_with(|| ReportingMember::new(from.name.clone()));
-        if member
-            .report()
-            .is_none_or(|known| known.number < report.number)
-        {
-            (member.report, member.failure) = (Some((Arc::new(report), now())), None);
-        }
-    }
-}
-
-impl ReportingMember {
-    fn new(name: String) -> Self {
-        Self {
-            name,
-            report: None,
-            failure: None,
-        }
     }
 }
 

@@ -1,12 +1,13 @@
 //! Merges the problems of all members into one list.
 
+use super::reporter::MemberReporter;
+use crate::MAX_NAMED_MEMBERS;
 use crate::items::problem::ServerProblemItem;
 use crate::reports::report::MemberReport;
 use crate::status::problems::{own, to_api_problem};
 use crate::text::join_abridged;
-use crate::{Console, MAX_NAMED_MEMBERS};
 
-impl Console {
+impl MemberReporter {
     /// Returns the problems of all members and the differences between them, worst first, and the
     /// number of problems that did not fit into the reports.
     pub(crate) fn all_problems(&self, is_authorized: bool) -> (Vec<ServerProblemItem>, usize) {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_problems::{Problem, ProblemKind};
@@ -10,7 +11,7 @@ use tokio::net::UdpSocket;
 use tokio::time::{sleep, timeout};
 
 use super::report::{DNS_PORT, MemberFacts};
-use crate::Console;
+use super::reporter::MemberReporter;
 
 pub(super) const DNS_UNREACHABLE: ProblemKind = ProblemKind::warning("member_dns_unreachable");
 
@@ -27,8 +28,8 @@ const MIN_FAILURES: u32 = 3;
 const PROBE: [u8; 12] = [0, 0, 0x10, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 
 /// Probes the members that should answer at their cluster address. Never returns.
-pub(super) async fn run(console: Console) {
-    let (reports, mut failures) = (&console.reports, BTreeMap::<IpAddr, u32>::new());
+pub(super) async fn run(reporter: Arc<MemberReporter>) {
+    let (reports, mut failures) = (&reporter.reports, BTreeMap::<IpAddr, u32>::new());
     for turn in (0..usize::MAX).cycle() {
         sleep(INTERVAL).await;
         let members = reports.members();
@@ -56,7 +57,7 @@ pub(super) async fn run(console: Console) {
         });
         reports.differences.replace(
             DNS_UNREACHABLE,
-            silent.map(|(address, name)| problem(name, *address, &console.view.host())),
+            silent.map(|(address, name)| problem(name, *address, &reporter.view.host())),
         );
     }
 }

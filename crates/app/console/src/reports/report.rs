@@ -3,20 +3,13 @@
 //! A report is JSON. Unknown fields are ignored and missing ones have defaults, so releases may differ.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::sync::atomic::Ordering;
+use std::net::{IpAddr, SocketAddr};
 
-use portolan_admin::handler::json;
-use portolan_household::SettingKind;
 use portolan_runtime::BoxFuture;
-use portolan_runtime::clock::{now, unix_time};
 use portolan_state::MAX_REQUEST_BYTES;
 use serde::{Deserialize, Serialize};
 
-use super::reachability::DNS_UNREACHABLE;
-use crate::Console;
-use crate::active::ActiveConfigSnapshot;
-use crate::status::problems::{self, DetailedProblem};
+use crate::status::problems::DetailedProblem;
 
 /// A plugin that blocks names, which the members compare.
 pub trait BlockingPlugin: Send + Sync {
@@ -103,88 +96,11 @@ pub(super) struct ZoneReport {
 
 /// The limits that keep a report within [`MAX_REQUEST_BYTES`].
 const MAX_PROBLEM_BYTES: usize = 32 << 10;
-const MAX_LISTS: usize = 64;
-const MAX_ZONES: usize = 32;
-const MAX_UPSTREAMS: usize = 4;
-const MAX_LISTENERS: usize = 16;
 
 pub(super) const DNS_PORT: u16 = 53;
 
 /// The maximum number of reported problems with the same code.
 const MAX_PER_CODE: usize = 3;
-
-impl Console {
-    /// Returns this member's current report.
-    pub(super) fn own_report(&self) -> MemberReport {
-        let number = self.reports.next_number.fetch_add(1, Ordering::Relaxed);
-        let mut problems = problems::own(self.view.redact);
-        // Each member finds the other differences by itself, but none can test its own firewall.
-        let unreachable = self
-            .reports
-            .differences
-            .active()
-            .into_iter()
-            .filter(|active| active.problem.kind == DNS_UNREACHABLE);
-        problems.extend(unreachable.map(|active| DetailedProblem::new(active, self.view.redact)));
-        problems.sort_by_key(|problem| problem.item.rank());
-        MemberReport {
-            number,
-            clock: unix_time().as_secs(),
-            facts: self.own_facts(),
-            ..MemberReport::of_problems(problems)
-        }
-    }
-
-    pub(super) fn own_facts(&self) -> MemberFacts {
-        let (config, settings) = (
-            self.view.active_config.load(),
-            self.view.settings.snapshot(),
-        );
-        let mut blocking = self
-            .plugins
-            .blocking
-            .iter()
-            .find_map(|plugin| plugin.blocking_report());
-        for list in blocking.iter_mut().flat_map(|blocking| &mut blocking.lists) {
-            list.name = (self.view.redact)(&list.name);
-        }
-        if let Some(BlockingReport { lists, .. }) = &mut blocking {
-            lists.sort_by_key(|list| list.rules.is_some());
-            lists.truncate(MAX_LISTS);
-        }
-        let own = self
-            .view
-            .clusters
-            .members()
-            .into_iter()
-            .find(|member| member.state == "self");
-        let address = own
-            .and_then(|member| member.address?.parse().ok())
-            .as_ref()
-            .map(SocketAddr::ip);
-        let listeners = self.view.server.listeners().into_iter();
-        MemberFacts {
-            is_resolver: config
-                .resolvers()
-                .any(|resolver| resolver.resolves_all_names().is_some()),
-            service: self.service_level(&config),
-            blocking,
-            serves_custom_records: config.custom_records().next().is_some(),
-            has_custom_records: settings
-                .below(SettingKind::Records.prefix(), now())
-                .next()
-                .is_some(),
-            zones: zones(&config),
-            address,
-            is_address_local: address.is_some_and(|address| UdpSocket::bind((address, 0)).is_ok()),
-            listeners: listeners
-                .filter(|listener| listener.port == DNS_PORT)
-                .map(|listener| listener.ip)
-                .take(MAX_LISTENERS)
-                .collect(),
-        }
-    }
-}
 
 impl MemberReport {
     /// Returns a report with as many of `problems` as fit. They must be ordered by severity.
@@ -233,38 +149,6 @@ impl MemberReport {
     }
 }
 
-fn zones(config: &ActiveConfigSnapshot) -> Option<Vec<ZoneReport>> {
-    let mut zones = BTreeSet::new();
-    for block in &config.blocks {
-        let served = block.zones.all().into_iter().map(|zone| (zone.apex, None));
-        let forwarded = block
-            .resolver
-            .iter()
-            .flat_map(|resolver| resolver.stanzas())
-            .flat_map(|stanza| {
-                let addresses = stanza
-                    .states()
-                    .into_iter()
-                    .filter_map(|upstream| upstream.address.parse().ok());
-                let upstreams = BTreeSet::from_iter(addresses.take(MAX_UPSTREAMS));
-                stanza
-                    .forwarded_zones()
-                    .iter()
-                    .map(move |zone| (zone.clone(), Some(upstreams.clone())))
-            });
-        for (zone, upstreams) in served.chain(forwarded) {
-            zones.insert(ZoneReport {
-                zone: zone.to_string(),
-                upstreams,
-            });
-            if zones.len() > MAX_ZONES {
-                return None;
-            }
-        }
-    }
-    Some(zones.into_iter().collect())
-}
-
 /// How well a member answers its clients, from worst to best.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -277,4 +161,9 @@ pub(super) enum ServiceLevel {
     /// It has not loaded all names or settings yet.
     Starting,
     Full,
+}
+
+/// Encodes a message, which cannot fail for the types of this crate.
+pub(crate) fn json(message: &impl Serialize) -> String {
+    serde_json::to_string(message).unwrap_or_default()
 }

@@ -1,37 +1,15 @@
-//! Answers the requests of other members, and names the members that have not answered ours.
+//! Names the members that have not answered a request.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_state::{MemberFailure, MemberFailureReason, MemberRequest};
+use portolan_state::{MemberFailure, MemberFailureReason};
 
-use crate::Console;
 use crate::text::{MAX_NAMED_MEMBERS, join_abridged};
 
 /// The time that a request and its reply may travel. Behind a firewall, each waits for 500 ms before it
 /// is sent in datagrams.
 pub const MEMBER_TRAVEL_TIME: Duration = Duration::from_millis(1_500);
-
-impl Console {
-    /// Sets the handler of a request from other members. It runs on the cluster's thread.
-    pub(crate) fn answer_members<F>(
-        &self,
-        topic: &'static str,
-        answer: impl Fn(Self, MemberRequest) -> F + Send + Sync + 'static,
-    ) where
-        F: Future<Output = Result<Vec<u8>, String>> + Send + 'static,
-    {
-        // The console owns its handlers.
-        let handles = Arc::downgrade(&self.0);
-        self.member_requests.register(topic, move |request| {
-            let reply = handles
-                .upgrade()
-                .map(|handles| answer(Self(handles), request));
-            async { reply.ok_or("it is stopping")?.await }
-        });
-    }
-}
 
 /// Names the members that have not confirmed a request for all of them, if there are any.
 pub fn unreached_members(failures: &[MemberFailure]) -> Option<String> {

@@ -1,40 +1,24 @@
-//! `/serving`: tells a load balancer or keepalived whether this host should get the queries.
+//! Decides whether this host should get the queries, for a load balancer or keepalived.
 //!
 //! The check fails only while another member can do better, so the last host that answers keeps them.
 
 use std::time::Duration;
 
-use portolan_admin::handler::get;
-use portolan_admin::{AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel};
 use portolan_cluster::MemberStatus;
 use portolan_forward::Resolver;
 use portolan_runtime::clock::now;
 use portolan_runtime::readiness::ReadinessStatus;
 
 use super::report::{MemberFacts, ServiceLevel};
-use crate::Console;
+use super::reporter::MemberReporter;
 use crate::active::ActiveConfigSnapshot;
 
 /// The interval at which the upstreams are probed while the check is in use.
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 
-impl Console {
-    pub(crate) fn serving_route(&self) -> AdminRoute {
-        AdminRoute {
-            serves: EndpointKind::Health,
-            access: RouteAccessLevel::Anyone,
-            ..get("/serving", self, async |console, _| {
-                console.probe_upstreams();
-                match console.reason_to_yield() {
-                    Some(reason) => AdminResponse::Unavailable(reason.to_owned()),
-                    None => AdminResponse::Text("OK".to_owned()),
-                }
-            })
-        }
-    }
-
+impl MemberReporter {
     pub(super) fn service_level(&self, config: &ActiveConfigSnapshot) -> ServiceLevel {
-        let readiness = self.status.readiness.status();
+        let readiness = self.readiness.status();
         // Without its engine a server is not ready either, but only its own containers are affected.
         let is_loading = readiness != ReadinessStatus::Ready && !config.is_docker_unreachable();
         let results = Vec::from_iter(config.resolvers().filter_map(Resolver::resolves_all_names));
@@ -47,7 +31,7 @@ impl Console {
         }
     }
 
-    fn reason_to_yield(&self) -> Option<&'static str> {
+    pub(crate) fn reason_to_yield(&self) -> Option<&'static str> {
         let (own, members) = (self.own_facts(), self.reports.members());
         let mut lists = own.blocking.iter().flat_map(|blocking| &blocking.lists);
         let is_loading = own.service == ServiceLevel::Starting
@@ -66,7 +50,7 @@ impl Console {
     }
 
     /// Probes the upstreams now and then. On a standby, clients would otherwise be the first to find them gone.
-    fn probe_upstreams(&self) {
+    pub(crate) fn probe_upstreams(&self) {
         let mut last_probe = self.reports.last_probe.lock();
         if last_probe.is_none_or(|last| last + PROBE_INTERVAL <= now()) {
             *last_probe = Some(now());

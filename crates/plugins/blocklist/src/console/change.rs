@@ -66,7 +66,7 @@ impl BlockingConsole {
         let client = identity.client();
         // In a task of its own, the change is completed and logged even if the sender disconnects.
         let task = self.console.tasks.spawn_to_end(async move {
-            let version = request.console.settings_version();
+            let version = request.console.members.settings_version();
             let mut report = Box::pin(request.apply(route.action, fields)).await?;
             if report.changed {
                 let (action, change, author) = (route.name(), &report.text, &request.author);
@@ -80,7 +80,10 @@ impl BlockingConsole {
                     .list
                     .take()
                     .map_or(ChangedSetting::Blocking, ChangedSetting::List);
-                let elsewhere = request.console.confirm_on_members(version, &changed);
+                let elsewhere = request
+                    .console
+                    .members
+                    .confirm_on_members(version, &changed);
                 let elsewhere = timeout(request.member_timeout, elsewhere).await;
                 for sentence in elsewhere.unwrap_or_default() {
                     match &mut report.warning {

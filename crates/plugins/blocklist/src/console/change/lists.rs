@@ -148,7 +148,7 @@ impl ChangeRequest {
     ) -> ChangeResult<ChangeReport> {
         let lists = self.service.refresh();
         let (others, failures) =
-            refresh_members(&self.console.member_requests, self.member_timeout).await;
+            refresh_members(&self.console.members.requests, self.member_timeout).await;
         let elsewhere = match others.is_empty() {
             true => String::new(),
             false => format!(

@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use portolan_admin::fields::{Fields, Parsed};
-use portolan_admin::handler::{get, json};
+use portolan_admin::handler::json;
 use portolan_admin::url::escaped;
-use portolan_admin::{AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteMethod};
 use portolan_forward::{CacheFlushSelector, ResponseCache};
 use portolan_proto::Name;
+use portolan_state::MemberRequests;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::parameters::RecordType;
-use crate::{Console, MEMBER_TRAVEL_TIME, unreached_members};
+use crate::{MEMBER_TRAVEL_TIME, unreached_members};
 
 /// The path of the flush endpoint.
-const PATH: &str = "/cache/flush";
+pub(crate) const FLUSH_PATH: &str = "/cache/flush";
 
 /// The topic of a request to other members. Its body is the query string, and its reply is the number
 /// of removed entries.
@@ -61,6 +61,43 @@ struct FlushParameters {
 }
 
 impl ActiveCaches {
+    /// Flushes these caches whenever another member asks for it.
+    pub fn answer_members(&self, requests: &MemberRequests) {
+        let caches = self.clone();
+        requests.register(TOPIC, move |request| {
+            let caches = caches.clone();
+            async move {
+                let flush = move || caches.flush(&String::from_utf8_lossy(&request.body));
+                let report = tokio::task::spawn_blocking(flush)
+                    .await
+                    .map_err(|error| error.to_string())??;
+                Ok(json(&report.flushed).into_bytes())
+            }
+        });
+    }
+
+    /// Removes the entries that a query string selects, here and on the other members.
+    pub(crate) async fn flush_everywhere(
+        &self,
+        requests: &MemberRequests,
+        query: &str,
+    ) -> Result<CacheFlushReport, String> {
+        let report = self.flush(query)?;
+        let outcome = requests
+            .send(TOPIC, query.as_bytes(), MEMBER_TRAVEL_TIME)
+            .await;
+        let replies = outcome.replies.into_iter();
+        Ok(CacheFlushReport {
+            members: replies
+                .filter_map(|reply| {
+                    Some((reply.member.name, serde_json::from_slice(&reply.body).ok()?))
+                })
+                .collect(),
+            warning: unreached_members(&outcome.failures),
+            ..report
+        })
+    }
+
     /// Replaces the set of active caches.
     pub fn replace(&self, caches: Vec<Arc<ResponseCache>>) {
         self.0.store(Arc::new(caches));
@@ -104,55 +141,6 @@ impl ActiveCaches {
     }
 }
 
-impl Console {
-    pub(crate) fn answer_flush_requests(&self) {
-        self.answer_members(TOPIC, async |console, request| {
-            let flush = move || {
-                console
-                    .caches
-                    .flush(&String::from_utf8_lossy(&request.body))
-            };
-            let report = tokio::task::spawn_blocking(flush)
-                .await
-                .map_err(|error| error.to_string())??;
-            Ok(json(&report.flushed).into_bytes())
-        });
-    }
-
-    pub(super) fn flush_route(&self) -> AdminRoute {
-        AdminRoute {
-            serves: EndpointKind::Health,
-            method: RouteMethod::Post,
-            access: RouteAccessLevel::Local,
-            ..get(PATH, self, async |console, request| {
-                match console.flush(&request.query).await {
-                    Ok(report) => AdminResponse::Json(json(&report)),
-                    Err(error) => AdminResponse::BadRequest(error),
-                }
-            })
-        }
-    }
-
-    /// Removes the entries that a query string selects, here and on the other members.
-    pub(super) async fn flush(&self, query: &str) -> Result<CacheFlushReport, String> {
-        let report = self.caches.flush(query)?;
-        let outcome = self
-            .member_requests
-            .send(TOPIC, query.as_bytes(), MEMBER_TRAVEL_TIME)
-            .await;
-        let replies = outcome.replies.into_iter();
-        Ok(CacheFlushReport {
-            members: replies
-                .filter_map(|reply| {
-                    Some((reply.member.name, serde_json::from_slice(&reply.body).ok()?))
-                })
-                .collect(),
-            warning: unreached_members(&outcome.failures),
-            ..report
-        })
-    }
-}
-
 /// Builds the path and query string of a flush request.
 ///
 /// # Errors
@@ -168,7 +156,7 @@ pub fn flush_path(name: &str, qtype: Option<&str>, below: bool) -> Result<String
         query.push_str("&below=true");
     }
     read(&query)?;
-    Ok(format!("{PATH}?{query}"))
+    Ok(format!("{FLUSH_PATH}?{query}"))
 }
 
 /// Parses `name=NAME[&type=TYPE][&below=true|false]`.
