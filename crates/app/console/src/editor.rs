@@ -28,7 +28,7 @@ pub use self::items::{
 pub(crate) use self::operations::operations;
 pub use self::requests::{parse_body, path_segment};
 pub use self::rrset::{ChangeOrigin, DynamicRrset};
-pub use self::zone::{EditableZone, EditableZones, no_zone};
+pub use self::zone::{EditableZone, EditableZones, RecordStores, no_zone};
 use crate::Console;
 
 /// The path of one RRset.

@@ -16,6 +16,7 @@ use portolan_state::{SettingsError, SharedSettings, StoredNotice};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::backup::restore::clear_stored_notices;
 use crate::page::notice::Notice;
 use crate::text::count;
 use crate::{Console, scan};
@@ -48,30 +49,30 @@ pub fn this_moment() -> Moment {
     }
 }
 
-impl Console {
-    /// Checks and stores a change in the name of `author`, and returns its report. One that fails has no
-    /// effect.
-    pub async fn change_household<T, E>(
-        &self,
-        author: &str,
-        request: impl FnOnce(&mut Draft) -> Result<T, E> + Send + 'static,
-    ) -> Result<T, E>
-    where
-        T: Send + 'static,
-        E: From<ChangeError> + From<SettingsError> + Send + 'static,
-    {
-        let update = self.view.settings.update(author, |settings, edits| {
-            let now = this_moment();
-            let changed = Household::of(settings, now.instant).change(now, request)?;
-            changed
-                .edits
-                .into_iter()
-                .for_each(|edit| edit.add_to(edits));
-            Ok(changed.report)
-        });
-        update.await
-    }
+/// Checks and stores a change in the name of `author`, and returns its report. One that fails has no
+/// effect.
+pub async fn change_household<T, E>(
+    settings: &SharedSettings,
+    author: &str,
+    request: impl FnOnce(&mut Draft) -> Result<T, E> + Send + 'static,
+) -> Result<T, E>
+where
+    T: Send + 'static,
+    E: From<ChangeError> + From<SettingsError> + Send + 'static,
+{
+    let update = settings.update(author, |settings, edits| {
+        let now = this_moment();
+        let changed = Household::of(settings, now.instant).change(now, request)?;
+        changed
+            .edits
+            .into_iter()
+            .for_each(|edit| edit.add_to(edits));
+        Ok(changed.report)
+    });
+    update.await
+}
 
+impl Console {
     pub(crate) fn household_routes(&self) -> [AdminRoute; 2] {
         let api = handler(self, async |console, request| {
             respond(console.dismiss(&request).await)
@@ -92,7 +93,7 @@ impl Console {
         }
         let console = self.clone();
         let described = scan::run(move || {
-            let notices = console.stored_notices();
+            let notices = StoredNotice::all(console.view.settings.directory());
             let conflicts = describe(console.view.household().conflicts());
             notices
                 .iter()
@@ -101,24 +102,6 @@ impl Console {
                 .collect()
         });
         described.await.unwrap_or_default()
-    }
-
-    /// Returns the notices of changes that a fault has lost.
-    fn stored_notices(&self) -> Vec<StoredNotice> {
-        StoredNotice::all(self.view.settings.directory())
-    }
-
-    /// Clears those notices, and returns the titles of the ones that were raised.
-    pub(crate) async fn clear_stored_notices(&self) -> Vec<String> {
-        let console = self.clone();
-        let cleared = scan::run(move || {
-            console
-                .stored_notices()
-                .iter()
-                .filter_map(StoredNotice::clear)
-                .collect()
-        });
-        cleared.await.unwrap_or_default()
     }
 
     async fn dismiss(&self, request: &AdminRequest) -> Result<DismissalReport, RequestError> {
@@ -133,13 +116,13 @@ impl Console {
         let conflicts = match self.lost_changes(request).await.is_empty() {
             true => Vec::new(),
             false => {
-                self.change_household(&author, |draft| {
+                change_household(&self.view.settings, &author, |draft| {
                     Ok::<_, ChangeFailure>(draft.dismiss_conflicts(MAX_DESCRIPTIONS))
                 })
                 .await?
             }
         };
-        let mut dismissed = self.clear_stored_notices().await;
+        let mut dismissed = clear_stored_notices(self.view.settings.directory()).await;
         dismissed.extend(describe(&conflicts));
         let text = match dismissed.len() {
             0 => "There are no lost changes to dismiss.".to_owned(),

@@ -27,7 +27,6 @@ impl Console {
         routes.extend(self.editor_routes());
         routes.extend(
             self.plugins
-                .pages
                 .routes
                 .iter()
                 .flat_map(|plugin| plugin.routes(self)),

@@ -34,7 +34,7 @@ pub mod clients;
 pub mod editor;
 pub mod explain;
 mod flush;
-mod household;
+pub mod household;
 pub mod http;
 pub mod items;
 mod list;
@@ -55,7 +55,6 @@ use std::sync::Arc;
 
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
-use portolan_state::StoredNotice;
 use portolan_wan::WanMonitor;
 
 pub use self::access::ConsoleAccess;
@@ -65,8 +64,10 @@ pub use self::active::inspector::{
 };
 pub use self::active::states::PluginStates;
 pub use self::active::{ActiveConfig, ActiveConfigSnapshot};
+use self::backup::create::Backups;
 pub use self::clients::ClientItem;
 use self::clients::devices::DeviceList;
+use self::editor::zone::RecordStores;
 use self::explain::Explainer;
 pub use self::explain::plugin::ExplainContext;
 pub use self::flush::{ActiveCaches, CacheFlushReport, flush_path};
@@ -105,6 +106,10 @@ pub struct Console(Arc<ConsoleHandles>);
 
 /// Handles to the server components that the console reports on.
 pub struct ConsoleHandles {
+    /// The maker and restorer of backups.
+    pub backups: Backups,
+    /// The stores of the record editor.
+    pub editor: RecordStores,
     /// The reports between members.
     pub members: Arc<MemberReporter>,
     /// The status, the sources and the upstreams.
@@ -117,14 +122,12 @@ pub struct ConsoleHandles {
     pub devices: DeviceList,
     /// The running server.
     pub view: Arc<ServerView>,
-    /// The notice of a restore that was cut off, from [`backup::unfinished_restore`].
-    pub unfinished_restore: StoredNotice,
     /// The access rules, which include the password.
     pub access: ConsoleAccess,
     /// The results of submitted forms, until the next page shows them.
     pub notices: PendingNotices,
     /// The parts that plugins add, in the order of their list.
-    pub plugins: PluginRegistry,
+    pub plugins: PagePlugins,
     /// The response caches, for flush requests.
     pub caches: ActiveCaches,
     /// The running `pool` directives, whose answers follow health checks.

@@ -168,7 +168,6 @@ impl Console {
     fn operations(&self) -> Vec<Operation> {
         let of_plugins = self
             .plugins
-            .pages
             .routes
             .iter()
             .flat_map(|plugin| plugin.operations());

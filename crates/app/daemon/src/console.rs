@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use portolan_console::backup::{Backups, unfinished_restore};
 use portolan_console::clients::devices::DeviceList;
+use portolan_console::editor::RecordStores;
 use portolan_console::explain::Explainer;
 use portolan_console::page::notice::PendingNotices;
 use portolan_console::records::{RecordList, unreachable};
@@ -51,16 +53,29 @@ pub(crate) fn start(
         requests: services.member_requests.clone(),
         reports: MemberReports::default(),
         readiness: readiness.clone(),
-        plugins: plugins.blocking.clone(),
+        plugins: plugins.blocking,
         apply_credentials: Box::new(move || accounts.apply_settings()),
     });
     members.start(tasks);
     services.caches.answer_members(&services.member_requests);
     Console::new(ConsoleHandles {
+        backups: Backups {
+            view: Arc::clone(&view),
+            members: Arc::clone(&members),
+            plugins: plugins.backup,
+            converters: plugins.converters,
+            unfinished_restore: unfinished_restore(&services.state_directory),
+            tasks: tasks.clone(),
+        },
+        editor: RecordStores {
+            view: Arc::clone(&view),
+            members: Arc::clone(&members),
+            plugins: plugins.zones,
+        },
         members,
         status: StatusCollector {
             view: Arc::clone(&view),
-            plugins: plugins.status.clone(),
+            plugins: plugins.status,
             readiness: readiness.clone(),
             metrics: metrics.clone(),
             traffic,
@@ -69,22 +84,21 @@ pub(crate) fn start(
         },
         explainer: Explainer {
             view: Arc::clone(&view),
-            plugins: plugins.explain.clone(),
+            plugins: plugins.explain,
         },
         records: RecordList {
             view: Arc::clone(&view),
-            plugins: plugins.records.clone(),
+            plugins: plugins.records,
             started,
         },
         devices: DeviceList {
             view: Arc::clone(&view),
-            plugins: plugins.activity.clone(),
+            plugins: plugins.activity,
         },
         view,
-        unfinished_restore: portolan_console::backup::unfinished_restore(&services.state_directory),
         access: services.access.clone(),
         notices: PendingNotices::default(),
-        plugins,
+        plugins: plugins.pages,
         caches: services.caches.clone(),
         pools: services.sources.pools.clone(),
         wan: services.sources.wan.clone(),

@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use portolan_admin::error::{RequestError, failure};
 use portolan_household::{Setting, SettingKind};
 use portolan_memory::{NotEnoughMemory, ensure_room};
 use portolan_state::MAX_SETTINGS;
@@ -244,4 +245,23 @@ fn parse<T: DeserializeOwned>(file: &[u8]) -> Result<T, BackupError> {
         // The message may quote a value of any length.
         false => BackupError::Damaged(error.to_string().chars().take(200).collect()),
     })
+}
+
+/// Returns the error for an entry of a backup that cannot be restored.
+pub fn invalid_entry(entry: &str, cause: impl AsRef<str>) -> RequestError {
+    let (entry, cause) = (String::from_iter(entry.chars().take(200)), cause.as_ref());
+    failure(
+        400,
+        format!("cannot restore {entry:?}: {cause}. Correct the entry in the file, or remove it"),
+    )
+}
+
+impl From<BackupError> for RequestError {
+    fn from(error: BackupError) -> Self {
+        match error {
+            BackupError::TooLarge => failure(413, error),
+            BackupError::Memory(error) => error.into(),
+            _ => failure(400, error),
+        }
+    }
 }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use portolan_admin::error::RequestError;
+use portolan_admin::error::{RequestError, failure};
 use portolan_admin::settings::{wait_for_members, wait_for_settings};
 use portolan_admin::{AdminRequest, UploadError};
 use portolan_household::SettingKind;
@@ -15,13 +15,11 @@ use portolan_problems::{Problem, ProblemKind};
 use portolan_runtime::clock::{now, unix_time};
 use portolan_state::{StateDirectory, StoredNotice};
 
+use super::create::{Backups, TURN, blocking};
 use super::settings::RestoredSettings;
-use super::{
-    Backup, BackupError, ConvertedBackup, RestoreReport, RestoreStep, TURN, blocking, failure,
-    settings,
-};
+use super::{Backup, BackupError, ConvertedBackup, RestoreReport, RestoreStep, settings};
 use crate::reports::confirm::unreachable_member;
-use crate::{ChangedSetting, Console, scan};
+use crate::{ChangedSetting, scan};
 
 /// A restore that has passed all checks.
 struct RestorePlan {
@@ -52,7 +50,7 @@ pub fn unfinished_restore(directory: &StateDirectory) -> StoredNotice {
     })
 }
 
-impl Console {
+impl Backups {
     /// Takes the file out of a request, and reads it as a backup or as a file of another server.
     pub(crate) async fn read_upload(
         &self,
@@ -69,7 +67,7 @@ impl Console {
                 ));
             }
         };
-        let plugins = self.plugins.converters.clone();
+        let plugins = self.converters.clone();
         let read = blocking(move || match Backup::from_json(&file) {
             Ok(backup) => Ok(ConvertedBackup {
                 backup,
@@ -102,15 +100,15 @@ impl Console {
             true => wait_for_members(&self.view.settings).await?,
             false => wait_for_settings(&self.view.settings).await?,
         }
-        let (console, request) = (self.clone(), request.clone());
+        let (backups, request) = (self.clone(), request.clone());
         let task = self.tasks.spawn_to_end(async move {
             let _turn = turn;
-            let mut plan = console.plan_restore(&file, &request).await?;
+            let mut plan = backups.plan_restore(&file, &request).await?;
             if !is_dry_run {
-                let version = console.members.settings_version();
-                plan = console.apply_restore(&file, plan, &request).await?;
+                let version = backups.members.settings_version();
+                plan = backups.apply_restore(&file, plan, &request).await?;
                 if plan.changes_settings {
-                    let mut notes = console
+                    let mut notes = backups
                         .members
                         .confirm_on_members(version, &ChangedSetting::All)
                         .await;
@@ -141,8 +139,8 @@ impl Console {
         file: &Arc<ConvertedBackup>,
         request: &AdminRequest,
     ) -> Result<RestorePlan, RequestError> {
-        let (console, file, request) = (self.clone(), Arc::clone(file), request.clone());
-        blocking(move || console.compare_with(&file, &request)).await
+        let (backups, file, request) = (self.clone(), Arc::clone(file), request.clone());
+        blocking(move || backups.compare_with(&file, &request)).await
     }
 
     fn compare_with(
@@ -256,7 +254,7 @@ impl Console {
                 plan.report.notes.push(note.to_owned());
             }
         }
-        self.clear_stored_notices().await;
+        clear_stored_notices(self.view.settings.directory()).await;
         let changes = Vec::from_iter(plan.report.changes.iter().map(|it| it.summary())).join("; ");
         let client = request.identity.client();
         tracing::info!(
@@ -305,4 +303,16 @@ fn with_outcome(error: RequestError, outcome: &str) -> RequestError {
         status,
         format!("{}. {outcome}", detail.trim_end_matches('.')),
     )
+}
+
+/// Removes the stored notices about lost data, and returns their titles.
+pub async fn clear_stored_notices(directory: &StateDirectory) -> Vec<String> {
+    let directory = directory.clone();
+    let cleared = scan::run(move || {
+        StoredNotice::all(&directory)
+            .iter()
+            .filter_map(StoredNotice::clear)
+            .collect()
+    });
+    cleared.await.unwrap_or_default()
 }

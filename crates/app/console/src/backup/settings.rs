@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use portolan_admin::error::RequestError;
+use portolan_admin::error::{RequestError, failure};
 use portolan_household::backup::{self, RestoreError, SavedSetting};
 use portolan_household::{Conflict, Edit, Household, SettingKind};
 use portolan_memory::{MemoryBudget, NotEnoughMemory};
@@ -15,7 +15,7 @@ use portolan_state::{
 };
 
 use super::file::parse_time;
-use super::{BackupSetting, ConvertedBackup, RestoreReport, failure, invalid_entry};
+use super::{BackupSetting, ConvertedBackup, RestoreReport, invalid_entry};
 use crate::accounts::password::PRIVATE_PREFIX;
 use crate::text::format_timestamp;
 

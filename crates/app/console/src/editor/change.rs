@@ -5,16 +5,15 @@ use portolan_admin::error::RequestError;
 use portolan_proto::{Name, Rtype};
 
 use super::custom::CustomRecords;
-use super::zone::{EditableZone, no_zone};
+use super::zone::{EditableZone, RecordStores, no_zone};
 use super::{
     DynamicRrset, DynamicRrsetItem, EditAction, RecordChangeReport, RecordEdit, VersionCondition,
 };
-use crate::Console;
 use crate::active::ActiveConfigSnapshot;
 
 /// One RRset that can be changed at run time. It need not exist.
 pub(super) struct RrsetTarget<'l> {
-    console: &'l Console,
+    stores: &'l RecordStores,
     store: RrsetStore<'l>,
     pub(super) name: Name,
     pub(super) rtype: Rtype,
@@ -30,19 +29,19 @@ impl<'l> RrsetTarget<'l> {
     /// Chooses the dynamic zone of a name, or else the custom records. A custom record that is
     /// older than its zone stays where it is, so that it can be deleted.
     pub(super) fn find(
-        console: &'l Console,
+        stores: &'l RecordStores,
         layout: &'l ActiveConfigSnapshot,
         (name, rtype): (Name, Rtype),
     ) -> Result<Self, RequestError> {
-        let zone = console.editable_zone(layout, &name)?;
-        let store = match (zone, CustomRecords::new(console, layout)) {
+        let zone = stores.editable_zone(layout, &name)?;
+        let store = match (zone, CustomRecords::new(stores, layout)) {
             (_, Some(custom)) if custom.rrset(&name, rtype).is_some() => RrsetStore::Custom(custom),
             (Some(zone), _) => RrsetStore::Zone(zone),
             (None, Some(custom)) => RrsetStore::Custom(custom.for_type(rtype)?),
             (None, None) => {
                 let remedy = "add custom-records to the server block, add dynupdate to its zone";
                 return Err(no_zone(
-                    &console.editable_zones(layout),
+                    &stores.editable_zones(layout),
                     &name,
                     "is not in",
                     remedy,
@@ -50,7 +49,7 @@ impl<'l> RrsetTarget<'l> {
             }
         };
         Ok(Self {
-            console,
+            stores,
             store,
             name,
             rtype,
@@ -90,7 +89,7 @@ impl<'l> RrsetTarget<'l> {
             client: request.client,
         };
         match &self.store {
-            RrsetStore::Zone(zone) => zone.change(self.console, edit).await,
+            RrsetStore::Zone(zone) => zone.change(&self.stores.view, edit).await,
             RrsetStore::Custom(custom) => custom.change(edit).await,
         }
     }

@@ -16,23 +16,24 @@ use portolan_zone::type_name;
 
 use super::input::DEFAULT_TTL;
 use super::items::{DynamicRrsetItem, RecordChangeReport, value_texts};
+use super::zone::RecordStores;
 use super::{ChangeOrigin, DynamicRrset, EditAction, RecordEdit};
+use crate::ChangedSetting;
 use crate::active::ActiveConfigSnapshot;
-use crate::household::ChangeFailure;
+use crate::household::{ChangeFailure, change_household};
 use crate::records::hidden::EARLIER_STAGE;
 use crate::text::format_timestamp;
-use crate::{ChangedSetting, Console};
 
 /// The custom records of a configuration that has `custom-records`.
 pub(super) struct CustomRecords<'l> {
-    console: &'l Console,
+    stores: &'l RecordStores,
     config: &'l ActiveConfigSnapshot,
 }
 
 impl<'l> CustomRecords<'l> {
-    pub(super) fn new(console: &'l Console, config: &'l ActiveConfigSnapshot) -> Option<Self> {
+    pub(super) fn new(stores: &'l RecordStores, config: &'l ActiveConfigSnapshot) -> Option<Self> {
         let is_configured = config.custom_records().next().is_some();
-        is_configured.then_some(Self { console, config })
+        is_configured.then_some(Self { stores, config })
     }
 
     /// Fails unless custom records can have this type.
@@ -53,7 +54,7 @@ impl<'l> CustomRecords<'l> {
     }
 
     pub(super) fn rrset(&self, name: &Name, rtype: Rtype) -> Option<DynamicRrset> {
-        as_dynamic(self.console.view.household().rrset(name, rtype)?)
+        as_dynamic(self.stores.view.household().rrset(name, rtype)?)
     }
 
     /// Converts an RRset to its form in the API. If queries do not get it, also returns why.
@@ -91,8 +92,8 @@ impl<'l> CustomRecords<'l> {
         edit: RecordEdit,
     ) -> Result<RecordChangeReport, RequestError> {
         let (name, rtype) = (&edit.name, edit.rtype);
-        let (request, version) = (edit.clone(), self.console.members.settings_version());
-        let update = self.console.change_household(&edit.author, move |draft| {
+        let (request, version) = (edit.clone(), self.stores.members.settings_version());
+        let update = change_household(&self.stores.view.settings, &edit.author, move |draft| {
             let before = draft.household().rrset(&request.name, request.rtype);
             if !request
                 .condition
@@ -133,7 +134,7 @@ impl<'l> CustomRecords<'l> {
         let mut obstacles = Vec::from_iter(obstacle.flatten());
         if has_changed {
             obstacles.extend(
-                self.console
+                self.stores
                     .members
                     .confirm_on_members(version, &ChangedSetting::Records)
                     .await,
@@ -158,7 +159,7 @@ impl<'l> CustomRecords<'l> {
         };
         let mut obstacle = None;
         for trace in self
-            .console
+            .stores
             .view
             .probe(&request)
             .into_iter()

@@ -89,7 +89,7 @@ impl RecordEditor {
     /// Returns the controls for the list that `request` asks for, if any record can be changed.
     pub(crate) fn new(console: &Console, request: &AdminRequest) -> Option<Self> {
         let config = console.view.active_config.load();
-        if console.editable_zones(&config).is_empty() {
+        if console.editor.editable_zones(&config).is_empty() {
             config.custom_records().next()?;
         }
         let next = match &*request.query {

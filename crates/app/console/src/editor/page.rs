@@ -230,7 +230,7 @@ impl RecordForm {
     ) -> Result<RrsetTarget<'l>, RequestError> {
         let rtype = Some(self.rtype.trim()).filter(|text| !text.is_empty());
         RrsetTarget::find(
-            console,
+            &console.editor,
             layout,
             input::name_and_type(&self.name, rtype.unwrap_or("A"))?,
         )

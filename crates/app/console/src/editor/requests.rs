@@ -45,7 +45,7 @@ impl Console {
     /// Responds with a dynamic RRset and its entity tag.
     pub(super) fn get_rrset(&self, request: &AdminRequest) -> Result<AdminResponse, RequestError> {
         let config = self.view.active_config.load();
-        let target = RrsetTarget::find(self, &config, requested(request)?)?;
+        let target = RrsetTarget::find(&self.editor, &config, requested(request)?)?;
         let Some(set) = target.rrset()? else {
             let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
             let detail = format!("{name} has no dynamic {rtype} records");
@@ -67,7 +67,7 @@ impl Console {
         request: &AdminRequest,
     ) -> Result<AdminResponse, RequestError> {
         let config = self.view.active_config.load().clone();
-        let target = RrsetTarget::find(self, &config, requested(request)?)?;
+        let target = RrsetTarget::find(&self.editor, &config, requested(request)?)?;
         let action = match method {
             RouteMethod::Put => replacement(&target, &request.body)?,
             RouteMethod::Patch => modification(target.rtype, &request.body)?,

@@ -16,7 +16,7 @@ const HOME_DOMAIN: &str = "home.arpa";
 /// Returns the domain of short names: the only dynamic zone, or else that of the custom records.
 pub(super) fn obvious_domain(console: &Console) -> Option<String> {
     let config = console.view.active_config.load();
-    let zones = console.editable_zones(&config);
+    let zones = console.editor.editable_zones(&config);
     let apexes = BTreeSet::from_iter(zones.iter().filter(|apex| is_forward_name(apex)));
     if let Some(apex) = apexes.first() {
         return (apexes.len() == 1).then(|| display_name(apex));

@@ -1,13 +1,17 @@
 //! The zones in which plugins store the editor's RRsets.
 
+use std::sync::Arc;
+
 use portolan_admin::error::RequestError;
 use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rtype};
 use portolan_runtime::BoxFuture;
 
 use super::{DynamicRrset, DynamicRrsetItem, RecordChangeReport, RecordEdit};
+use crate::ActiveConfigSnapshot;
+use crate::reports::reporter::MemberReporter;
 use crate::text::{display_name, join_abridged};
-use crate::{ActiveConfigSnapshot, Console};
+use crate::view::ServerView;
 
 /// A plugin that has zones for the editor.
 pub trait EditableZones: Send + Sync {
@@ -33,7 +37,7 @@ pub trait EditableZone: Send + Sync {
     /// Stores and logs an edit, and waits until queries see it.
     fn change<'a>(
         &'a self,
-        console: &'a Console,
+        view: &'a ServerView,
         edit: RecordEdit,
     ) -> BoxFuture<'a, Result<RecordChangeReport, RequestError>>;
 }
@@ -41,11 +45,20 @@ pub trait EditableZone: Send + Sync {
 /// The maximum number of zones that an error message lists.
 const MAX_LISTED_ZONES: usize = 5;
 
-impl Console {
+/// The places in which the editor stores RRsets.
+pub struct RecordStores {
+    /// The running server.
+    pub view: Arc<ServerView>,
+    /// The reporter that confirms a change on the other members.
+    pub members: Arc<MemberReporter>,
+    /// The plugins that have zones.
+    pub plugins: Vec<Arc<dyn EditableZones>>,
+}
+
+impl RecordStores {
     /// Returns the names of the editable zones of all plugins.
     pub(super) fn editable_zones(&self, config: &ActiveConfigSnapshot) -> Vec<Name> {
         self.plugins
-            .zones
             .iter()
             .flat_map(|plugin| plugin.editable_zones(config))
             .collect()
@@ -58,7 +71,6 @@ impl Console {
         name: &Name,
     ) -> Result<Option<Box<dyn EditableZone + 'c>>, RequestError> {
         self.plugins
-            .zones
             .iter()
             .find_map(|plugin| plugin.editable_zone(config, name).transpose())
             .transpose()

@@ -118,7 +118,7 @@ impl Console {
         Ok(AdminResponse::Download {
             media_type: "application/json",
             file_name: format!("portolan-{}-{date}.json", self.view.host()),
-            body: self.back_up().await?.into_bytes(),
+            body: self.backups.back_up().await?.into_bytes(),
         })
     }
 
@@ -127,16 +127,17 @@ impl Console {
         mut request: AdminRequest,
     ) -> Result<RestoreReport, RequestError> {
         let RestoreParameters { dry_run } = Fields::parse_verbatim(&request.query)?.finish()?;
-        let file = self.read_upload(&mut request).await?;
-        self.restore(file, &request, dry_run).await
+        let file = self.backups.read_upload(&mut request).await?;
+        self.backups.restore(file, &request, dry_run).await
     }
 }
 
 impl BackupConsole {
     async fn preview(&self, request: &mut AdminRequest) -> Result<BackupPage, RequestError> {
-        let file = self.console.read_upload(request).await?;
+        let file = self.console.backups.read_upload(request).await?;
         let report = self
             .console
+            .backups
             .restore(Arc::clone(&file), request, true)
             .await?;
         let pending = (!report.changes.is_empty()).then(|| self.keep(file));
@@ -167,7 +168,7 @@ impl BackupConsole {
         let pending = self.pending.lock().take_if(|it| it.id == id);
         let detail = "this preview has expired or was already confirmed: choose the file again";
         let file = pending.ok_or_else(|| failure(409, detail))?.file;
-        let report = Some(self.console.restore(file, request, false).await?);
+        let report = Some(self.console.backups.restore(file, request, false).await?);
         Ok(BackupPage {
             report,
             ..self.page(request)

@@ -39,7 +39,7 @@ impl Console {
         request: &AdminRequest,
     ) -> Result<AdminResponse, RequestError> {
         let (events, receiver) = mpsc::channel(MAX_QUEUED_EVENTS);
-        let plugins = self.plugins.pages.events.iter();
+        let plugins = self.plugins.events.iter();
         let offers = Vec::from_iter(plugins.filter_map(|plugin| plugin.events(request, &events)));
         let plugin_kinds = Vec::from_iter(offers.iter().map(|offer| offer.kind));
         let kinds = parameters::event_kinds(&request.query, &plugin_kinds)?;

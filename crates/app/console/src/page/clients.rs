@@ -112,7 +112,7 @@ impl Console {
         let frame = self
             .page_layout(request)
             .with_title(&count(list.total, noun));
-        let plugins = || self.plugins.pages.clients.iter();
+        let plugins = || self.plugins.clients.iter();
         let rows = Vec::from_iter(list.items.into_iter().map(|device| DeviceRow {
             group: plugins().find_map(|plugin| plugin.client_group(&device.identity)),
             is_new: new.contains(&device.key),
@@ -165,7 +165,7 @@ impl Console {
             .not_found("client");
         };
         let mut sections = ClientSections::default();
-        for plugin in &self.plugins.pages.clients {
+        for plugin in &self.plugins.clients {
             plugin
                 .client_sections(self, &frame, device, &mut sections)
                 .await;

@@ -44,7 +44,6 @@ impl Console {
         let mut home = HomePageData {
             lead: self
                 .plugins
-                .pages
                 .overview
                 .iter()
                 .find_map(|it| it.overview_lead(&frame)),
@@ -62,14 +61,13 @@ impl Console {
             upstreams: upstreams.iter().map(upstream_line).collect(),
             sections: self
                 .plugins
-                .pages
                 .overview
                 .iter()
                 .filter_map(|it| it.home_section(&status))
                 .collect(),
             ..HomePageData::default()
         };
-        for plugin in &self.plugins.pages.overview {
+        for plugin in &self.plugins.overview {
             home.history = home.history.or(plugin.overview(self, &frame).await);
         }
         for entry in &changes {
@@ -123,7 +121,7 @@ impl Console {
         }
         match self.explanation(request).await {
             Ok(explanation) => {
-                let plugins = self.plugins.pages.controls.iter();
+                let plugins = self.plugins.controls.iter();
                 let actions: Vec<_> = plugins
                     .filter_map(|it| it.explain_actions(&explanation, request))
                     .collect();

@@ -71,7 +71,6 @@ impl Console {
         let page = request.path.strip_prefix('/').unwrap_or_default();
         let mut of_plugins = Vec::from_iter(
             self.plugins
-                .pages
                 .routes
                 .iter()
                 .filter_map(|plugin| plugin.link()),
@@ -94,7 +93,6 @@ impl Console {
         };
         frame.banners = self
             .plugins
-            .pages
             .controls
             .iter()
             .filter_map(|plugin| plugin.banners(self, &frame))

@@ -15,6 +15,7 @@ use std::time::Duration;
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
 use portolan_admin::fields::Fields;
+use portolan_console::household::change_household;
 use portolan_console::{ChangedSetting, Console};
 use portolan_household::ChangeError;
 use portolan_household::change::Draft;
@@ -135,7 +136,7 @@ impl ChangeRequest {
         change: impl FnOnce(&mut Draft) -> Result<T, ChangeError> + Send + 'static,
     ) -> ChangeResult<T> {
         let change = |draft: &mut Draft| change(draft).map_err(ChangeFailure::Refused);
-        let report = self.console.change_household(&self.author, change).await?;
+        let report = change_household(&self.console.view.settings, &self.author, change).await?;
         self.service.refresh_index().await;
         Ok(report)
     }

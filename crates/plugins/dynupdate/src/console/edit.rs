@@ -1,7 +1,7 @@
 //! A dynamic zone as a place in which the console's editor stores RRsets.
 
 use portolan_admin::error::RequestError;
-use portolan_console::Console;
+use portolan_console::ServerView;
 use portolan_console::editor::{
     DynamicRrset, DynamicRrsetItem, EditableZone, RecordChangeReport, RecordEdit, VersionCondition,
     value_texts,
@@ -41,17 +41,17 @@ impl EditableZone for ListedDynamicZone<'_> {
 
     fn change<'a>(
         &'a self,
-        console: &'a Console,
+        view: &'a ServerView,
         edit: RecordEdit,
     ) -> BoxFuture<'a, Result<RecordChangeReport, RequestError>> {
-        Box::pin(self.apply(console, edit))
+        Box::pin(self.apply(view, edit))
     }
 }
 
 impl ListedDynamicZone<'_> {
     async fn apply(
         &self,
-        console: &Console,
+        view: &ServerView,
         edit: RecordEdit,
     ) -> Result<RecordChangeReport, RequestError> {
         let (name, rtype) = (edit.name.clone(), edit.rtype);
@@ -76,7 +76,7 @@ impl ListedDynamicZone<'_> {
                 source,
                 is_added: !existed,
             };
-            let log = console.view.builder.change_log();
+            let log = view.builder.change_log();
             log.record(std::iter::once(change));
         }
         let after = after.map(|set| self.item(&name, &set, true));
