@@ -31,31 +31,24 @@ pub mod accounts;
 pub mod active;
 pub mod backup;
 pub mod clients;
+mod console;
 pub mod editor;
 pub mod explain;
 mod flush;
 pub mod household;
-pub mod http;
 pub mod items;
 mod list;
 mod openapi;
 pub mod page;
 pub mod parameters;
-mod plugin;
 pub mod records;
 pub mod reports;
+mod routes;
 pub mod scan;
 pub mod sources;
 pub mod status;
 pub mod text;
 mod view;
-
-use std::ops::Deref;
-use std::sync::Arc;
-
-use portolan_pool::PoolRegistry;
-use portolan_runtime::Tasks;
-use portolan_wan::WanMonitor;
 
 pub use self::access::ConsoleAccess;
 pub use self::active::block::ActiveServerBlock;
@@ -64,15 +57,16 @@ pub use self::active::inspector::{
 };
 pub use self::active::states::PluginStates;
 pub use self::active::{ActiveConfig, ActiveConfigSnapshot};
-use self::backup::create::Backups;
 pub use self::clients::ClientItem;
-use self::clients::devices::DeviceList;
-use self::editor::zone::RecordStores;
-use self::explain::Explainer;
+pub use self::console::notices::PendingNotices;
+pub use self::console::plugin::{
+    ClientPagePlugin, ClientSections, ConsolePlugin, ControlsPlugin, EventPlugin, OverviewPlugin,
+    PagePlugins, PluginEvents, PluginRegistry, RoutePlugin,
+};
+pub use self::console::{Console, ConsoleHandles};
 pub use self::explain::plugin::ExplainContext;
 pub use self::flush::{ActiveCaches, CacheFlushReport, flush_path};
-pub use self::household::{DismissalReport, this_moment};
-pub use self::http::wan::{wan_page_route, wan_raw_route};
+pub use self::household::this_moment;
 pub use self::items::problem::ServerProblemItem;
 pub use self::items::{
     BlockingDetails, ExplainedQuery, ExplanationStep, NameChangeItem, QueryExplanation, RecordItem,
@@ -80,82 +74,17 @@ pub use self::items::{
 };
 pub use self::list::ListPage;
 pub use self::openapi::Operation;
-use self::page::notice::PendingNotices;
-pub use self::plugin::{
-    ClientPagePlugin, ClientSections, ConsolePlugin, ControlsPlugin, EventPlugin, OverviewLead,
-    OverviewPlugin, OverviewSection, PageLink, PagePlugins, PluginEvents, PluginRegistry,
-    RoutePlugin,
-};
-use self::records::RecordList;
+pub use self::page::view::{OverviewLead, OverviewSection, PageLink};
 pub use self::reports::confirm::ChangedSetting;
 pub use self::reports::report::{BlockingReport, ListReport};
-use self::reports::reporter::MemberReporter;
 pub use self::reports::requests::{MEMBER_TRAVEL_TIME, unreached_members};
 pub use self::reports::store::MemberReports;
-use self::status::StatusCollector;
+pub use self::routes::dismiss::DismissalReport;
+pub use self::routes::members::announce_version;
+pub use self::routes::wan::{wan_page_route, wan_raw_route};
 pub use self::status::etcd::EtcdSourceItem;
 pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem};
 pub use self::status::summary::ServerStatus;
 pub use self::status::traffic::TrafficHistory;
 pub use self::text::MAX_NAMED_MEMBERS;
 pub use self::view::ServerView;
-
-/// The request handler of the console and the API. Clones share their state.
-#[derive(Clone)]
-pub struct Console(Arc<ConsoleHandles>);
-
-/// Handles to the server components that the console reports on.
-pub struct ConsoleHandles {
-    /// The maker and restorer of backups.
-    pub backups: Backups,
-    /// The stores of the record editor.
-    pub editor: RecordStores,
-    /// The reports between members.
-    pub members: Arc<MemberReporter>,
-    /// The status, the sources and the upstreams.
-    pub status: StatusCollector,
-    /// The explainer of answers.
-    pub explainer: Explainer,
-    /// The list of records.
-    pub records: RecordList,
-    /// The list of devices.
-    pub devices: DeviceList,
-    /// The running server.
-    pub view: Arc<ServerView>,
-    /// The access rules, which include the password.
-    pub access: ConsoleAccess,
-    /// The results of submitted forms, until the next page shows them.
-    pub notices: PendingNotices,
-    /// The parts that plugins add, in the order of their list.
-    pub plugins: PagePlugins,
-    /// The response caches, for flush requests.
-    pub caches: ActiveCaches,
-    /// The running `pool` directives, whose answers follow health checks.
-    pub pools: PoolRegistry,
-    /// The monitor that discovers this host's public IP address.
-    pub wan: WanMonitor,
-    /// The console's background tasks and event streams.
-    pub tasks: Tasks,
-}
-
-impl Console {
-    /// Creates the console, and spawns its tasks.
-    pub fn new(handles: ConsoleHandles) -> Self {
-        let handles = Arc::new(handles);
-        let tasks = &handles.tasks;
-        tasks.spawn(handles.access.accounts.clone().follow());
-        tasks.spawn(household::report_lost_changes(
-            handles.view.settings.clone(),
-        ));
-        page::members::announce_version(&handles);
-        Self(handles)
-    }
-}
-
-impl Deref for Console {
-    type Target = ConsoleHandles;
-
-    fn deref(&self) -> &ConsoleHandles {
-        &self.0
-    }
-}

@@ -1,25 +1,22 @@
 //! The `OpenAPI` document. Its schemas are derived from the types of the API, and their
 //! descriptions are the doc comments of those types.
 
-mod built_in;
-mod page;
-
 use portolan_admin::fields::schema::fields_of;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
+use crate::ListPage;
 use crate::parameters::{DEFAULT_LIMIT, MAX_LIMIT};
-use crate::{Console, ListPage, editor};
 
 /// The description of one method on one path of the API.
 #[must_use]
 pub struct Operation {
-    method: &'static str,
-    path: &'static str,
-    summary: &'static str,
-    parameters: Vec<Value>,
-    needs_authorization: bool,
+    pub(crate) method: &'static str,
+    pub(crate) path: &'static str,
+    pub(crate) summary: &'static str,
+    pub(crate) parameters: Vec<Value>,
+    pub(crate) needs_authorization: bool,
     has_etag: bool,
     media_type: &'static str,
     request: Option<fn(&mut SchemaGenerator) -> Schema>,
@@ -164,71 +161,55 @@ impl Operation {
     }
 }
 
-impl Console {
-    fn operations(&self) -> Vec<Operation> {
-        let of_plugins = self
-            .plugins
-            .routes
-            .iter()
-            .flat_map(|plugin| plugin.operations());
-        built_in::operations()
-            .into_iter()
-            .chain(editor::operations())
-            .chain(of_plugins)
-            .collect()
+/// Returns the document for the built-in operations and those of the plugins.
+pub(crate) fn openapi_document(operations: &[Operation]) -> Value {
+    let settings = SchemaSettings::draft2020_12()
+        .with(|settings| settings.definitions_path = "/components/schemas".into());
+    let mut requests = settings.clone().for_deserialize().into_generator();
+    let mut responses = settings.for_serialize().into_generator();
+
+    let mut paths = json!({});
+    for operation in operations {
+        paths[operation.path][operation.method] = operation.to_json(&mut requests, &mut responses);
     }
-
-    /// Returns the document for the built-in operations and those of the plugins.
-    pub(crate) fn openapi_document(&self) -> Value {
-        let settings = SchemaSettings::draft2020_12()
-            .with(|settings| settings.definitions_path = "/components/schemas".into());
-        let mut requests = settings.clone().for_deserialize().into_generator();
-        let mut responses = settings.for_serialize().into_generator();
-
-        let mut paths = json!({});
-        for operation in self.operations() {
-            paths[operation.path][operation.method] =
-                operation.to_json(&mut requests, &mut responses);
-        }
-        let mut schemas = responses.take_definitions(true);
-        schemas.extend(requests.take_definitions(true));
-        let text = json!({"type": "string"});
-        schemas.insert(
-            "Fault".to_owned(),
-            json!({
-                "type": "object",
-                "properties": {
-                    "type": text,
-                    "title": text,
-                    "status": {"type": "integer"},
-                    "detail": text,
-                    "parameter": text,
-                },
-                "required": ["type", "title", "status", "detail"],
-            }),
-        );
-        let fault = json!({
-            "description": "An error in the format of RFC 9457",
-            "content": {
-                "application/problem+json": {"schema": {"$ref": "#/components/schemas/Fault"}},
-            },
-        });
+    let mut schemas = responses.take_definitions(true);
+    schemas.extend(requests.take_definitions(true));
+    let text = json!({"type": "string"});
+    schemas.insert(
+        "Fault".to_owned(),
         json!({
-            "openapi": "3.1.0",
-            "info": {
-                "title": "Portolan",
-                "version": "1",
-                "description": "Times are RFC 3339 in UTC, names end in a dot, and what is not \
-                                known is null. Fields are only ever added.",
+            "type": "object",
+            "properties": {
+                "type": text,
+                "title": text,
+                "status": {"type": "integer"},
+                "detail": text,
+                "parameter": text,
             },
-            "servers": [{"url": "../v1"}],
-            "security": [{}, {"token": []}],
-            "paths": paths,
-            "components": {
-                "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
-                "responses": {"Fault": fault},
-                "schemas": schemas,
-            },
-        })
-    }
+            "required": ["type", "title", "status", "detail"],
+        }),
+    );
+    let fault = json!({
+        "description": "An error in the format of RFC 9457",
+        "content": {
+            "application/problem+json": {"schema": {"$ref": "#/components/schemas/Fault"}},
+        },
+    });
+    json!({
+        "openapi": "3.1.0",
+        "info": {
+            "title": "Portolan",
+            "version": "1",
+            "description": "Times are RFC 3339 in UTC, names end in a dot, and what is not \
+                            known is null. Fields are only ever added.",
+        },
+        "servers": [{"url": "../v1"}],
+        "security": [{}, {"token": []}],
+        "paths": paths,
+        "components": {
+            "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
+            "responses": {"Fault": fault},
+            "schemas": schemas,
+        },
+    })
 }

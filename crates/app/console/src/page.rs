@@ -1,13 +1,10 @@
 //! The web pages of the console: templates that escape all input, and their static assets.
 
 pub mod chart;
-mod clients;
-mod explain;
-mod handlers;
-mod layout;
+pub(crate) mod explain;
+pub(crate) mod layout;
 mod lines;
 pub mod login;
-pub(crate) mod members;
 pub mod notice;
 pub(crate) mod times;
 pub mod view;
@@ -16,12 +13,13 @@ use askama::Template;
 use portolan_admin::url::link;
 
 use self::chart::{ChartMarker, chart};
-use self::view::{LegendEntry, PageHeadline, PageLayout, RecordLine};
+use self::view::{
+    LegendEntry, OverviewLead, OverviewSection, PageHeadline, PageLayout, RecordControls,
+    RecordLine,
+};
 pub(crate) use self::view::{NameChangeLine, UpstreamStatusLine};
-use crate::editor::form::RecordControls;
 use crate::items::RecordItem;
 use crate::list::ListPage;
-use crate::plugin::{OverviewLead, OverviewSection};
 use crate::status::summary::{NO_NAMES, ServerStatus};
 use crate::status::traffic::ChartSample;
 use crate::text::count;

@@ -6,12 +6,12 @@ use portolan_console::backup::{Backups, unfinished_restore};
 use portolan_console::clients::devices::DeviceList;
 use portolan_console::editor::RecordStores;
 use portolan_console::explain::Explainer;
-use portolan_console::page::notice::PendingNotices;
 use portolan_console::records::{RecordList, unreachable};
 use portolan_console::reports::reporter::MemberReporter;
 use portolan_console::status::{StatusCollector, traffic};
 use portolan_console::{
-    Console, ConsoleHandles, MemberReports, PluginRegistry, ServerView, TrafficHistory,
+    Console, ConsoleHandles, MemberReports, PendingNotices, PluginRegistry, ServerView,
+    TrafficHistory, announce_version,
 };
 use portolan_runtime::clock::wall_time;
 use portolan_runtime::readiness::Readiness;
@@ -57,6 +57,7 @@ pub(crate) fn start(
         apply_credentials: Box::new(move || accounts.apply_settings()),
     });
     members.start(tasks);
+    announce_version(&services.member_requests, crate::version::VERSION);
     services.caches.answer_members(&services.member_requests);
     Console::new(ConsoleHandles {
         backups: Backups {

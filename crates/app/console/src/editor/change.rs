@@ -12,11 +12,11 @@ use super::{
 use crate::active::ActiveConfigSnapshot;
 
 /// One RRset that can be changed at run time. It need not exist.
-pub(super) struct RrsetTarget<'l> {
+pub(crate) struct RrsetTarget<'l> {
     stores: &'l RecordStores,
     store: RrsetStore<'l>,
-    pub(super) name: Name,
-    pub(super) rtype: Rtype,
+    pub(crate) name: Name,
+    pub(crate) rtype: Rtype,
 }
 
 /// The place in which an RRset is stored.
@@ -28,7 +28,7 @@ enum RrsetStore<'l> {
 impl<'l> RrsetTarget<'l> {
     /// Chooses the dynamic zone of a name, or else the custom records. A custom record that is
     /// older than its zone stays where it is, so that it can be deleted.
-    pub(super) fn find(
+    pub(crate) fn find(
         stores: &'l RecordStores,
         layout: &'l ActiveConfigSnapshot,
         (name, rtype): (Name, Rtype),
@@ -57,7 +57,7 @@ impl<'l> RrsetTarget<'l> {
     }
 
     /// Returns the stored RRset. Fails while the records are unknown.
-    pub(super) fn rrset(&self) -> Result<Option<DynamicRrset>, RequestError> {
+    pub(crate) fn rrset(&self) -> Result<Option<DynamicRrset>, RequestError> {
         match &self.store {
             RrsetStore::Zone(zone) => zone.rrset(&self.name, self.rtype),
             RrsetStore::Custom(custom) => Ok(custom.rrset(&self.name, self.rtype)),
@@ -65,7 +65,7 @@ impl<'l> RrsetTarget<'l> {
     }
 
     /// Converts the stored RRset to its form in the API.
-    pub(super) fn item(&self, set: &DynamicRrset, is_authorized: bool) -> DynamicRrsetItem {
+    pub(crate) fn item(&self, set: &DynamicRrset, is_authorized: bool) -> DynamicRrsetItem {
         match &self.store {
             RrsetStore::Zone(zone) => zone.item(&self.name, set, is_authorized),
             RrsetStore::Custom(custom) => custom.item(&self.name, set).0,
@@ -73,7 +73,7 @@ impl<'l> RrsetTarget<'l> {
     }
 
     /// Changes the RRset on behalf of the sender of `request`, and logs the change.
-    pub(super) async fn change(
+    pub(crate) async fn change(
         &self,
         action: EditAction,
         condition: VersionCondition,

@@ -2,9 +2,12 @@
 
 use std::net::IpAddr;
 
+use portolan_admin::AdminRequest;
 use portolan_admin::error::UrlParameterError;
+use portolan_admin::url::unescaped;
 use portolan_proto::{Name, Rtype};
 use portolan_zone::{read_rdata, rtype_of, type_name};
+use serde::de::DeserializeOwned;
 
 /// The TTL of a new RRset for which the user gives none, in seconds.
 pub const DEFAULT_TTL: u32 = 300;
@@ -16,7 +19,7 @@ pub const MAX_TTL: u32 = portolan_corefile::values::MAX_TTL;
 const MAX_STRING_LENGTH: usize = 255;
 
 /// Parses the name and type of an RRset. For PTR records, an address stands for its reverse name.
-pub(super) fn name_and_type(name: &str, rtype: &str) -> Result<(Name, Rtype), UrlParameterError> {
+pub(crate) fn name_and_type(name: &str, rtype: &str) -> Result<(Name, Rtype), UrlParameterError> {
     let rtype = rtype_of(rtype.trim()).ok_or_else(|| {
         let detail = format!(
             "{:?} is not a record type, such as A or TXT",
@@ -53,7 +56,7 @@ pub fn domain_name(text: &str) -> Result<Name, String> {
 }
 
 /// Parses the values in the field `field` of a request.
-pub(super) fn values(
+pub(crate) fn values(
     field: &str,
     rtype: Rtype,
     texts: &[String],
@@ -73,7 +76,7 @@ pub(super) fn values(
 }
 
 /// Checks a TTL.
-pub(super) fn ttl(seconds: Option<u32>) -> Result<Option<u32>, UrlParameterError> {
+pub(crate) fn ttl(seconds: Option<u32>) -> Result<Option<u32>, UrlParameterError> {
     match seconds {
         Some(seconds) if seconds > MAX_TTL => Err(invalid_ttl()),
         _ => Ok(seconds),
@@ -81,7 +84,7 @@ pub(super) fn ttl(seconds: Option<u32>) -> Result<Option<u32>, UrlParameterError
 }
 
 /// Returns the error for a TTL that is not a number or is too large.
-pub(super) fn invalid_ttl() -> UrlParameterError {
+pub(crate) fn invalid_ttl() -> UrlParameterError {
     let detail = format!("must be a number of seconds from 0 to {MAX_TTL}");
     UrlParameterError::predicate("ttl", detail)
 }
@@ -121,6 +124,26 @@ fn example(rtype: Rtype) -> Option<&'static str> {
 /// Returns the start of a text, for an error message.
 fn excerpt(text: &str) -> String {
     text.chars().take(60).collect()
+}
+
+/// Returns the decoded segment of the request's path that is `index` places before the last one.
+pub fn path_segment(
+    request: &AdminRequest,
+    index: usize,
+    parameter: &str,
+) -> Result<String, UrlParameterError> {
+    let segment = request.path.rsplit('/').nth(index).and_then(unescaped);
+    segment.ok_or_else(|| UrlParameterError::predicate(parameter, "cannot be read"))
+}
+
+/// Parses a JSON body. The message of an error shows `example`.
+pub fn parse_body<T: DeserializeOwned>(body: &str, example: &str) -> Result<T, UrlParameterError> {
+    serde_json::from_str(body).map_err(|error| {
+        let error = error.to_string();
+        UrlParameterError::general(format!(
+            "the body is not JSON such as {example}: {error:.200}"
+        ))
+    })
 }
 
 #[cfg(test)]

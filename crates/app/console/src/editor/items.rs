@@ -83,7 +83,7 @@ impl RecordChangeReport {
 }
 
 /// Returns a short identifier of a value, which may be too long for a URL or a form.
-pub(super) fn value_id(value: &str) -> String {
+pub(crate) fn value_id(value: &str) -> String {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     format!("{:016x}", hasher.finish())

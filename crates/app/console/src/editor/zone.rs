@@ -57,7 +57,7 @@ pub struct RecordStores {
 
 impl RecordStores {
     /// Returns the names of the editable zones of all plugins.
-    pub(super) fn editable_zones(&self, config: &ActiveConfigSnapshot) -> Vec<Name> {
+    pub(crate) fn editable_zones(&self, config: &ActiveConfigSnapshot) -> Vec<Name> {
         self.plugins
             .iter()
             .flat_map(|plugin| plugin.editable_zones(config))

@@ -51,7 +51,7 @@ struct TypedOptions {
 }
 
 /// Renders the page that explains a query as HTML. `query` is the query string of the request.
-pub(super) fn explain_page(
+pub(crate) fn explain_page(
     frame: PageLayout,
     explanation: &QueryExplanation,
     query: &str,

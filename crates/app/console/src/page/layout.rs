@@ -1,17 +1,15 @@
 //! The frame that all pages share, and the page for errors.
 
 use askama::Template;
-use portolan_admin::error::RequestError;
+use portolan_admin::AdminResponse;
 use portolan_admin::url::{form_field, link};
-use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_docker::{HostIps, is_default_route_veth};
 use portolan_runtime::clock::now;
 
 use super::login::PageRights;
 use super::notice::Notice;
 use super::render;
-use crate::text::capitalize;
-use crate::{Console, PageLink};
+use crate::PageLink;
 
 /// The values for the layout that all console pages share.
 #[derive(Clone, Default)]
@@ -44,76 +42,9 @@ pub struct PageLayout {
 
 #[derive(Template)]
 #[template(path = "error.html")]
-struct ErrorPage<'a> {
-    frame: PageLayout,
-    text: &'a str,
-}
-
-const OVERVIEW: PageLink = PageLink {
-    page: "",
-    label: "Overview",
-    icon: "M12 2l2.5 7.5L22 12l-7.5 2.5L12 22l-2.5-7.5L2 12l7.5-2.5z",
-};
-const CLIENTS: PageLink = PageLink {
-    page: "clients",
-    label: "Clients",
-    icon: "M19 6V4H2v12h9M5 20h6M15 9h7v11h-7z",
-};
-const RECORDS: PageLink = PageLink {
-    page: "records",
-    label: "Records",
-    icon: "M3 3h9l9 9-9 9-9-9zM8 7v2",
-};
-
-impl Console {
-    /// Returns the layout of a page for the sender of `request`, without a title yet.
-    pub fn page_layout(&self, request: &AdminRequest) -> PageLayout {
-        let page = request.path.strip_prefix('/').unwrap_or_default();
-        let mut of_plugins = Vec::from_iter(
-            self.plugins
-                .routes
-                .iter()
-                .filter_map(|plugin| plugin.link()),
-        );
-        of_plugins.sort_by_key(|link| link.label);
-        let mut frame = PageLayout {
-            host: self.view.host(),
-            address: self.view.configured_address(),
-            rights: PageRights::of(request),
-            links: [&[OVERVIEW, CLIENTS], &*of_plugins, &[RECORDS]].concat(),
-            section: page.to_owned(),
-            root: "../".repeat(page.matches('/').count()),
-            here: match &*request.query {
-                "" => page.to_owned(),
-                query => format!("{page}?{query}"),
-            },
-            rejected_form: request.body.clone(),
-            notice: self.notices.take(request),
-            ..PageLayout::default()
-        };
-        frame.banners = self
-            .plugins
-            .controls
-            .iter()
-            .filter_map(|plugin| plugin.banners(self, &frame))
-            .collect();
-        frame
-    }
-
-    /// Responds with a page that says why a request has failed.
-    pub fn error_page(&self, request: &AdminRequest, error: RequestError) -> AdminResponse {
-        let (status, detail) = error.into_parts();
-        let frame = self
-            .page_layout(request)
-            .with_title("This page cannot be shown");
-        AdminResponse::ErrorPage {
-            status,
-            html: render(&ErrorPage {
-                frame,
-                text: &capitalize(&detail),
-            }),
-        }
-    }
+pub(crate) struct ErrorPage<'a> {
+    pub(crate) frame: PageLayout,
+    pub(crate) text: &'a str,
 }
 
 impl PageLayout {

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::items::{DynamicRrsetItem, RecordChangeReport};
 use super::requests::{ModifyRequest, ReplaceRequest};
 use crate::Operation;
+use crate::editor::items::{DynamicRrsetItem, RecordChangeReport};
 
 pub(crate) fn operations() -> Vec<Operation> {
     let path = "/records/{name}/{type}";

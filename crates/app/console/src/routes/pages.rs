@@ -7,16 +7,15 @@ use portolan_forward::UpstreamStatus;
 use portolan_table::change_history::ChangeLogEntry;
 use portolan_table::{NameCounts, RecordSource, RecordSourceGroup};
 
-use super::chart::ChartMarker;
-use super::explain::explain_page;
-use super::{
-    HomePageData, MAX_CHANGES, NameChangeLine, UpstreamStatusLine, home_page, records_page,
-};
+use super::editor::form::RecordEditor;
 use crate::clients::devices::Device;
-use crate::editor::form::RecordEditor;
 use crate::explain::facts::zones;
 use crate::explain::query::ExplainClientParam;
 use crate::items::RecordProvenance;
+use crate::page::chart::ChartMarker;
+use crate::page::explain::explain_page;
+use crate::page::view::{NameChangeLine, UpstreamStatusLine};
+use crate::page::{HomePageData, MAX_CHANGES, home_page, records_page};
 use crate::records::owner::owner;
 use crate::status::members::{is_member_unreachable, withdrawn};
 use crate::status::summary::ServerStatus;

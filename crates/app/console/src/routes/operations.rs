@@ -1,21 +1,22 @@
-//! The operations of the API that belong to no plugin.
+//! The operations of the API .
 
 use portolan_cluster::MemberStatus;
 use serde_json::json;
 
-use super::Operation;
+use super::password::NewPassword;
+use super::wan::WanReport;
 use crate::accounts::password::PasswordChange;
 use crate::accounts::tokens::{NewTokenParameters, TokenChange, TokenItem, TokenParameters};
 use crate::backup::{Backup, RestoreReport};
-use crate::http::password::NewPassword;
-use crate::http::wan::WanReport;
+use crate::console::Console;
+use crate::openapi::Operation;
 use crate::parameters::{ClientSearch, EventParameters, ExplainParameters, RecordParameters};
 use crate::{
     AddressPoolItem, CacheFlushReport, ClientItem, DismissalReport, NameChangeItem,
     QueryExplanation, RecordItem, RecordSourceItem, ServerStatus, UpstreamItem,
 };
 
-pub(super) fn operations() -> Vec<Operation> {
+fn built_in() -> Vec<Operation> {
     let flag = json!({"type": "boolean", "default": false});
     vec![
         Operation::new::<ServerStatus>("get", "/status", "The state of the server"),
@@ -76,4 +77,19 @@ pub(super) fn operations() -> Vec<Operation> {
         .query("type", "The type; all without it")
         .typed_query("below", "Whether to remove the names below it too", &flag),
     ]
+}
+
+impl Console {
+    pub(super) fn all_operations(&self) -> Vec<Operation> {
+        let of_plugins = self
+            .plugins
+            .routes
+            .iter()
+            .flat_map(|plugin| plugin.operations());
+        built_in()
+            .into_iter()
+            .chain(super::editor::operations::operations())
+            .chain(of_plugins)
+            .collect()
+    }
 }

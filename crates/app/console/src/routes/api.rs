@@ -17,6 +17,7 @@ use crate::explain::query::{ExplainError, Reader};
 use crate::flush::FLUSH_PATH;
 use crate::items::{NameChangeItem, QueryExplanation, TopQueriedName};
 use crate::list::ListPage;
+use crate::openapi::openapi_document;
 use crate::parameters::{self, ClientListParams, paginated};
 use crate::records::owner::change_item;
 use crate::status::pools::item::AddressPoolItem;
@@ -34,7 +35,7 @@ impl Console {
         });
         vec![
             get("/api/v1/openapi.json", self, async |console, _| {
-                AdminResponse::Json(console.openapi_document().to_string())
+                AdminResponse::Json(openapi_document(&console.all_operations()).to_string())
             }),
             get("/api/v1/status", self, async |console, request| {
                 respond(match expect_none(&request.query) {

@@ -6,23 +6,9 @@ use portolan_admin::url::local_page;
 use portolan_admin::{
     AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod, TokenRejection,
 };
-use serde::Deserialize;
 
 use crate::Console;
-use crate::accounts::password;
-use crate::page::login::login_page;
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct LoginForm {
-    /// The page to return to.
-    next: Option<String>,
-    /// The token or the password.
-    token: String,
-}
-
-/// The notice for a form from someone whose login has ended.
-pub(super) const NOT_LOGGED_IN: &str = "Nothing was changed, because you are not logged in.";
+use crate::console::guard::LoginForm;
 
 impl Console {
     pub(super) fn login_routes(&self) -> [AdminRoute; 6] {
@@ -65,24 +51,6 @@ impl Console {
         .map(|route| route.with_named_tokens(NamedTokenAccess::Refused))
     }
 
-    /// Responds to an unauthorized request for the page at `path` with the login form. A submitted
-    /// form is not repeated after the login; the user returns to the page that contained it.
-    pub async fn require_login(&self, path: &str, request: &AdminRequest) -> AdminResponse {
-        let form: LoginForm = read_or_default(&request.body);
-        let next = form.next.unwrap_or_else(|| match &*request.query {
-            "" => path.to_owned(),
-            query => format!("{path}?{query}"),
-        });
-        let notice = match request.body.is_empty() {
-            true => "",
-            false => NOT_LOGGED_IN,
-        };
-        AdminResponse::ErrorPage {
-            status: 401,
-            html: self.login_form(request, &next, notice).await,
-        }
-    }
-
     async fn log_in(&self, mut request: AdminRequest) -> AdminResponse {
         let form: LoginForm = read_or_default(&request.body);
         let (next, secret, kind) = (
@@ -111,30 +79,6 @@ impl Console {
         };
         let html = self.login_form(&request, &next, &notice).await;
         AdminResponse::ErrorPage { status, html }
-    }
-
-    /// Renders the login form or, if there is nothing to log in with, the form for the first
-    /// password.
-    pub(super) async fn login_form(
-        &self,
-        request: &AdminRequest,
-        next: &str,
-        notice: &str,
-    ) -> String {
-        let accepts_code = self.accepts_setup_code().await;
-        if accepts_code && !request.identity.can_log_in() {
-            return self.password_form(request, next, notice).await;
-        }
-        let frame = self.page_layout(request);
-        login_page(frame, self.secret_kind(), next, notice, accepts_code)
-    }
-
-    /// Returns what the login form asks for.
-    pub(super) fn secret_kind(&self) -> &'static str {
-        match password::is_set(&self.view.settings) {
-            true => "password",
-            false => "token",
-        }
     }
 }
 

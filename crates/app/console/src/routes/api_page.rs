@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use askama::Template;
 use portolan_admin::{AdminRequest, AdminResponse};
 
-use super::Operation;
 use crate::Console;
+use crate::openapi::Operation;
 use crate::page::render;
 use crate::page::view::PageLayout;
 
@@ -20,7 +20,7 @@ struct ApiPage {
 
 impl Console {
     pub(crate) fn api_page(&self, request: &AdminRequest) -> AdminResponse {
-        let operations = self.operations();
+        let operations = self.all_operations();
         let all = Vec::from_iter(operations.iter().map(Operation::topic));
         let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for operation in operations {

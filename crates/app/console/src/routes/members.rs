@@ -5,13 +5,15 @@ use std::future::ready;
 use askama::Template;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_cluster::MemberStatus;
-use portolan_state::{MEMBER_REPLY_TIMEOUT, MemberFailure, MemberFailureReason, MemberReplies};
+use portolan_state::{
+    MEMBER_REPLY_TIMEOUT, MemberFailure, MemberFailureReason, MemberReplies, MemberRequests,
+};
 use tokio::sync::Mutex;
 
-use super::render;
-use super::view::PageLayout;
+use crate::page::layout::PageLayout;
+use crate::page::render;
 use crate::text::count;
-use crate::{Console, ConsoleHandles, ServerProblemItem};
+use crate::{Console, ServerProblemItem};
 
 #[derive(Template)]
 #[template(path = "members.html")]
@@ -41,12 +43,8 @@ const VERSION_TOPIC: &str = "version/1";
 /// Held during a request for the versions, so that visitors cannot keep the members busy.
 static TURN: Mutex<()> = Mutex::const_new(());
 
-pub(crate) fn announce_version(handles: &ConsoleHandles) {
-    let version = handles.status.version;
-    handles
-        .members
-        .requests
-        .register(VERSION_TOPIC, move |_| ready(Ok(version.into())));
+pub fn announce_version(requests: &MemberRequests, version: &'static str) {
+    requests.register(VERSION_TOPIC, move |_| ready(Ok(version.into())));
 }
 
 impl Console {

@@ -1,15 +1,22 @@
 //! The HTTP routes of the console and the API.
 
 mod api;
+mod api_page;
 mod backup;
+mod clients;
+pub(crate) mod dismiss;
+mod editor;
 mod events;
 mod login;
+pub(crate) mod members;
+mod operations;
+mod pages;
 pub(crate) mod password;
 mod tokens;
 pub(crate) mod wan;
 
-use portolan_admin::handler::{asset, get, handler, route};
-use portolan_admin::{AdminRoute, FALLBACK_PATH, RouteAccessLevel, RouteHandler, RouteMethod};
+use portolan_admin::handler::{asset, get, handler};
+use portolan_admin::{AdminRoute, FALLBACK_PATH, RouteMethod};
 
 use crate::Console;
 use crate::page::{HEALTHY_ICON, HOME_SCREEN_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
@@ -68,38 +75,5 @@ impl Console {
             asset("/unwell.svg", "image/svg+xml", UNHEALTHY_ICON.as_bytes()),
             asset("/apple-touch-icon.png", "image/png", HOME_SCREEN_ICON),
         ]
-    }
-
-    /// Creates a route that only root, the server's user, a token and a console login may use.
-    ///
-    /// Other senders get status 401 with an explanation: as problem JSON for a path of the API,
-    /// and otherwise as the login page, which then returns to the requested page. An event stream
-    /// ends with the login or the token that opened it.
-    pub fn authorized_route(
-        &self,
-        method: RouteMethod,
-        path: &'static str,
-        handle: RouteHandler,
-    ) -> AdminRoute {
-        if path.starts_with("/api/") {
-            return AdminRoute {
-                method,
-                access: RouteAccessLevel::Authorized,
-                ..route(path, handle)
-            };
-        }
-        let guarded = handler(
-            &(self.clone(), handle),
-            move |(console, handle), request| async move {
-                match request.identity.author() {
-                    Some(_) => handle.respond(request).await,
-                    None => console.require_login(path, &request).await,
-                }
-            },
-        );
-        AdminRoute {
-            method,
-            ..route(path, guarded)
-        }
     }
 }

@@ -12,11 +12,11 @@ use portolan_admin::{AdminRequest, AdminResponse};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::notice::Notice;
-use super::render;
-use super::view::PageLayout;
 use crate::clients::devices::{Device, RECENT_HOURS};
 use crate::clients::selection::durable_client;
+use crate::page::layout::PageLayout;
+use crate::page::notice::Notice;
+use crate::page::render;
 use crate::parameters::{ClientListParams, stale_cursor};
 use crate::text::{count, grouped};
 use crate::{ClientSections, Console, ListPage};

@@ -3,18 +3,18 @@
 use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::fields::expect_none;
 use portolan_admin::handler::json;
-use portolan_admin::url::unescaped;
 use portolan_admin::{AdminRequest, AdminResponse, RouteMethod};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::type_name;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 
-use super::change::RrsetTarget;
-use super::items::DynamicRrsetItem;
-use super::{EditAction, VersionCondition, input};
 use crate::Console;
+use crate::editor::change::RrsetTarget;
+use crate::editor::edit::{EditAction, VersionCondition};
+use crate::editor::input;
+use crate::editor::input::{parse_body, path_segment};
+use crate::editor::items::DynamicRrsetItem;
 use crate::text::display_name;
 
 /// The body of a PUT request. Other fields are ignored, so that a client can send back the result
@@ -88,16 +88,6 @@ impl Console {
     }
 }
 
-/// Returns the decoded segment of the request's path that is `index` places before the last one.
-pub fn path_segment(
-    request: &AdminRequest,
-    index: usize,
-    parameter: &str,
-) -> Result<String, UrlParameterError> {
-    let segment = request.path.rsplit('/').nth(index).and_then(unescaped);
-    segment.ok_or_else(|| UrlParameterError::predicate(parameter, "cannot be read"))
-}
-
 fn requested(request: &AdminRequest) -> Result<(Name, Rtype), UrlParameterError> {
     expect_none(&request.query)?;
     let name = path_segment(request, 1, "name")?;
@@ -124,16 +114,6 @@ fn modification(rtype: Rtype, body: &str) -> Result<EditAction, UrlParameterErro
         ttl: input::ttl(body.ttl)?,
         add: input::values("add", rtype, &body.add)?,
         remove: input::values("remove", rtype, &body.remove)?,
-    })
-}
-
-/// Parses a JSON body. The message of an error shows `example`.
-pub fn parse_body<T: DeserializeOwned>(body: &str, example: &str) -> Result<T, UrlParameterError> {
-    serde_json::from_str(body).map_err(|error| {
-        let error = error.to_string();
-        invalid(&format!(
-            "the body is not JSON such as {example}: {error:.200}"
-        ))
     })
 }
 

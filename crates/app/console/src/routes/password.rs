@@ -1,19 +1,17 @@
 //! The form that sets the first password with the code from the log, or changes the password.
 
-use askama::Template;
 use portolan_admin::error::{RequestError, UrlParameterError, failure};
 use portolan_admin::fields::read_or_default;
 use portolan_admin::{AdminRequest, AdminResponse, ChangeAuthor, TokenRejection};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::login::{NOT_LOGGED_IN, describe_rejection, redirect};
+use super::login::{describe_rejection, redirect};
 use crate::Console;
 use crate::accounts::password;
 use crate::accounts::password::PasswordChange;
+use crate::console::guard::NOT_LOGGED_IN;
 use crate::page::notice::Notice;
-use crate::page::render;
-use crate::page::view::PageLayout;
 use crate::reports::confirm::ChangedSetting;
 use crate::text::capitalize;
 
@@ -28,17 +26,6 @@ struct PasswordForm {
     current: String,
     password: String,
     repeated: String,
-}
-
-#[derive(Template)]
-#[template(path = "password.html")]
-struct PasswordPage<'a> {
-    frame: PageLayout,
-    /// The kind of secret that the form asks for again: `password` or `token`.
-    secret: &'a str,
-    next: &'a str,
-    /// The reason why the last request failed; empty if none did.
-    notice: &'a str,
 }
 
 impl Console {
@@ -61,15 +48,6 @@ impl Console {
         let (password, author) = (read_password(&request.body)?, author.to_string());
         let stored = self.store_password(password, &author, request, false);
         Ok(stored.await?.1)
-    }
-
-    /// Returns whether the code from the log can set the first password now.
-    pub(crate) async fn accepts_setup_code(&self) -> bool {
-        let (access, settings) = (&self.access, &self.view.settings);
-        let is_shared = *settings.opened().borrow();
-        // A member that does not share the settings cannot know whether the others have a password.
-        let is_alone = access.has_private_pages() && self.view.clusters.members().is_empty();
-        (is_shared || is_alone) && password::is_missing(settings).await
     }
 
     /// Stores a password, and adds to the report what the other members say.
@@ -113,29 +91,6 @@ impl Console {
             false => self.login_form(&request, &form.next, &notice).await,
         };
         AdminResponse::ErrorPage { status, html }
-    }
-
-    /// Renders the form. For a visitor, it also repeats the code at the end of the log.
-    pub(super) async fn password_form(
-        &self,
-        request: &AdminRequest,
-        next: &str,
-        notice: &str,
-    ) -> String {
-        let settings = &self.view.settings;
-        if request.identity.author().is_none() {
-            self.access.log_setup_code(settings).await;
-        }
-        let title = match password::is_set(settings) {
-            true => "Change the password",
-            false => "Set a password",
-        };
-        render(&PasswordPage {
-            frame: self.page_layout(request).with_title(title),
-            secret: self.secret_kind(),
-            next,
-            notice,
-        })
     }
 
     async fn may_use_password_form(&self, request: &AdminRequest) -> bool {

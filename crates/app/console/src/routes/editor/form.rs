@@ -6,19 +6,12 @@ use portolan_admin::fields::read_or_default;
 use portolan_admin::url::link;
 use serde::Deserialize;
 
-use super::items::value_id;
 use super::shorthand::obvious_domain;
+use crate::editor::items::value_id;
 use crate::page::login::PageRights;
 use crate::page::render;
+use crate::page::view::RecordControls;
 use crate::{Console, RecordItem};
-
-/// The HTML that makes the list of records editable.
-pub(crate) struct RecordControls {
-    /// The form above the list.
-    pub(crate) form: String,
-    /// The content of the last cell of each row.
-    pub(crate) cells: Vec<String>,
-}
 
 /// The controls that the list of records has if the server has a dynamic zone or custom records.
 #[derive(Template)]

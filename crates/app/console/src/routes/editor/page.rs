@@ -7,13 +7,15 @@ use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_proto::Rtype;
 use portolan_zone::{type_name, value_text};
 
-use super::change::RrsetTarget;
 use super::form::{RecordForm, RecordFormAction};
-use super::items::{describe_change, exact_value, value_id, value_texts};
 use super::shorthand::obvious_domain;
-use super::{DynamicRrset, EditAction, VersionCondition, input};
 use crate::Console;
 use crate::active::ActiveConfigSnapshot;
+use crate::editor::change::RrsetTarget;
+use crate::editor::edit::{EditAction, VersionCondition};
+use crate::editor::input;
+use crate::editor::items::{describe_change, exact_value, value_id, value_texts};
+use crate::editor::rrset::DynamicRrset;
 use crate::page::login::PageRights;
 use crate::page::notice::{Notice, UndoForm};
 use crate::page::render;

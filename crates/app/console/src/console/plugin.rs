@@ -14,7 +14,7 @@ use crate::clients::devices::{ActivityPlugin, Device};
 use crate::editor::zone::EditableZones;
 use crate::explain::plugin::ExplainPlugin;
 use crate::items::QueryExplanation;
-use crate::page::view::PageLayout;
+use crate::page::view::{OverviewLead, OverviewSection, PageLayout, PageLink};
 use crate::records::PluginRecords;
 use crate::reports::report::BlockingPlugin;
 use crate::status::StatusPlugin;
@@ -158,25 +158,6 @@ pub struct PluginEvents<'a> {
     pub subscribe: BoxFuture<'a, Result<BoxFuture<'static, ()>, RequestError>>,
 }
 
-/// A link in the header of all pages.
-#[derive(Clone, Copy, Debug)]
-pub struct PageLink {
-    /// The path of the page, without the leading slash.
-    pub page: &'static str,
-    /// The text of the link.
-    pub label: &'static str,
-    /// The icon for phones, as the data of an SVG path in a square of 24 units.
-    pub icon: &'static str,
-}
-
-/// The part of the overview that shows past queries.
-pub struct OverviewSection {
-    /// The HTML.
-    pub html: String,
-    /// Whether it has a chart, which takes the place of the one of the last ten minutes.
-    pub has_chart: bool,
-}
-
 /// The HTML that plugins add to the page of a client.
 #[derive(Default)]
 pub struct ClientSections {
@@ -186,13 +167,4 @@ pub struct ClientSections {
     pub activity: String,
     /// The client's settings.
     pub settings: String,
-}
-
-/// The start of the overview.
-#[derive(Debug)]
-pub struct OverviewLead {
-    /// The headline, which gives way to that of a problem.
-    pub title: String,
-    /// The HTML below it.
-    pub html: String,
 }

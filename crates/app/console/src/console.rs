@@ -1,0 +1,86 @@
+//! What every page and route is given: the jobs to call, the frame of a page, and the check for a login.
+
+mod frame;
+pub(crate) mod guard;
+pub(crate) mod notices;
+pub(crate) mod plugin;
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use portolan_pool::PoolRegistry;
+use portolan_runtime::Tasks;
+use portolan_wan::WanMonitor;
+
+use self::notices::PendingNotices;
+use self::plugin::PagePlugins;
+use crate::access::ConsoleAccess;
+use crate::backup::create::Backups;
+use crate::clients::devices::DeviceList;
+use crate::editor::zone::RecordStores;
+use crate::explain::Explainer;
+use crate::flush::ActiveCaches;
+use crate::household;
+use crate::records::RecordList;
+use crate::reports::reporter::MemberReporter;
+use crate::status::StatusCollector;
+use crate::view::ServerView;
+
+/// The request handler of the console and the API. Clones share their state.
+#[derive(Clone)]
+pub struct Console(Arc<ConsoleHandles>);
+
+/// Handles to the server components that the console reports on.
+pub struct ConsoleHandles {
+    /// The maker and restorer of backups.
+    pub backups: Backups,
+    /// The stores of the record editor.
+    pub editor: RecordStores,
+    /// The reports between members.
+    pub members: Arc<MemberReporter>,
+    /// The status, the sources and the upstreams.
+    pub status: StatusCollector,
+    /// The explainer of answers.
+    pub explainer: Explainer,
+    /// The list of records.
+    pub records: RecordList,
+    /// The list of devices.
+    pub devices: DeviceList,
+    /// The running server.
+    pub view: Arc<ServerView>,
+    /// The access rules, which include the password.
+    pub access: ConsoleAccess,
+    /// The results of submitted forms, until the next page shows them.
+    pub notices: PendingNotices,
+    /// The parts that plugins add, in the order of their list.
+    pub plugins: PagePlugins,
+    /// The response caches, for flush requests.
+    pub caches: ActiveCaches,
+    /// The running `pool` directives, whose answers follow health checks.
+    pub pools: PoolRegistry,
+    /// The monitor that discovers this host's public IP address.
+    pub wan: WanMonitor,
+    /// The console's background tasks and event streams.
+    pub tasks: Tasks,
+}
+
+impl Console {
+    /// Creates the console, and spawns its tasks.
+    pub fn new(handles: ConsoleHandles) -> Self {
+        let handles = Arc::new(handles);
+        let tasks = &handles.tasks;
+        tasks.spawn(handles.access.accounts.clone().follow());
+        tasks.spawn(household::report_lost_changes(
+            handles.view.settings.clone(),
+        ));
+        Self(handles)
+    }
+}
+
+impl Deref for Console {
+    type Target = ConsoleHandles;
+
+    fn deref(&self) -> &ConsoleHandles {
+        &self.0
+    }
+}
