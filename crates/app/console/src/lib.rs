@@ -43,7 +43,7 @@ pub mod page;
 pub mod parameters;
 pub mod records;
 pub mod reports;
-mod routes;
+pub mod routes;
 pub mod scan;
 pub mod sources;
 pub mod status;

@@ -3,7 +3,7 @@
 mod api;
 mod api_page;
 mod backup;
-mod clients;
+pub mod clients;
 pub(crate) mod dismiss;
 mod editor;
 mod events;
@@ -18,6 +18,10 @@ pub(crate) mod wan;
 use portolan_admin::handler::{asset, get, handler};
 use portolan_admin::{AdminRoute, FALLBACK_PATH, RouteMethod};
 
+use self::api_page::api_page;
+use self::clients::{client_page, clients_page};
+use self::members::members_page;
+use self::pages::{show_explain, show_home, show_records};
 use crate::Console;
 use crate::page::{HEALTHY_ICON, HOME_SCREEN_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
 
@@ -43,28 +47,28 @@ impl Console {
 
     fn page_routes(&self) -> Vec<AdminRoute> {
         let clients = handler(self, async |console, request| {
-            console.clients_page(&request).await
+            clients_page(&console, &request).await
         });
         let client = handler(self, async |console, request| {
-            console.client_page(&request).await
+            client_page(&console, &request).await
         });
         vec![
             get("/", self, async |console, request| {
-                console.home_page(&request).await
+                show_home(&console, &request).await
             }),
             get("/explain", self, async |console, request| {
-                console.explain_page(&request).await
+                show_explain(&console, &request).await
             }),
             get("/records", self, async |console, request| {
-                console.records_page(&request).await
+                show_records(&console, &request).await
             }),
             self.authorized_route(RouteMethod::Get, "/clients", clients),
             self.authorized_route(RouteMethod::Get, "/client", client),
             get("/cluster", self, async |console, request| {
-                console.members_page(&request).await
+                members_page(&console, &request).await
             }),
             get("/api", self, async |console, request| {
-                console.api_page(&request)
+                api_page(&console, &request)
             }),
             get(FALLBACK_PATH, self, async |console, request| {
                 console.page_layout(&request).not_found("page")

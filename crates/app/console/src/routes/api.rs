@@ -10,6 +10,7 @@ use portolan_admin::{
 use portolan_forward::UpstreamStatus;
 use portolan_table::NameCounts;
 
+use super::operations::all_operations;
 use super::wan;
 use crate::Console;
 use crate::clients::ClientItem;
@@ -35,7 +36,7 @@ impl Console {
         });
         vec![
             get("/api/v1/openapi.json", self, async |console, _| {
-                AdminResponse::Json(openapi_document(&console.all_operations()).to_string())
+                AdminResponse::Json(openapi_document(&all_operations(&console)).to_string())
             }),
             get("/api/v1/status", self, async |console, request| {
                 respond(match expect_none(&request.query) {
@@ -51,7 +52,7 @@ impl Console {
                 console.tagged_records(&request).await
             }),
             get("/api/v1/changes", self, async |console, request| {
-                respond(console.changes(&request.query))
+                respond(console.list_changes(&request.query))
             }),
             get("/api/v1/members", self, async |console, request| {
                 let members = console.view.clusters.members();
@@ -72,7 +73,7 @@ impl Console {
                 }))
             }),
             get("/api/v1/pools", self, async |console, request| {
-                respond(console.pools(&request.query))
+                respond(console.list_pools(&request.query))
             }),
             get("/api/v1/wan", self, async |console, request| {
                 respond(expect_none(&request.query).map(|()| wan::document(&console.wan)))
@@ -205,7 +206,7 @@ impl Console {
     }
 
     /// Returns the requested page of recently added and removed names, newest first.
-    fn changes(&self, query: &str) -> Result<ListPage<NameChangeItem>, UrlParameterError> {
+    fn list_changes(&self, query: &str) -> Result<ListPage<NameChangeItem>, UrlParameterError> {
         let changes = self.view.builder.change_log().last(usize::MAX);
         let ListPage { items, total, next } =
             paginated(query, changes, |entry| entry.id.to_string())?;
@@ -218,7 +219,7 @@ impl Console {
     }
 
     /// Returns the requested page of pools.
-    fn pools(&self, query: &str) -> Result<ListPage<AddressPoolItem>, UrlParameterError> {
+    fn list_pools(&self, query: &str) -> Result<ListPage<AddressPoolItem>, UrlParameterError> {
         // Pools in different blocks may share a name, so the cursor is the index.
         let all = pool_items(&self.pools, &self.view.active_config.load())
             .enumerate()

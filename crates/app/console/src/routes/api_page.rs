@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use askama::Template;
 use portolan_admin::{AdminRequest, AdminResponse};
 
+use super::operations::all_operations;
 use crate::Console;
 use crate::openapi::Operation;
 use crate::page::render;
@@ -18,25 +19,23 @@ struct ApiPage {
     topics: BTreeMap<&'static str, Vec<Operation>>,
 }
 
-impl Console {
-    pub(crate) fn api_page(&self, request: &AdminRequest) -> AdminResponse {
-        let operations = self.all_operations();
-        let all = Vec::from_iter(operations.iter().map(Operation::topic));
-        let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for operation in operations {
-            let is_alone = all
-                .iter()
-                .filter(|topic| **topic == operation.topic())
-                .count()
-                == 1;
-            topics
-                .entry(if is_alone { "" } else { operation.topic() })
-                .or_default()
-                .push(operation);
-        }
-        let frame = self.page_layout(request).with_title("API");
-        AdminResponse::Page(render(&ApiPage { frame, topics }))
+pub(crate) fn api_page(console: &Console, request: &AdminRequest) -> AdminResponse {
+    let operations = all_operations(console);
+    let all = Vec::from_iter(operations.iter().map(Operation::topic));
+    let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for operation in operations {
+        let is_alone = all
+            .iter()
+            .filter(|topic| **topic == operation.topic())
+            .count()
+            == 1;
+        topics
+            .entry(if is_alone { "" } else { operation.topic() })
+            .or_default()
+            .push(operation);
     }
+    let frame = console.page_layout(request).with_title("API");
+    AdminResponse::Page(render(&ApiPage { frame, topics }))
 }
 
 impl Operation {

@@ -76,108 +76,105 @@ struct ClientPage<'a> {
     sections: ClientSections,
 }
 
-impl Console {
-    /// Renders the list of clients for an authorized viewer.
-    pub async fn clients_page(&self, request: &AdminRequest) -> AdminResponse {
-        let (order, params) = match read_parameters(&request.query) {
-            Ok(both) => both,
-            Err(error) => return self.error_page(request, error.into()),
-        };
-        // The longer period is counted first, so that a query in between does not look like an old one.
-        let (known, report) = tokio::join!(
-            biased;
-            self.devices.client_activity(KNOWN_HOURS),
-            self.devices.client_activity(RECENT_HOURS),
-        );
-        let (has_counts, report) = (report.is_some(), report.unwrap_or_default());
-        let directory = &self.view.clients;
-        let mut devices = self
-            .devices
-            .with_labels(Device::all(directory, &report.clients));
-        let known = Device::all(directory, &known.unwrap_or_default().clients);
-        let new = new_devices(&devices, &known);
-        let viewer = request.client.filter(|_| !request.is_proxied);
-        let viewer = viewer.map(|address| durable_client(&directory.by_address(address)));
-        devices.retain(|device| device.contains(&params.text));
-        order.sort(&mut devices);
-        let Some(list) = ListPage::paginate(devices, &params.page, |device| device.key.clone())
-        else {
-            return self.error_page(request, stale_cursor().into());
-        };
-        let noun = if params.text.is_empty() {
-            "client"
-        } else {
-            "matching client"
-        };
-        let frame = self
-            .page_layout(request)
-            .with_title(&count(list.total, noun));
-        let plugins = || self.plugins.clients.iter();
-        let rows = Vec::from_iter(list.items.into_iter().map(|device| DeviceRow {
-            group: plugins().find_map(|plugin| plugin.client_group(&device.identity)),
-            is_new: new.contains(&device.key),
-            is_viewer: viewer.as_ref() == Some(&device.key),
-            device,
-        }));
-        AdminResponse::Page(render(&ClientsPage {
-            question: &params.text,
-            is_recorded: self.view.clients.is_maintained(),
-            has_counts,
-            has_groups: rows.iter().any(|row| row.group.is_some()),
-            notes: report.notes,
-            sections: plugins()
-                .filter_map(|plugin| plugin.clients_section(&frame))
-                .collect(),
-            order,
-            rows,
-            next: list.next.map(|next| order.link(&params.text, &next)),
-            frame,
-        }))
-    }
+/// Renders the list of clients for an authorized viewer.
+pub async fn clients_page(console: &Console, request: &AdminRequest) -> AdminResponse {
+    let (order, params) = match read_parameters(&request.query) {
+        Ok(both) => both,
+        Err(error) => return console.error_page(request, error.into()),
+    };
+    // The longer period is counted first, so that a query in between does not look like an old one.
+    let (known, report) = tokio::join!(
+        biased;
+        console.devices.client_activity(KNOWN_HOURS),
+        console.devices.client_activity(RECENT_HOURS),
+    );
+    let (has_counts, report) = (report.is_some(), report.unwrap_or_default());
+    let directory = &console.view.clients;
+    let mut devices = console
+        .devices
+        .with_labels(Device::all(directory, &report.clients));
+    let known = Device::all(directory, &known.unwrap_or_default().clients);
+    let new = new_devices(&devices, &known);
+    let viewer = request.client.filter(|_| !request.is_proxied);
+    let viewer = viewer.map(|address| durable_client(&directory.by_address(address)));
+    devices.retain(|device| device.contains(&params.text));
+    order.sort(&mut devices);
+    let Some(list) = ListPage::paginate(devices, &params.page, |device| device.key.clone()) else {
+        return console.error_page(request, stale_cursor().into());
+    };
+    let noun = if params.text.is_empty() {
+        "client"
+    } else {
+        "matching client"
+    };
+    let frame = console
+        .page_layout(request)
+        .with_title(&count(list.total, noun));
+    let plugins = || console.plugins.clients.iter();
+    let rows = Vec::from_iter(list.items.into_iter().map(|device| DeviceRow {
+        group: plugins().find_map(|plugin| plugin.client_group(&device.identity)),
+        is_new: new.contains(&device.key),
+        is_viewer: viewer.as_ref() == Some(&device.key),
+        device,
+    }));
+    AdminResponse::Page(render(&ClientsPage {
+        question: &params.text,
+        is_recorded: console.view.clients.is_maintained(),
+        has_counts,
+        has_groups: rows.iter().any(|row| row.group.is_some()),
+        notes: report.notes,
+        sections: plugins()
+            .filter_map(|plugin| plugin.clients_section(&frame))
+            .collect(),
+        order,
+        rows,
+        next: list.next.map(|next| order.link(&params.text, &next)),
+        frame,
+    }))
+}
 
-    /// Renders the page of the client in the parameter `client` for an authorized viewer.
-    pub async fn client_page(&self, request: &AdminRequest) -> AdminResponse {
-        let frame = self.page_layout(request).below("clients");
-        let word = frame.parameter("client");
-        let report = self.devices.client_activity(RECENT_HOURS).await;
-        let (has_counts, report) = (report.is_some(), report.unwrap_or_default());
-        let mut devices = Device::all(&self.view.clients, &report.clients);
-        let is_recent = Device::find(&devices, &word).is_some();
-        if !is_recent {
-            let earlier = self
-                .devices
-                .client_activity(usize::MAX)
-                .await
-                .unwrap_or_default();
-            devices = Device::active(&self.view.clients, &earlier.clients);
-        }
-        let devices = self.devices.with_labels(devices);
-        let Some(device) = Device::find(&devices, &word) else {
-            let notice = (!report.notes.is_empty()).then(|| Notice {
-                text: report.notes.join(" "),
-                is_problem: true,
-                undo: None,
-            });
-            return PageLayout {
-                notice: frame.notice.or(notice),
-                ..frame
-            }
-            .not_found("client");
-        };
-        let mut sections = ClientSections::default();
-        for plugin in &self.plugins.clients {
-            plugin
-                .client_sections(self, &frame, device, &mut sections)
-                .await;
-        }
-        AdminResponse::Page(render(&ClientPage {
-            frame: frame.with_title(&device.label()),
-            device,
-            has_counts: has_counts && is_recent,
-            notes: report.notes,
-            sections,
-        }))
+/// Renders the page of the client in the parameter `client` for an authorized viewer.
+pub async fn client_page(console: &Console, request: &AdminRequest) -> AdminResponse {
+    let frame = console.page_layout(request).below("clients");
+    let word = frame.parameter("client");
+    let report = console.devices.client_activity(RECENT_HOURS).await;
+    let (has_counts, report) = (report.is_some(), report.unwrap_or_default());
+    let mut devices = Device::all(&console.view.clients, &report.clients);
+    let is_recent = Device::find(&devices, &word).is_some();
+    if !is_recent {
+        let earlier = console
+            .devices
+            .client_activity(usize::MAX)
+            .await
+            .unwrap_or_default();
+        devices = Device::active(&console.view.clients, &earlier.clients);
     }
+    let devices = console.devices.with_labels(devices);
+    let Some(device) = Device::find(&devices, &word) else {
+        let notice = (!report.notes.is_empty()).then(|| Notice {
+            text: report.notes.join(" "),
+            is_problem: true,
+            undo: None,
+        });
+        return PageLayout {
+            notice: frame.notice.or(notice),
+            ..frame
+        }
+        .not_found("client");
+    };
+    let mut sections = ClientSections::default();
+    for plugin in &console.plugins.clients {
+        plugin
+            .client_sections(console, &frame, device, &mut sections)
+            .await;
+    }
+    AdminResponse::Page(render(&ClientPage {
+        frame: frame.with_title(&device.label()),
+        device,
+        has_counts: has_counts && is_recent,
+        notes: report.notes,
+        sections,
+    }))
 }
 
 impl ClientsPage<'_> {

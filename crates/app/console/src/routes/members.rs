@@ -47,90 +47,88 @@ pub fn announce_version(requests: &MemberRequests, version: &'static str) {
     requests.register(VERSION_TOPIC, move |_| ready(Ok(version.into())));
 }
 
-impl Console {
-    pub(crate) async fn members_page(&self, request: &AdminRequest) -> AdminResponse {
-        let _turn = TURN.lock().await;
-        let versions = self
-            .members
-            .requests
-            .send(VERSION_TOPIC, &[], MEMBER_REPLY_TIMEOUT)
-            .await;
-        let (problems, _) = self
-            .members
-            .all_problems(request.identity.author().is_some());
-        let all = self.view.clusters.members();
-        // After a crash, the former process of a host stays in the list for a while.
-        let is_replaced = |member: &MemberStatus| {
-            !member.held
-                && member.state == "failed"
-                && all
-                    .iter()
-                    .any(|other| other.state == "alive" && other.address == member.address)
-        };
-        let mut rows = Vec::from_iter(
-            all.iter()
-                .filter(|member| !is_replaced(member))
-                .cloned()
-                .map(|member| MemberLine {
-                    fault: fault(&member, &problems),
-                    is_reporting: member.state == "self"
-                        || self.members.reports.is_reporting(&member.id),
-                    problems: count_problems(&member, &problems),
-                    version: match &*member.state {
-                        "self" => self.status.version.to_owned(),
-                        _ => version_of(&member, &versions),
-                    },
-                    name: member.name.clone(),
-                    member: Some(member),
-                }),
-        );
-        for MemberFailure { member, .. } in versions.failures {
-            if rows.iter().all(|row| row.name != member.name) {
-                rows.push(MemberLine {
-                    name: member.name,
-                    member: None,
-                    fault: Some("stopped or unreachable"),
-                    is_reporting: false,
-                    problems: 0,
-                    version: "unknown".to_owned(),
-                });
-            }
+pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> AdminResponse {
+    let _turn = TURN.lock().await;
+    let versions = console
+        .members
+        .requests
+        .send(VERSION_TOPIC, &[], MEMBER_REPLY_TIMEOUT)
+        .await;
+    let (problems, _) = console
+        .members
+        .all_problems(request.identity.author().is_some());
+    let all = console.view.clusters.members();
+    // After a crash, the former process of a host stays in the list for a while.
+    let is_replaced = |member: &MemberStatus| {
+        !member.held
+            && member.state == "failed"
+            && all
+                .iter()
+                .any(|other| other.state == "alive" && other.address == member.address)
+    };
+    let mut rows = Vec::from_iter(
+        all.iter()
+            .filter(|member| !is_replaced(member))
+            .cloned()
+            .map(|member| MemberLine {
+                fault: fault(&member, &problems),
+                is_reporting: member.state == "self"
+                    || console.members.reports.is_reporting(&member.id),
+                problems: count_problems(&member, &problems),
+                version: match &*member.state {
+                    "self" => console.status.version.to_owned(),
+                    _ => version_of(&member, &versions),
+                },
+                name: member.name.clone(),
+                member: Some(member),
+            }),
+    );
+    for MemberFailure { member, .. } in versions.failures {
+        if rows.iter().all(|row| row.name != member.name) {
+            rows.push(MemberLine {
+                name: member.name,
+                member: None,
+                fault: Some("stopped or unreachable"),
+                is_reporting: false,
+                problems: 0,
+                version: "unknown".to_owned(),
+            });
         }
-        let troubled = rows.iter().filter(|row| row.problems > 0).count();
-        let host = self.view.host();
-        let title = match (
-            rows.len(),
-            rows.iter().filter(|row| row.fault.is_some()).count(),
-        ) {
-            (0 | 1, _) => "This host is on its own".to_owned(),
-            (_, 0) if troubled == 1 => "1 member has problems".to_owned(),
-            (_, 0) if troubled > 1 => format!("{troubled} members have problems"),
-            (members, 0) => format!("{members} members are in sync"),
-            (_, faulty) => format!("{} out of sync", count(faulty, "member")),
-        };
-        AdminResponse::Page(render(&MembersPage {
-            frame: self.page_layout(request).with_title(&title),
-            version: self.status.version,
-            problems: match rows.is_empty() {
-                true => Vec::new(),
-                false => ServerProblemItem::abridged(
-                    problems
-                        .into_iter()
-                        // The text already names the other members that have it too.
-                        .map(|problem| {
-                            ServerProblemItem {
-                                members: Vec::new(),
-                                ..problem
-                            }
-                            .with_host(&host)
-                        })
-                        .collect(),
-                ),
-            },
-            rows,
-            not_reporting: self.members.reports.not_reporting(),
-        }))
     }
+    let troubled = rows.iter().filter(|row| row.problems > 0).count();
+    let host = console.view.host();
+    let title = match (
+        rows.len(),
+        rows.iter().filter(|row| row.fault.is_some()).count(),
+    ) {
+        (0 | 1, _) => "This host is on its own".to_owned(),
+        (_, 0) if troubled == 1 => "1 member has problems".to_owned(),
+        (_, 0) if troubled > 1 => format!("{troubled} members have problems"),
+        (members, 0) => format!("{members} members are in sync"),
+        (_, faulty) => format!("{} out of sync", count(faulty, "member")),
+    };
+    AdminResponse::Page(render(&MembersPage {
+        frame: console.page_layout(request).with_title(&title),
+        version: console.status.version,
+        problems: match rows.is_empty() {
+            true => Vec::new(),
+            false => ServerProblemItem::abridged(
+                problems
+                    .into_iter()
+                    // The text already names the other members that have it too.
+                    .map(|problem| {
+                        ServerProblemItem {
+                            members: Vec::new(),
+                            ..problem
+                        }
+                        .with_host(&host)
+                    })
+                    .collect(),
+            ),
+        },
+        rows,
+        not_reporting: console.members.reports.not_reporting(),
+    }))
 }
 
 fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'static str> {

@@ -79,17 +79,15 @@ fn built_in() -> Vec<Operation> {
     ]
 }
 
-impl Console {
-    pub(super) fn all_operations(&self) -> Vec<Operation> {
-        let of_plugins = self
-            .plugins
-            .routes
-            .iter()
-            .flat_map(|plugin| plugin.operations());
-        built_in()
-            .into_iter()
-            .chain(super::editor::operations::operations())
-            .chain(of_plugins)
-            .collect()
-    }
+pub(super) fn all_operations(console: &Console) -> Vec<Operation> {
+    let of_plugins = console
+        .plugins
+        .routes
+        .iter()
+        .flat_map(|plugin| plugin.operations());
+    built_in()
+        .into_iter()
+        .chain(super::editor::operations::operations())
+        .chain(of_plugins)
+        .collect()
 }

@@ -31,227 +31,225 @@ const MAX_MARKERS: usize = 64;
 /// The maximum number of files and zones listed individually on the home page.
 const MAX_SOURCE_LINES: usize = 12;
 
-impl Console {
-    pub(crate) async fn home_page(&self, request: &AdminRequest) -> AdminResponse {
-        let (status, name_counts, upstreams) = self.status_with_details(Some(request)).await;
-        let frame = self.page_layout(request);
-        let changes = self
+pub(crate) async fn show_home(console: &Console, request: &AdminRequest) -> AdminResponse {
+    let (status, name_counts, upstreams) = console.status_with_details(Some(request)).await;
+    let frame = console.page_layout(request);
+    let changes = console
+        .view
+        .builder
+        .change_log()
+        .last_matching(MAX_MARKERS, is_forward_name);
+    let mut home = HomePageData {
+        lead: console
+            .plugins
+            .overview
+            .iter()
+            .find_map(|it| it.overview_lead(&frame)),
+        label: console.view.active_config.load().label(),
+        samples: console.status.traffic.samples(),
+        sources: source_lines(console, &status, &name_counts),
+        names_by_source: name_counts.origins.values().sum(),
+        has_zones: console
             .view
-            .builder
-            .change_log()
-            .last_matching(MAX_MARKERS, is_forward_name);
-        let mut home = HomePageData {
-            lead: self
-                .plugins
-                .overview
-                .iter()
-                .find_map(|it| it.overview_lead(&frame)),
-            label: self.view.active_config.load().label(),
-            samples: self.status.traffic.samples(),
-            sources: self.source_lines(&status, &name_counts),
-            names_by_source: name_counts.origins.values().sum(),
-            has_zones: self
-                .view
-                .active_config
-                .load()
-                .blocks
-                .iter()
-                .any(|it| !it.zones.all().is_empty()),
-            upstreams: upstreams.iter().map(upstream_line).collect(),
-            sections: self
-                .plugins
-                .overview
-                .iter()
-                .filter_map(|it| it.home_section(&status))
-                .collect(),
-            ..HomePageData::default()
-        };
-        for plugin in &self.plugins.overview {
-            home.history = home.history.or(plugin.overview(self, &frame).await);
-        }
-        for entry in &changes {
-            let name = display_name(&entry.change.name);
-            home.markers.push(ChartMarker {
-                at: 1.0 - elapsed_since(entry.time).as_secs_f64() / CHART_SPAN.as_secs_f64(),
-                label: name.split('.').next().unwrap_or_default().to_owned(),
-                is_added: entry.change.is_added,
-            });
-        }
-        home.changes = self.change_lines(&changes, &status.host);
-        AdminResponse::Page(home_page(frame, &status, &home))
+            .active_config
+            .load()
+            .blocks
+            .iter()
+            .any(|it| !it.zones.all().is_empty()),
+        upstreams: upstreams.iter().map(upstream_line).collect(),
+        sections: console
+            .plugins
+            .overview
+            .iter()
+            .filter_map(|it| it.home_section(&status))
+            .collect(),
+        ..HomePageData::default()
+    };
+    for plugin in &console.plugins.overview {
+        home.history = home.history.or(plugin.overview(console, &frame).await);
     }
-
-    /// Describes the first of `changes`.
-    fn change_lines(&self, changes: &[ChangeLogEntry], host: &str) -> Vec<NameChangeLine> {
-        let lines =
-            changes
-                .iter()
-                .take(MAX_CHANGES)
-                .map(|ChangeLogEntry { change, time, .. }| {
-                    // The page lists changes by host, so this host is shown by name too.
-                    let owner = RecordProvenance {
-                        here: false,
-                        ..owner(&change.source, host)
-                    };
-                    let who = match change.is_added {
-                        true => owner.phrase(),
-                        false if is_member_unreachable(&self.view, &change.source) => {
-                            format!("{} is unreachable", owner.host)
-                        }
-                        false if owner.kind == "container" => "container stopped".to_owned(),
-                        false => "removed".to_owned(),
-                    };
-                    NameChangeLine::new(
-                        &display_name(&change.name),
-                        change.is_added,
-                        who,
-                        age(elapsed_since(*time)),
-                    )
-                });
-        lines.collect()
+    for entry in &changes {
+        let name = display_name(&entry.change.name);
+        home.markers.push(ChartMarker {
+            at: 1.0 - elapsed_since(entry.time).as_secs_f64() / CHART_SPAN.as_secs_f64(),
+            label: name.split('.').next().unwrap_or_default().to_owned(),
+            is_added: entry.change.is_added,
+        });
     }
+    home.changes = change_lines(console, &changes, &status.host);
+    AdminResponse::Page(home_page(frame, &status, &home))
+}
 
-    /// Renders the explanation page, or a "bad request" response if the parameters are invalid.
-    pub(crate) async fn explain_page(&self, request: &AdminRequest) -> AdminResponse {
-        let names_client = parameters::explain_params(&request.query)
-            .is_ok_and(|params| matches!(params.client, Some(ExplainClientParam::Name(_))));
-        if names_client && request.identity.author().is_none() {
-            return self.require_login("/explain", request).await;
-        }
-        match self.explanation(request).await {
-            Ok(explanation) => {
-                let plugins = self.plugins.controls.iter();
-                let actions: Vec<_> = plugins
-                    .filter_map(|it| it.explain_actions(&explanation, request))
-                    .collect();
-                let frame = self.page_layout(request);
-                let clients =
-                    match frame.rights.is_authorized() && self.view.clients.is_maintained() {
-                        true => {
-                            self.devices
-                                .client_choices(&frame.parameter("client"), Device::name_or_address)
-                                .await
-                        }
-                        false => Vec::new(),
-                    };
-                AdminResponse::Page(explain_page(
-                    frame,
-                    &explanation,
-                    &request.query,
-                    &actions,
-                    &clients,
-                ))
-            }
-            Err(error) => self.error_page(request, error.into()),
-        }
-    }
-
-    /// Renders the page that lists records.
-    pub(crate) async fn records_page(&self, request: &AdminRequest) -> AdminResponse {
-        let mut filter = match parameters::record_filter(&request.query) {
-            Ok(filter) => filter,
-            Err(error) => return self.error_page(request, error.into()),
-        };
-        // Reverse records are listed only on request, because they may outnumber the forward names.
-        filter.is_forward_only = filter.text.is_none() && filter.rtype.is_none();
-        let text = filter.text.clone().unwrap_or_default();
-        let rtype = filter.rtype.clone().unwrap_or_default();
-        let list = self.records.page(filter).await;
-        let controls = RecordEditor::new(self, request).map(|editor| editor.controls(&list.items));
-        let mut changes = self
-            .view
-            .builder
-            .change_log()
-            .last_matching(usize::MAX, is_forward_name);
-        changes.retain(|entry| {
-            matches!(
-                entry.change.source,
-                RecordSource::Custom | RecordSource::Dynamic(_)
+/// Describes the first of `changes`.
+fn change_lines(console: &Console, changes: &[ChangeLogEntry], host: &str) -> Vec<NameChangeLine> {
+    let lines = changes
+        .iter()
+        .take(MAX_CHANGES)
+        .map(|ChangeLogEntry { change, time, .. }| {
+            // The page lists changes by host, so this host is shown by name too.
+            let owner = RecordProvenance {
+                here: false,
+                ..owner(&change.source, host)
+            };
+            let who = match change.is_added {
+                true => owner.phrase(),
+                false if is_member_unreachable(&console.view, &change.source) => {
+                    format!("{} is unreachable", owner.host)
+                }
+                false if owner.kind == "container" => "container stopped".to_owned(),
+                false => "removed".to_owned(),
+            };
+            NameChangeLine::new(
+                &display_name(&change.name),
+                change.is_added,
+                who,
+                age(elapsed_since(*time)),
             )
         });
-        let frame = self.page_layout(request);
-        let changes = self.change_lines(&changes, &frame.host);
-        let page = records_page(frame, &list, &text, &rtype, controls, &changes);
-        AdminResponse::Page(page)
-    }
+    lines.collect()
+}
 
-    /// Returns a label and a summary for each source of names: this host first, then other members,
-    /// then files and zones.
-    fn source_lines(
-        &self,
-        status: &ServerStatus,
-        name_counts: &NameCounts,
-    ) -> Vec<(String, String)> {
-        let mut here = 0;
-        let mut elsewhere: BTreeMap<&str, usize> = BTreeMap::new();
-        let mut others = Vec::new();
-        for (origin, names) in &name_counts.origins {
-            let mut add = |label: &str| others.push((label.to_owned(), count(*names, "name")));
-            match origin {
-                RecordSourceGroup::Engine(_) => here += names,
-                RecordSourceGroup::Member(id) => *elsewhere.entry(id).or_default() += names,
-                RecordSourceGroup::HostsFile(path) => add(&format!("File {path}")),
-                RecordSourceGroup::TraefikFile(path) => add(&format!(
-                    "Traefik file {}",
-                    path.rsplit('/').next().unwrap_or(path)
-                )),
-                RecordSourceGroup::Kubernetes(cluster) => add(&format!("Kubernetes ({cluster})")),
-                RecordSourceGroup::Inline => add("Configuration"),
-                RecordSourceGroup::Custom => add("Custom records"),
-            }
-        }
-        others.sort_unstable();
-        let layout = self.view.active_config.load();
-        others.extend(zones::all(&layout).iter().map(|zone| {
-            let summary = zone
-                .state
-                .unavailable_reason()
-                .map_or_else(|| count(zone.records, "record"), str::to_owned);
-            (format!("Zone {}", zone.apex), summary)
-        }));
-        let copies = status.etcd.iter();
-        others.extend(copies.map(|it| (format!("etcd {}", it.name), it.brief())));
-        if others.len() > MAX_SOURCE_LINES {
-            let more = others.split_off(MAX_SOURCE_LINES - 1).len();
-            others.push((count(more, "more source"), String::new()));
-        }
-        let mut members: BTreeMap<String, String> = BTreeMap::new();
-        for member in self.view.clusters.members() {
-            let summary = match &*member.state {
-                "self" => continue,
-                _ if member.held => {
-                    let names = elsewhere.get(&*member.id).copied().unwrap_or(0);
-                    format!("down, {} held", count(names, "name"))
-                }
-                "failed" | "silent" => match withdrawn(&self.view, &member.id) {
-                    Some((names, _)) => format!("unreachable, {} removed", count(names, "name")),
-                    None => "unreachable".to_owned(),
-                },
-                _ if member.behind => "out of sync".to_owned(),
-                _ => count(elsewhere.get(&*member.id).copied().unwrap_or(0), "name"),
-            };
-            members.insert(format!("Member {}", member.name), summary);
-        }
-        let unreachable_since = layout
-            .engines()
-            .find_map(|engine| *engine.unreachable_since.borrow());
-        let own = (here > 0).then(|| {
-            let here = count(here, "name");
-            let known = match unreachable_since {
-                Some(time) => format!("{here}, as of {} ago", age(elapsed_since(time))),
-                None => here,
-            };
-            let engines = name_counts
-                .origins
-                .keys()
-                .filter(|it| matches!(it, RecordSourceGroup::Engine(_)));
-            match engines.count() {
-                1 => ("Containers".to_owned(), known),
-                hosts => (format!("Containers on {hosts} hosts"), known),
-            }
-        });
-        own.into_iter().chain(members).chain(others).collect()
+/// Renders the explanation page, or a "bad request" response if the parameters are invalid.
+pub(crate) async fn show_explain(console: &Console, request: &AdminRequest) -> AdminResponse {
+    let names_client = parameters::explain_params(&request.query)
+        .is_ok_and(|params| matches!(params.client, Some(ExplainClientParam::Name(_))));
+    if names_client && request.identity.author().is_none() {
+        return console.require_login("/explain", request).await;
     }
+    match console.explanation(request).await {
+        Ok(explanation) => {
+            let plugins = console.plugins.controls.iter();
+            let actions: Vec<_> = plugins
+                .filter_map(|it| it.explain_actions(&explanation, request))
+                .collect();
+            let frame = console.page_layout(request);
+            let clients = match frame.rights.is_authorized() && console.view.clients.is_maintained()
+            {
+                true => {
+                    console
+                        .devices
+                        .client_choices(&frame.parameter("client"), Device::name_or_address)
+                        .await
+                }
+                false => Vec::new(),
+            };
+            AdminResponse::Page(explain_page(
+                frame,
+                &explanation,
+                &request.query,
+                &actions,
+                &clients,
+            ))
+        }
+        Err(error) => console.error_page(request, error.into()),
+    }
+}
+
+/// Renders the page that lists records.
+pub(crate) async fn show_records(console: &Console, request: &AdminRequest) -> AdminResponse {
+    let mut filter = match parameters::record_filter(&request.query) {
+        Ok(filter) => filter,
+        Err(error) => return console.error_page(request, error.into()),
+    };
+    // Reverse records are listed only on request, because they may outnumber the forward names.
+    filter.is_forward_only = filter.text.is_none() && filter.rtype.is_none();
+    let text = filter.text.clone().unwrap_or_default();
+    let rtype = filter.rtype.clone().unwrap_or_default();
+    let list = console.records.page(filter).await;
+    let controls = RecordEditor::new(console, request).map(|editor| editor.controls(&list.items));
+    let mut changes = console
+        .view
+        .builder
+        .change_log()
+        .last_matching(usize::MAX, is_forward_name);
+    changes.retain(|entry| {
+        matches!(
+            entry.change.source,
+            RecordSource::Custom | RecordSource::Dynamic(_)
+        )
+    });
+    let frame = console.page_layout(request);
+    let changes = change_lines(console, &changes, &frame.host);
+    let page = records_page(frame, &list, &text, &rtype, controls, &changes);
+    AdminResponse::Page(page)
+}
+
+/// Returns a label and a summary for each source of names: this host first, then other members,
+/// then files and zones.
+fn source_lines(
+    console: &Console,
+    status: &ServerStatus,
+    name_counts: &NameCounts,
+) -> Vec<(String, String)> {
+    let mut here = 0;
+    let mut elsewhere: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut others = Vec::new();
+    for (origin, names) in &name_counts.origins {
+        let mut add = |label: &str| others.push((label.to_owned(), count(*names, "name")));
+        match origin {
+            RecordSourceGroup::Engine(_) => here += names,
+            RecordSourceGroup::Member(id) => *elsewhere.entry(id).or_default() += names,
+            RecordSourceGroup::HostsFile(path) => add(&format!("File {path}")),
+            RecordSourceGroup::TraefikFile(path) => add(&format!(
+                "Traefik file {}",
+                path.rsplit('/').next().unwrap_or(path)
+            )),
+            RecordSourceGroup::Kubernetes(cluster) => add(&format!("Kubernetes ({cluster})")),
+            RecordSourceGroup::Inline => add("Configuration"),
+            RecordSourceGroup::Custom => add("Custom records"),
+        }
+    }
+    others.sort_unstable();
+    let layout = console.view.active_config.load();
+    others.extend(zones::all(&layout).iter().map(|zone| {
+        let summary = zone
+            .state
+            .unavailable_reason()
+            .map_or_else(|| count(zone.records, "record"), str::to_owned);
+        (format!("Zone {}", zone.apex), summary)
+    }));
+    let copies = status.etcd.iter();
+    others.extend(copies.map(|it| (format!("etcd {}", it.name), it.brief())));
+    if others.len() > MAX_SOURCE_LINES {
+        let more = others.split_off(MAX_SOURCE_LINES - 1).len();
+        others.push((count(more, "more source"), String::new()));
+    }
+    let mut members: BTreeMap<String, String> = BTreeMap::new();
+    for member in console.view.clusters.members() {
+        let summary = match &*member.state {
+            "self" => continue,
+            _ if member.held => {
+                let names = elsewhere.get(&*member.id).copied().unwrap_or(0);
+                format!("down, {} held", count(names, "name"))
+            }
+            "failed" | "silent" => match withdrawn(&console.view, &member.id) {
+                Some((names, _)) => format!("unreachable, {} removed", count(names, "name")),
+                None => "unreachable".to_owned(),
+            },
+            _ if member.behind => "out of sync".to_owned(),
+            _ => count(elsewhere.get(&*member.id).copied().unwrap_or(0), "name"),
+        };
+        members.insert(format!("Member {}", member.name), summary);
+    }
+    let unreachable_since = layout
+        .engines()
+        .find_map(|engine| *engine.unreachable_since.borrow());
+    let own = (here > 0).then(|| {
+        let here = count(here, "name");
+        let known = match unreachable_since {
+            Some(time) => format!("{here}, as of {} ago", age(elapsed_since(time))),
+            None => here,
+        };
+        let engines = name_counts
+            .origins
+            .keys()
+            .filter(|it| matches!(it, RecordSourceGroup::Engine(_)));
+        match engines.count() {
+            1 => ("Containers".to_owned(), known),
+            hosts => (format!("Containers on {hosts} hosts"), known),
+        }
+    });
+    own.into_iter().chain(members).chain(others).collect()
 }
 
 /// Converts an upstream's state to its line on the home page.

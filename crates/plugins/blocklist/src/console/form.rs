@@ -6,6 +6,7 @@ use portolan_admin::url::{link, local_page};
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_clients::ClientName;
 use portolan_console::page::notice::{Notice, UndoForm};
+use portolan_console::routes::clients::{client_page, clients_page};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use url::Url;
@@ -177,8 +178,8 @@ impl BlockingConsole {
             self.console
                 .leave_notice(request, if has_fields { here } else { "block" }, notice);
         let response = match &*request.path {
-            "/client" => self.console.client_page(&request).await,
-            "/clients" => self.console.clients_page(&request).await,
+            "/client" => client_page(&self.console, &request).await,
+            "/clients" => clients_page(&self.console, &request).await,
             "/group" => self.group_page(&request).await,
             "/lists" => self.catalog_page(&request),
             _ => self.block_page(&request).await,
