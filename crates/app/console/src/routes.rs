@@ -19,9 +19,12 @@ use portolan_admin::handler::{asset, get, handler};
 use portolan_admin::{AdminRoute, FALLBACK_PATH, RouteMethod};
 
 use self::api_page::api_page;
+use self::backup::backup_routes;
 use self::clients::{client_page, clients_page};
+use self::login::login_routes;
 use self::members::members_page;
 use self::pages::{show_explain, show_home, show_records};
+use self::tokens::token_routes;
 use crate::Console;
 use crate::page::{HEALTHY_ICON, HOME_SCREEN_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
 
@@ -31,9 +34,9 @@ impl Console {
         let mut routes = self.page_routes();
         routes.extend(self.api_routes());
         routes.extend([self.flush_route(), self.serving_route()]);
-        routes.extend(self.login_routes());
-        routes.extend(self.token_routes());
-        routes.extend(self.backup_routes());
+        routes.extend(login_routes(self));
+        routes.extend(token_routes(self));
+        routes.extend(backup_routes(self));
         routes.extend(self.household_routes());
         routes.extend(self.editor_routes());
         routes.extend(

@@ -61,75 +61,74 @@ struct BackupPage {
 /// The time for which a previewed file can be confirmed.
 const PREVIEW_LIFETIME: Duration = Duration::from_mins(15);
 
-impl Console {
-    pub(crate) fn backup_routes(&self) -> [AdminRoute; 5] {
-        let state = &BackupConsole {
-            console: self.clone(),
-            pending: Arc::default(),
+pub(crate) fn backup_routes(console: &Console) -> [AdminRoute; 5] {
+    let state = &BackupConsole {
+        console: console.clone(),
+        pending: Arc::default(),
+    };
+    let download = handler(console, async |console, request| {
+        let file = async {
+            expect_none(&request.query)?;
+            download_backup(&console).await
         };
-        let download = handler(self, async |console, request| {
-            let file = async {
-                expect_none(&request.query)?;
-                console.download_backup().await
-            };
-            file.await.unwrap_or_else(RequestError::into_response)
-        });
-        let restore = handler(self, async |console, request| {
-            respond(console.restore_upload(request).await)
-        });
-        let page = handler(state, async |state, request| {
-            if read_or_default::<BackupForm>(&request.query)
-                .download
-                .is_none()
-            {
-                return state.show(&request, Ok(state.page(&request)));
-            }
-            let file = state.console.download_backup().await;
-            file.unwrap_or_else(|error| state.show(&request, Err(error)))
-        });
-        let preview = handler(state, async |state, mut request| {
-            let page = state.preview(&mut request).await;
-            state.show(&request, page)
-        });
-        let confirm = handler(state, async |state, request| {
-            state.show(&request, state.confirm(&request).await)
-        });
-        let upload = |path, handler| {
-            let route = self.authorized_route(RouteMethod::Post, path, handler);
-            AdminRoute {
-                handler: route.handler.with_upload(MAX_FILE_BYTES),
-                named_tokens: NamedTokenAccess::Refused,
-                ..route
-            }
-        };
-        [
-            self.authorized_route(RouteMethod::Get, "/api/v1/backup", download),
-            upload("/api/v1/restore", restore),
-            self.authorized_route(RouteMethod::Get, "/backup", page),
-            upload("/backup", preview),
-            self.authorized_route(RouteMethod::Post, "/restore", confirm)
-                .with_named_tokens(NamedTokenAccess::Refused),
-        ]
-    }
+        file.await.unwrap_or_else(RequestError::into_response)
+    });
+    let restore = handler(console, async |console, request| {
+        respond(restore_upload(&console, request).await)
+    });
+    let page = handler(state, async |state, request| {
+        if read_or_default::<BackupForm>(&request.query)
+            .download
+            .is_none()
+        {
+            return state.show(&request, Ok(state.page(&request)));
+        }
+        let file = download_backup(&state.console).await;
+        file.unwrap_or_else(|error| state.show(&request, Err(error)))
+    });
+    let preview = handler(state, async |state, mut request| {
+        let page = state.preview(&mut request).await;
+        state.show(&request, page)
+    });
+    let confirm = handler(state, async |state, request| {
+        state.show(&request, state.confirm(&request).await)
+    });
+    let upload = |path, handler| {
+        let route = console.authorized_route(RouteMethod::Post, path, handler);
+        AdminRoute {
+            handler: route.handler.with_upload(MAX_FILE_BYTES),
+            named_tokens: NamedTokenAccess::Refused,
+            ..route
+        }
+    };
+    [
+        console.authorized_route(RouteMethod::Get, "/api/v1/backup", download),
+        upload("/api/v1/restore", restore),
+        console.authorized_route(RouteMethod::Get, "/backup", page),
+        upload("/backup", preview),
+        console
+            .authorized_route(RouteMethod::Post, "/restore", confirm)
+            .with_named_tokens(NamedTokenAccess::Refused),
+    ]
+}
 
-    async fn download_backup(&self) -> Result<AdminResponse, RequestError> {
-        let time = format_timestamp(wall_time());
-        let date = time.split('T').next().unwrap_or_default();
-        Ok(AdminResponse::Download {
-            media_type: "application/json",
-            file_name: format!("portolan-{}-{date}.json", self.view.host()),
-            body: self.backups.back_up().await?.into_bytes(),
-        })
-    }
+async fn download_backup(console: &Console) -> Result<AdminResponse, RequestError> {
+    let time = format_timestamp(wall_time());
+    let date = time.split('T').next().unwrap_or_default();
+    Ok(AdminResponse::Download {
+        media_type: "application/json",
+        file_name: format!("portolan-{}-{date}.json", console.view.host()),
+        body: console.backups.back_up().await?.into_bytes(),
+    })
+}
 
-    async fn restore_upload(
-        &self,
-        mut request: AdminRequest,
-    ) -> Result<RestoreReport, RequestError> {
-        let RestoreParameters { dry_run } = Fields::parse_verbatim(&request.query)?.finish()?;
-        let file = self.backups.read_upload(&mut request).await?;
-        self.backups.restore(file, &request, dry_run).await
-    }
+async fn restore_upload(
+    console: &Console,
+    mut request: AdminRequest,
+) -> Result<RestoreReport, RequestError> {
+    let RestoreParameters { dry_run } = Fields::parse_verbatim(&request.query)?.finish()?;
+    let file = console.backups.read_upload(&mut request).await?;
+    console.backups.restore(file, &request, dry_run).await
 }
 
 impl BackupConsole {

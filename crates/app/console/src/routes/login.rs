@@ -7,79 +7,76 @@ use portolan_admin::{
     AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod, TokenRejection,
 };
 
+use super::password::{password_page, set_password, submit_password};
 use crate::Console;
 use crate::console::guard::LoginForm;
 
-impl Console {
-    pub(super) fn login_routes(&self) -> [AdminRoute; 6] {
-        let post = |route| AdminRoute {
-            method: RouteMethod::Post,
-            ..route
-        };
-        let password = handler(self, async |console, request| {
-            respond(console.set_password(&request).await)
-        });
-        [
-            self.authorized_route(RouteMethod::Post, "/api/v1/password", password),
-            get("/login", self, async |console, request| {
-                let next = read_or_default::<LoginForm>(&request.query)
-                    .next
-                    .unwrap_or_default();
-                match request.identity.author() {
-                    Some(_) => redirect(&next, None),
-                    None => AdminResponse::Page(console.login_form(&request, &next, "").await),
-                }
-            }),
-            post(get("/login", self, async |console, request| {
-                console.log_in(request).await
-            })),
-            get("/password", self, async |console, request| {
-                console.password_page(&request).await
-            }),
-            post(get("/password", self, async |console, request| {
-                console.submit_password(request).await
-            })),
-            post(get("/logout", self, async |console, request| {
-                console
-                    .access
-                    .accounts
-                    .end_password_login(&request.identity)
-                    .await;
-                redirect("", Some(request.identity.log_out()))
-            })),
-        ]
-        .map(|route| route.with_named_tokens(NamedTokenAccess::Refused))
-    }
-
-    async fn log_in(&self, mut request: AdminRequest) -> AdminResponse {
-        let form: LoginForm = read_or_default(&request.body);
-        let (next, secret, kind) = (
-            form.next.unwrap_or_default(),
-            form.token,
-            self.secret_kind(),
-        );
-        let (status, notice) = match request.identity.log_in(secret.trim()) {
-            Ok(cookie) => return redirect(&next, Some(cookie)),
-            Err(TokenRejection::NotConfigured) => (401, String::new()),
-            Err(TokenRejection::Wrong) => {
-                match self.access.accounts.verify_password(secret).await {
-                    Some(hash) => match self
-                        .access
-                        .accounts
-                        .log_in_with_password(&mut request.identity, &hash)
-                        .await
-                    {
-                        Ok(cookie) => return redirect(&next, Some(cookie)),
-                        Err(error) => (507, format!("The login failed: {error}.")),
-                    },
-                    None => describe_rejection(TokenRejection::Wrong, kind),
-                }
+pub(super) fn login_routes(console: &Console) -> [AdminRoute; 6] {
+    let post = |route| AdminRoute {
+        method: RouteMethod::Post,
+        ..route
+    };
+    let password = handler(console, async |console, request| {
+        respond(set_password(&console, &request).await)
+    });
+    [
+        console.authorized_route(RouteMethod::Post, "/api/v1/password", password),
+        get("/login", console, async |console, request| {
+            let next = read_or_default::<LoginForm>(&request.query)
+                .next
+                .unwrap_or_default();
+            match request.identity.author() {
+                Some(_) => redirect(&next, None),
+                None => AdminResponse::Page(console.login_form(&request, &next, "").await),
             }
-            Err(rejection) => describe_rejection(rejection, kind),
-        };
-        let html = self.login_form(&request, &next, &notice).await;
-        AdminResponse::ErrorPage { status, html }
-    }
+        }),
+        post(get("/login", console, async |console, request| {
+            log_in(&console, request).await
+        })),
+        get("/password", console, async |console, request| {
+            password_page(&console, &request).await
+        }),
+        post(get("/password", console, async |console, request| {
+            submit_password(&console, request).await
+        })),
+        post(get("/logout", console, async |console, request| {
+            console
+                .access
+                .accounts
+                .end_password_login(&request.identity)
+                .await;
+            redirect("", Some(request.identity.log_out()))
+        })),
+    ]
+    .map(|route| route.with_named_tokens(NamedTokenAccess::Refused))
+}
+
+async fn log_in(console: &Console, mut request: AdminRequest) -> AdminResponse {
+    let form: LoginForm = read_or_default(&request.body);
+    let (next, secret, kind) = (
+        form.next.unwrap_or_default(),
+        form.token,
+        console.secret_kind(),
+    );
+    let (status, notice) = match request.identity.log_in(secret.trim()) {
+        Ok(cookie) => return redirect(&next, Some(cookie)),
+        Err(TokenRejection::NotConfigured) => (401, String::new()),
+        Err(TokenRejection::Wrong) => match console.access.accounts.verify_password(secret).await {
+            Some(hash) => match console
+                .access
+                .accounts
+                .log_in_with_password(&mut request.identity, &hash)
+                .await
+            {
+                Ok(cookie) => return redirect(&next, Some(cookie)),
+                Err(error) => (507, format!("The login failed: {error}.")),
+            },
+            None => describe_rejection(TokenRejection::Wrong, kind),
+        },
+        Err(rejection) => describe_rejection(rejection, kind),
+    };
+    let html = console.login_form(&request, &next, &notice).await;
+    AdminResponse::ErrorPage { status, html }
 }
 
 /// Returns the status and the message for a secret of this `kind` that was not accepted.

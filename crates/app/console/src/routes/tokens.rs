@@ -42,130 +42,131 @@ enum TokenAction {
     Remove,
 }
 
-impl Console {
-    pub(crate) fn token_routes(&self) -> [AdminRoute; 5] {
-        let list = handler(self, async |console, request| {
-            let page = |tokens| {
-                paginated(&request.query, tokens, |token: &TokenItem| {
-                    token.name.clone()
+pub(crate) fn token_routes(console: &Console) -> [AdminRoute; 5] {
+    let list = handler(console, async |console, request| {
+        let page = |tokens| {
+            paginated(&request.query, tokens, |token: &TokenItem| {
+                token.name.clone()
+            })
+        };
+        respond(
+            console
+                .access
+                .accounts
+                .tokens()
+                .await
+                .and_then(|tokens| Ok(page(tokens)?)),
+        )
+    });
+    let change = |action| {
+        handler(
+            &(console.clone(), action),
+            async |(console, action), request| {
+                respond(match Fields::of_request(&request) {
+                    Ok(fields) => apply_token_action(&console, action, fields, &request).await,
+                    Err(error) => Err(error.into()),
                 })
+            },
+        )
+    };
+    let page = handler(console, async |console, request| {
+        let page = tokens_page(&console, &request).await;
+        page.map_or_else(
+            |error| console.error_page(&request, error),
+            |page| AdminResponse::Page(render(&page)),
+        )
+    });
+    let form = handler(console, async |console, request| {
+        let response = submit_token_form(&console, &request).await;
+        response.unwrap_or_else(|error| console.error_page(&request, error))
+    });
+    [
+        (RouteMethod::Get, "/api/v1/tokens", list),
+        (
+            RouteMethod::Post,
+            "/api/v1/tokens/add",
+            change(TokenAction::Add),
+        ),
+        (
+            RouteMethod::Post,
+            "/api/v1/tokens/remove",
+            change(TokenAction::Remove),
+        ),
+        (RouteMethod::Get, "/tokens", page),
+        (RouteMethod::Post, "/tokens", form),
+    ]
+    .map(|(method, path, handle)| {
+        let route = console.authorized_route(method, path, handle);
+        route.with_named_tokens(NamedTokenAccess::Refused)
+    })
+}
+
+async fn apply_token_action(
+    console: &Console,
+    action: TokenAction,
+    fields: Fields,
+    request: &AdminRequest,
+) -> Result<TokenChange, RequestError> {
+    let (accounts, identity) = (&console.access.accounts, &request.identity);
+    let ((mut change, version_before), kind) = match action {
+        TokenAction::Add => (
+            accounts.add_token(fields.finish()?, identity).await?,
+            ChangedSetting::Token,
+        ),
+        TokenAction::Remove => (
+            accounts.remove_token(fields.finish()?, identity).await?,
+            ChangedSetting::Other,
+        ),
+    };
+    if let Some(before) = version_before {
+        let elsewhere = console.members.confirm_on_members(before, &kind).await;
+        change.text = [vec![change.text], elsewhere].concat().join(" ");
+    }
+    Ok(change)
+}
+
+async fn tokens_page(
+    console: &Console,
+    request: &AdminRequest,
+) -> Result<TokensPage, RequestError> {
+    Ok(TokensPage {
+        frame: console.page_layout(request).with_title("Tokens"),
+        tokens: console.access.accounts.tokens().await?,
+        secret: None,
+    })
+}
+
+/// Applies a form. A new secret is in the response itself, so that the server need not keep it
+/// across a redirect.
+async fn submit_token_form(
+    console: &Console,
+    request: &AdminRequest,
+) -> Result<AdminResponse, RequestError> {
+    let mut fields = Fields::parse(&request.body)?;
+    let action = fields.take::<TokenForm>()?.form;
+    let result = apply_token_action(console, action, fields, request).await;
+    let mut page = tokens_page(console, request).await?;
+    Ok(match result.map_err(RequestError::into_sentence) {
+        Ok(TokenChange { text, token, .. }) => {
+            let notice = Notice {
+                text,
+                ..Notice::default()
             };
-            respond(
-                console
-                    .access
-                    .accounts
-                    .tokens()
-                    .await
-                    .and_then(|tokens| Ok(page(tokens)?)),
-            )
-        });
-        let change = |action| {
-            handler(
-                &(self.clone(), action),
-                async |(console, action), request| {
-                    respond(match Fields::of_request(&request) {
-                        Ok(fields) => console.apply_token_action(action, fields, &request).await,
-                        Err(error) => Err(error.into()),
-                    })
-                },
-            )
-        };
-        let page = handler(self, async |console, request| {
-            let page = console.tokens_page(&request).await;
-            page.map_or_else(
-                |error| console.error_page(&request, error),
-                |page| AdminResponse::Page(render(&page)),
-            )
-        });
-        let form = handler(self, async |console, request| {
-            let response = console.submit_token_form(&request).await;
-            response.unwrap_or_else(|error| console.error_page(&request, error))
-        });
-        [
-            (RouteMethod::Get, "/api/v1/tokens", list),
-            (
-                RouteMethod::Post,
-                "/api/v1/tokens/add",
-                change(TokenAction::Add),
-            ),
-            (
-                RouteMethod::Post,
-                "/api/v1/tokens/remove",
-                change(TokenAction::Remove),
-            ),
-            (RouteMethod::Get, "/tokens", page),
-            (RouteMethod::Post, "/tokens", form),
-        ]
-        .map(|(method, path, handle)| {
-            let route = self.authorized_route(method, path, handle);
-            route.with_named_tokens(NamedTokenAccess::Refused)
-        })
-    }
-
-    async fn apply_token_action(
-        &self,
-        action: TokenAction,
-        fields: Fields,
-        request: &AdminRequest,
-    ) -> Result<TokenChange, RequestError> {
-        let (accounts, identity) = (&self.access.accounts, &request.identity);
-        let ((mut change, version_before), kind) = match action {
-            TokenAction::Add => (
-                accounts.add_token(fields.finish()?, identity).await?,
-                ChangedSetting::Token,
-            ),
-            TokenAction::Remove => (
-                accounts.remove_token(fields.finish()?, identity).await?,
-                ChangedSetting::Other,
-            ),
-        };
-        if let Some(before) = version_before {
-            let elsewhere = self.members.confirm_on_members(before, &kind).await;
-            change.text = [vec![change.text], elsewhere].concat().join(" ");
+            if token.is_none() {
+                return Ok(console.redirect_with(request, "tokens", notice));
+            }
+            (page.frame.notice, page.secret) = (Some(notice), token);
+            page.frame.rejected_form.clear();
+            AdminResponse::Page(render(&page))
         }
-        Ok(change)
-    }
-
-    async fn tokens_page(&self, request: &AdminRequest) -> Result<TokensPage, RequestError> {
-        Ok(TokensPage {
-            frame: self.page_layout(request).with_title("Tokens"),
-            tokens: self.access.accounts.tokens().await?,
-            secret: None,
-        })
-    }
-
-    /// Applies a form. A new secret is in the response itself, so that the server need not keep it
-    /// across a redirect.
-    async fn submit_token_form(
-        &self,
-        request: &AdminRequest,
-    ) -> Result<AdminResponse, RequestError> {
-        let mut fields = Fields::parse(&request.body)?;
-        let action = fields.take::<TokenForm>()?.form;
-        let result = self.apply_token_action(action, fields, request).await;
-        let mut page = self.tokens_page(request).await?;
-        Ok(match result.map_err(RequestError::into_sentence) {
-            Ok(TokenChange { text, token, .. }) => {
-                let notice = Notice {
-                    text,
-                    ..Notice::default()
-                };
-                if token.is_none() {
-                    return Ok(self.redirect_with(request, "tokens", notice));
-                }
-                (page.frame.notice, page.secret) = (Some(notice), token);
-                page.frame.rejected_form.clear();
-                AdminResponse::Page(render(&page))
-            }
-            Err((status, detail)) => {
-                page.frame.notice = Some(Notice {
-                    text: format!("{}.", capitalize(detail.trim_end_matches('.'))),
-                    is_problem: true,
-                    undo: None,
-                });
-                let html = render(&page);
-                AdminResponse::ErrorPage { status, html }
-            }
-        })
-    }
+        Err((status, detail)) => {
+            page.frame.notice = Some(Notice {
+                text: format!("{}.", capitalize(detail.trim_end_matches('.'))),
+                is_problem: true,
+                undo: None,
+            });
+            let html = render(&page);
+            AdminResponse::ErrorPage { status, html }
+        }
+    })
 }
