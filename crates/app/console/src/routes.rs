@@ -18,9 +18,11 @@ pub(crate) mod wan;
 use portolan_admin::handler::{asset, get, handler};
 use portolan_admin::{AdminRoute, FALLBACK_PATH, RouteMethod};
 
+use self::api::{api_routes, flush_route, serving_route};
 use self::api_page::api_page;
 use self::backup::backup_routes;
 use self::clients::{client_page, clients_page};
+use self::dismiss::household_routes;
 use self::login::login_routes;
 use self::members::members_page;
 use self::pages::{show_explain, show_home, show_records};
@@ -28,59 +30,58 @@ use self::tokens::token_routes;
 use crate::Console;
 use crate::page::{HEALTHY_ICON, HOME_SCREEN_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
 
-impl Console {
-    /// Returns the routes of the pages and of the API under `/api/v1/`.
-    pub fn routes(&self) -> Vec<AdminRoute> {
-        let mut routes = self.page_routes();
-        routes.extend(self.api_routes());
-        routes.extend([self.flush_route(), self.serving_route()]);
-        routes.extend(login_routes(self));
-        routes.extend(token_routes(self));
-        routes.extend(backup_routes(self));
-        routes.extend(self.household_routes());
-        routes.extend(self.editor_routes());
-        routes.extend(
-            self.plugins
-                .routes
-                .iter()
-                .flat_map(|plugin| plugin.routes(self)),
-        );
-        routes
-    }
+/// Returns the routes of the pages and of the API under `/api/v1/`.
+pub fn all_routes(console: &Console) -> Vec<AdminRoute> {
+    let mut routes = page_routes(console);
+    routes.extend(api_routes(console));
+    routes.extend([flush_route(console), serving_route(console)]);
+    routes.extend(login_routes(console));
+    routes.extend(token_routes(console));
+    routes.extend(backup_routes(console));
+    routes.extend(household_routes(console));
+    routes.extend(console.editor_routes());
+    routes.extend(
+        console
+            .plugins
+            .routes
+            .iter()
+            .flat_map(|plugin| plugin.routes(console)),
+    );
+    routes
+}
 
-    fn page_routes(&self) -> Vec<AdminRoute> {
-        let clients = handler(self, async |console, request| {
-            clients_page(&console, &request).await
-        });
-        let client = handler(self, async |console, request| {
-            client_page(&console, &request).await
-        });
-        vec![
-            get("/", self, async |console, request| {
-                show_home(&console, &request).await
-            }),
-            get("/explain", self, async |console, request| {
-                show_explain(&console, &request).await
-            }),
-            get("/records", self, async |console, request| {
-                show_records(&console, &request).await
-            }),
-            self.authorized_route(RouteMethod::Get, "/clients", clients),
-            self.authorized_route(RouteMethod::Get, "/client", client),
-            get("/cluster", self, async |console, request| {
-                members_page(&console, &request).await
-            }),
-            get("/api", self, async |console, request| {
-                api_page(&console, &request)
-            }),
-            get(FALLBACK_PATH, self, async |console, request| {
-                console.page_layout(&request).not_found("page")
-            }),
-            asset("/style.css", "text/css", STYLE.as_bytes()),
-            asset("/live.js", "text/javascript", SCRIPT.as_bytes()),
-            asset("/well.svg", "image/svg+xml", HEALTHY_ICON.as_bytes()),
-            asset("/unwell.svg", "image/svg+xml", UNHEALTHY_ICON.as_bytes()),
-            asset("/apple-touch-icon.png", "image/png", HOME_SCREEN_ICON),
-        ]
-    }
+fn page_routes(console: &Console) -> Vec<AdminRoute> {
+    let clients = handler(console, async |console, request| {
+        clients_page(&console, &request).await
+    });
+    let client = handler(console, async |console, request| {
+        client_page(&console, &request).await
+    });
+    vec![
+        get("/", console, async |console, request| {
+            show_home(&console, &request).await
+        }),
+        get("/explain", console, async |console, request| {
+            show_explain(&console, &request).await
+        }),
+        get("/records", console, async |console, request| {
+            show_records(&console, &request).await
+        }),
+        console.authorized_route(RouteMethod::Get, "/clients", clients),
+        console.authorized_route(RouteMethod::Get, "/client", client),
+        get("/cluster", console, async |console, request| {
+            members_page(&console, &request).await
+        }),
+        get("/api", console, async |console, request| {
+            api_page(&console, &request)
+        }),
+        get(FALLBACK_PATH, console, async |console, request| {
+            console.page_layout(&request).not_found("page")
+        }),
+        asset("/style.css", "text/css", STYLE.as_bytes()),
+        asset("/live.js", "text/javascript", SCRIPT.as_bytes()),
+        asset("/well.svg", "image/svg+xml", HEALTHY_ICON.as_bytes()),
+        asset("/unwell.svg", "image/svg+xml", UNHEALTHY_ICON.as_bytes()),
+        asset("/apple-touch-icon.png", "image/png", HOME_SCREEN_ICON),
+    ]
 }

@@ -5,6 +5,7 @@ pub(crate) mod reload;
 mod version;
 
 use portolan_admin::AdminRoute;
+use portolan_console::routes::all_routes;
 use portolan_console::{wan_page_route, wan_raw_route};
 use portolan_runtime::readiness::Readiness;
 use portolan_telemetry::metrics::MetricsRegistry;
@@ -28,6 +29,6 @@ pub(crate) fn routes(
         wan_page_route(services.sources.wan.clone()),
     ];
 
-    routes.extend(console::start(services, metrics, readiness).routes());
+    routes.extend(all_routes(&console::start(services, metrics, readiness)));
     routes
 }

@@ -17,6 +17,7 @@ use portolan_admin::RouteMethod::{self, Delete, Get, Patch, Post, Put};
 use portolan_admin::handler::handler;
 use portolan_admin::{AdminResponse, AdminRoute};
 use portolan_cli::PluginDefinition;
+use portolan_console::routes::all_routes;
 use portolan_console::{Console, ConsolePlugin, PluginRegistry, RoutePlugin};
 use serde_json::{Value, json};
 
@@ -42,7 +43,7 @@ impl RoutePlugin for AdGuardApi {
             let state = &(console.clone(), Arc::clone(&routes), method);
             let handle = handler(state, async |(console, routes, method), request| {
                 let client = ApiClient {
-                    routes: routes.get_or_init(|| console.routes()),
+                    routes: routes.get_or_init(|| all_routes(&console)),
                     console: &console,
                     request: &request,
                 };

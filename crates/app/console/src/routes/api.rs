@@ -10,6 +10,8 @@ use portolan_admin::{
 use portolan_forward::UpstreamStatus;
 use portolan_table::NameCounts;
 
+use super::dismiss::lost_changes;
+use super::events::events;
 use super::operations::all_operations;
 use super::wan;
 use crate::Console;
@@ -28,237 +30,235 @@ use crate::status::summary::ServerStatus;
 /// The number of names that `top_names` returns at most.
 const MAX_TOP_NAMES: usize = 10;
 
-impl Console {
-    pub(super) fn api_routes(&self) -> Vec<AdminRoute> {
-        let clients = handler(self, async |console, request| {
-            let params = Fields::parse(&request.query).and_then(ClientListParams::read);
-            respond(params.and_then(|params| console.list_clients(&params)))
-        });
-        vec![
-            get("/api/v1/openapi.json", self, async |console, _| {
-                AdminResponse::Json(openapi_document(&all_operations(&console)).to_string())
-            }),
-            get("/api/v1/status", self, async |console, request| {
-                respond(match expect_none(&request.query) {
-                    Ok(()) => Ok(console.status_with_details(Some(&request)).await.0),
-                    Err(error) => Err(error),
-                })
+pub(super) fn api_routes(console: &Console) -> Vec<AdminRoute> {
+    let clients = handler(console, async |console, request| {
+        let params = Fields::parse(&request.query).and_then(ClientListParams::read);
+        respond(params.and_then(|params| list_clients(&console, &params)))
+    });
+    vec![
+        get("/api/v1/openapi.json", console, async |console, _| {
+            AdminResponse::Json(openapi_document(&all_operations(&console)).to_string())
+        }),
+        get("/api/v1/status", console, async |console, request| {
+            respond(match expect_none(&request.query) {
+                Ok(()) => Ok(status_with_details(&console, Some(&request)).await.0),
+                Err(error) => Err(error),
             })
-            .with_named_tokens(NamedTokenAccess::All),
-            get("/api/v1/explain", self, async |console, request| {
-                respond(console.explanation(&request).await)
-            }),
-            get("/api/v1/records", self, async |console, request| {
-                console.tagged_records(&request).await
-            }),
-            get("/api/v1/changes", self, async |console, request| {
-                respond(console.list_changes(&request.query))
-            }),
-            get("/api/v1/members", self, async |console, request| {
-                let members = console.view.clusters.members();
-                respond(paginated(&request.query, members, |member| {
-                    member.id.clone()
-                }))
-            }),
-            get("/api/v1/sources", self, async |console, request| {
-                let sources = console.status.sources().await;
-                respond(paginated(&request.query, sources, |source| {
-                    format!("{} {}", source.kind, source.name)
-                }))
-            }),
-            get("/api/v1/upstreams", self, async |console, request| {
-                let upstreams = console.status.upstreams();
-                respond(paginated(&request.query, upstreams, |upstream| {
-                    upstream.address.clone()
-                }))
-            }),
-            get("/api/v1/pools", self, async |console, request| {
-                respond(console.list_pools(&request.query))
-            }),
-            get("/api/v1/wan", self, async |console, request| {
-                respond(expect_none(&request.query).map(|()| wan::document(&console.wan)))
-            }),
-            get("/api/v1/events", self, async |console, request| {
-                console
-                    .events(&request)
-                    .await
-                    .unwrap_or_else(RequestError::into_response)
-            }),
-            self.authorized_route(RouteMethod::Get, "/api/v1/clients", clients),
-            AdminRoute {
-                access: RouteAccessLevel::Owner,
-                ..get("/api/v1/top", self, async |console, _| {
-                    AdminResponse::Json(json(&console.top_names()))
-                })
-            },
-            AdminRoute {
-                method: RouteMethod::Post,
-                access: RouteAccessLevel::Local,
-                ..get(
-                    "/api/v1/flush",
-                    self,
-                    async |console, request| match console
-                        .caches
-                        .flush_everywhere(&console.members.requests, &request.query)
-                        .await
-                    {
-                        Ok(report) => AdminResponse::Json(json(&report)),
-                        Err(detail) => AdminResponse::BadParameter { name: None, detail },
-                    },
-                )
-            },
-        ]
-    }
-
-    pub(super) fn flush_route(&self) -> AdminRoute {
+        })
+        .with_named_tokens(NamedTokenAccess::All),
+        get("/api/v1/explain", console, async |console, request| {
+            respond(explanation(&console, &request).await)
+        }),
+        get("/api/v1/records", console, async |console, request| {
+            tagged_records(&console, &request).await
+        }),
+        get("/api/v1/changes", console, async |console, request| {
+            respond(list_changes(&console, &request.query))
+        }),
+        get("/api/v1/members", console, async |console, request| {
+            let members = console.view.clusters.members();
+            respond(paginated(&request.query, members, |member| {
+                member.id.clone()
+            }))
+        }),
+        get("/api/v1/sources", console, async |console, request| {
+            let sources = console.status.sources().await;
+            respond(paginated(&request.query, sources, |source| {
+                format!("{} {}", source.kind, source.name)
+            }))
+        }),
+        get("/api/v1/upstreams", console, async |console, request| {
+            let upstreams = console.status.upstreams();
+            respond(paginated(&request.query, upstreams, |upstream| {
+                upstream.address.clone()
+            }))
+        }),
+        get("/api/v1/pools", console, async |console, request| {
+            respond(list_pools(&console, &request.query))
+        }),
+        get("/api/v1/wan", console, async |console, request| {
+            respond(expect_none(&request.query).map(|()| wan::document(&console.wan)))
+        }),
+        get("/api/v1/events", console, async |console, request| {
+            events(&console, &request)
+                .await
+                .unwrap_or_else(RequestError::into_response)
+        }),
+        console.authorized_route(RouteMethod::Get, "/api/v1/clients", clients),
         AdminRoute {
-            serves: EndpointKind::Health,
+            access: RouteAccessLevel::Owner,
+            ..get("/api/v1/top", console, async |console, _| {
+                AdminResponse::Json(json(&top_names(&console)))
+            })
+        },
+        AdminRoute {
             method: RouteMethod::Post,
             access: RouteAccessLevel::Local,
-            ..get(FLUSH_PATH, self, async |console, request| {
-                match console
+            ..get(
+                "/api/v1/flush",
+                console,
+                async |console, request| match console
                     .caches
                     .flush_everywhere(&console.members.requests, &request.query)
                     .await
                 {
                     Ok(report) => AdminResponse::Json(json(&report)),
-                    Err(error) => AdminResponse::BadRequest(error),
-                }
-            })
-        }
-    }
+                    Err(detail) => AdminResponse::BadParameter { name: None, detail },
+                },
+            )
+        },
+    ]
+}
 
-    /// Returns `/serving`, the check for load balancers and keepalived.
-    pub(crate) fn serving_route(&self) -> AdminRoute {
-        AdminRoute {
-            serves: EndpointKind::Health,
-            access: RouteAccessLevel::Anyone,
-            ..get("/serving", self, async |console, _| {
-                console.members.probe_upstreams();
-                match console.members.reason_to_yield() {
-                    Some(reason) => AdminResponse::Unavailable(reason.to_owned()),
-                    None => AdminResponse::Text("OK".to_owned()),
-                }
-            })
-        }
-    }
-
-    /// Returns the status as the sender of `request` may see it, or as anyone may, with the name counts
-    /// and upstream states that it was computed from.
-    pub(crate) async fn status_with_details(
-        &self,
-        request: Option<&AdminRequest>,
-    ) -> (ServerStatus, NameCounts, Vec<UpstreamStatus>) {
-        let is_authorized = request.is_some_and(|request| request.identity.author().is_some());
-        let lost_changes = match request {
-            Some(request) => self.lost_changes(request).await,
-            None => Vec::new(),
-        };
-        let problems = || self.members.all_problems(is_authorized);
-        let (mut status, name_counts, upstreams) =
-            self.status.collect(is_authorized, problems).await;
-        status.not_reporting = self.members.reports.not_reporting();
-        status.lost_changes = lost_changes;
-        if request.is_some_and(|request| request.identity.is_read_only()) {
-            status.hide_problems();
-        }
-        (status, name_counts, upstreams)
-    }
-
-    /// Explains the query that the parameters of a request describe.
-    pub(crate) async fn explanation(
-        &self,
-        request: &AdminRequest,
-    ) -> Result<QueryExplanation, UrlParameterError> {
-        let mut params = parameters::explain_params(&request.query)?;
-        // A foreign page must not be able to make this server send queries.
-        params.resolve &= !request.is_cross_origin;
-        let reader = Reader {
-            address: request.client,
-            is_authorized: request.identity.author().is_some(),
-        };
-        let explanation = self.explainer.explain(&params, reader).await;
-        explanation.map_err(|error| match error {
-            ExplainError::Client(detail) => UrlParameterError::new("client", detail),
-            ExplainError::Listener(detail) => UrlParameterError::new("to", detail),
-            ExplainError::Type(detail) => UrlParameterError::new("type", detail),
-            ExplainError::NotListening => UrlParameterError::general(error.to_string()),
+pub(super) fn flush_route(console: &Console) -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::Health,
+        method: RouteMethod::Post,
+        access: RouteAccessLevel::Local,
+        ..get(FLUSH_PATH, console, async |console, request| match console
+            .caches
+            .flush_everywhere(&console.members.requests, &request.query)
+            .await
+        {
+            Ok(report) => AdminResponse::Json(json(&report)),
+            Err(error) => AdminResponse::BadRequest(error),
         })
     }
+}
 
-    /// Returns the requested records with an entity tag, or "not modified" if the client's tag is
-    /// current.
-    async fn tagged_records(&self, request: &AdminRequest) -> AdminResponse {
-        let filter = match parameters::record_filter(&request.query) {
-            Ok(filter) => filter,
-            Err(error) => return RequestError::from(error).into_response(),
-        };
-        // The tag is never newer than the records, so a client misses no change.
-        let tag = self.records.version().await;
-        if request.matches_etag(&tag) {
-            return AdminResponse::Unchanged(tag);
-        }
-        let list = self.records.page(filter).await;
-        AdminResponse::Tagged {
-            tag,
-            text: json(&list),
-        }
-    }
-
-    /// Returns the requested page of recently added and removed names, newest first.
-    fn list_changes(&self, query: &str) -> Result<ListPage<NameChangeItem>, UrlParameterError> {
-        let changes = self.view.builder.change_log().last(usize::MAX);
-        let ListPage { items, total, next } =
-            paginated(query, changes, |entry| entry.id.to_string())?;
-        let host = self.view.host();
-        let items = items
-            .iter()
-            .map(|entry| change_item(entry, &host))
-            .collect();
-        Ok(ListPage { items, total, next })
-    }
-
-    /// Returns the requested page of pools.
-    fn list_pools(&self, query: &str) -> Result<ListPage<AddressPoolItem>, UrlParameterError> {
-        // Pools in different blocks may share a name, so the cursor is the index.
-        let all = pool_items(&self.pools, &self.view.active_config.load())
-            .enumerate()
-            .collect();
-        let ListPage { items, total, next } =
-            paginated(query, all, |(index, _)| index.to_string())?;
-        Ok(ListPage {
-            items: items.into_iter().map(|(_, pool)| pool).collect(),
-            total,
-            next,
+/// Returns `/serving`, the check for load balancers and keepalived.
+pub(crate) fn serving_route(console: &Console) -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::Health,
+        access: RouteAccessLevel::Anyone,
+        ..get("/serving", console, async |console, _| {
+            console.members.probe_upstreams();
+            match console.members.reason_to_yield() {
+                Some(reason) => AdminResponse::Unavailable(reason.to_owned()),
+                None => AdminResponse::Text("OK".to_owned()),
+            }
         })
     }
+}
 
-    /// Returns one page of the clients that match the parameters.
-    fn list_clients(
-        &self,
-        params: &ClientListParams,
-    ) -> Result<ListPage<ClientItem>, UrlParameterError> {
-        let summaries = self.view.clients.list();
-        let household = self.view.household();
-        let items = (summaries.iter()).map(|summary| ClientItem::new(summary, &household));
-        let items = items.filter(|item| item.contains(&params.text)).collect();
-        ListPage::paginate(items, &params.page, ClientItem::key)
-            .ok_or_else(parameters::stale_cursor)
+/// Returns the status as the sender of `request` may see it, or as anyone may, with the name counts
+/// and upstream states that it was computed from.
+pub(crate) async fn status_with_details(
+    console: &Console,
+    request: Option<&AdminRequest>,
+) -> (ServerStatus, NameCounts, Vec<UpstreamStatus>) {
+    let is_authorized = request.is_some_and(|request| request.identity.author().is_some());
+    let lost_changes = match request {
+        Some(request) => lost_changes(console, request).await,
+        None => Vec::new(),
+    };
+    let problems = || console.members.all_problems(is_authorized);
+    let (mut status, name_counts, upstreams) =
+        console.status.collect(is_authorized, problems).await;
+    status.not_reporting = console.members.reports.not_reporting();
+    status.lost_changes = lost_changes;
+    if request.is_some_and(|request| request.identity.is_read_only()) {
+        status.hide_problems();
     }
+    (status, name_counts, upstreams)
+}
 
-    /// Returns the most frequently queried names since sampling was turned on, in descending order.
-    fn top_names(&self) -> ListPage<TopQueriedName> {
-        let most = self.view.server.watch_names(MAX_TOP_NAMES).into_iter();
-        let items: Vec<TopQueriedName> = most
-            .map(|(name, count)| TopQueriedName {
-                name: name.to_string(),
-                count,
-            })
-            .collect();
-        ListPage {
-            total: items.len(),
-            items,
-            next: None,
-        }
+/// Explains the query that the parameters of a request describe.
+pub(crate) async fn explanation(
+    console: &Console,
+    request: &AdminRequest,
+) -> Result<QueryExplanation, UrlParameterError> {
+    let mut params = parameters::explain_params(&request.query)?;
+    // A foreign page must not be able to make this server send queries.
+    params.resolve &= !request.is_cross_origin;
+    let reader = Reader {
+        address: request.client,
+        is_authorized: request.identity.author().is_some(),
+    };
+    let explanation = console.explainer.explain(&params, reader).await;
+    explanation.map_err(|error| match error {
+        ExplainError::Client(detail) => UrlParameterError::new("client", detail),
+        ExplainError::Listener(detail) => UrlParameterError::new("to", detail),
+        ExplainError::Type(detail) => UrlParameterError::new("type", detail),
+        ExplainError::NotListening => UrlParameterError::general(error.to_string()),
+    })
+}
+
+/// Returns the requested records with an entity tag, or "not modified" if the client's tag is
+/// current.
+async fn tagged_records(console: &Console, request: &AdminRequest) -> AdminResponse {
+    let filter = match parameters::record_filter(&request.query) {
+        Ok(filter) => filter,
+        Err(error) => return RequestError::from(error).into_response(),
+    };
+    // The tag is never newer than the records, so a client misses no change.
+    let tag = console.records.version().await;
+    if request.matches_etag(&tag) {
+        return AdminResponse::Unchanged(tag);
+    }
+    let list = console.records.page(filter).await;
+    AdminResponse::Tagged {
+        tag,
+        text: json(&list),
+    }
+}
+
+/// Returns the requested page of recently added and removed names, newest first.
+fn list_changes(
+    console: &Console,
+    query: &str,
+) -> Result<ListPage<NameChangeItem>, UrlParameterError> {
+    let changes = console.view.builder.change_log().last(usize::MAX);
+    let ListPage { items, total, next } = paginated(query, changes, |entry| entry.id.to_string())?;
+    let host = console.view.host();
+    let items = items
+        .iter()
+        .map(|entry| change_item(entry, &host))
+        .collect();
+    Ok(ListPage { items, total, next })
+}
+
+/// Returns the requested page of pools.
+fn list_pools(
+    console: &Console,
+    query: &str,
+) -> Result<ListPage<AddressPoolItem>, UrlParameterError> {
+    // Pools in different blocks may share a name, so the cursor is the index.
+    let all = pool_items(&console.pools, &console.view.active_config.load())
+        .enumerate()
+        .collect();
+    let ListPage { items, total, next } = paginated(query, all, |(index, _)| index.to_string())?;
+    Ok(ListPage {
+        items: items.into_iter().map(|(_, pool)| pool).collect(),
+        total,
+        next,
+    })
+}
+
+/// Returns one page of the clients that match the parameters.
+fn list_clients(
+    console: &Console,
+    params: &ClientListParams,
+) -> Result<ListPage<ClientItem>, UrlParameterError> {
+    let summaries = console.view.clients.list();
+    let household = console.view.household();
+    let items = (summaries.iter()).map(|summary| ClientItem::new(summary, &household));
+    let items = items.filter(|item| item.contains(&params.text)).collect();
+    ListPage::paginate(items, &params.page, ClientItem::key).ok_or_else(parameters::stale_cursor)
+}
+
+/// Returns the most frequently queried names since sampling was turned on, in descending order.
+fn top_names(console: &Console) -> ListPage<TopQueriedName> {
+    let most = console.view.server.watch_names(MAX_TOP_NAMES).into_iter();
+    let items: Vec<TopQueriedName> = most
+        .map(|(name, count)| TopQueriedName {
+            name: name.to_string(),
+            count,
+        })
+        .collect();
+    ListPage {
+        total: items.len(),
+        items,
+        next: None,
     }
 }

@@ -36,97 +36,98 @@ struct DismissalForm {
 /// The number of lost changes that are shown and dismissed at once.
 const MAX_DESCRIPTIONS: usize = MAX_LOST_CHANGES;
 
-impl Console {
-    pub(crate) fn household_routes(&self) -> [AdminRoute; 2] {
-        let api = handler(self, async |console, request| {
-            respond(console.dismiss(&request).await)
-        });
-        let form = handler(self, async |console, request| {
-            console.submit_dismissal(&request).await
-        });
-        [
-            self.authorized_route(RouteMethod::Post, "/api/v1/dismiss", api),
-            self.authorized_route(RouteMethod::Post, "/dismiss", form),
-        ]
-    }
+pub(crate) fn household_routes(console: &Console) -> [AdminRoute; 2] {
+    let api = handler(console, async |console, request| {
+        respond(dismiss(&console, &request).await)
+    });
+    let form = handler(console, async |console, request| {
+        submit_dismissal(&console, &request).await
+    });
+    [
+        console.authorized_route(RouteMethod::Post, "/api/v1/dismiss", api),
+        console.authorized_route(RouteMethod::Post, "/dismiss", form),
+    ]
+}
 
-    /// Describes the changes that have lost, if the sender of `request` may see the names in them.
-    pub(crate) async fn lost_changes(&self, request: &AdminRequest) -> Vec<String> {
-        if request.identity.author().is_none() {
-            return Vec::new();
+/// Describes the changes that have lost, if the sender of `request` may see the names in them.
+pub(crate) async fn lost_changes(console: &Console, request: &AdminRequest) -> Vec<String> {
+    if request.identity.author().is_none() {
+        return Vec::new();
+    }
+    let console = console.clone();
+    let described = scan::run(move || {
+        let notices = StoredNotice::all(console.view.settings.directory());
+        let conflicts = describe(console.view.household().conflicts());
+        notices
+            .iter()
+            .filter_map(StoredNotice::title)
+            .chain(conflicts)
+            .collect()
+    });
+    described.await.unwrap_or_default()
+}
+
+async fn dismiss(
+    console: &Console,
+    request: &AdminRequest,
+) -> Result<DismissalReport, RequestError> {
+    expect_none(&request.query)?;
+    // A conflict may be only the first half of another member's changes.
+    wait_for_settings(&console.view.settings).await?;
+    let author = request
+        .identity
+        .author()
+        .map(|author| author.to_string())
+        .unwrap_or_default();
+    let conflicts = match lost_changes(console, request).await.is_empty() {
+        true => Vec::new(),
+        false => {
+            change_household(&console.view.settings, &author, |draft| {
+                Ok::<_, ChangeFailure>(draft.dismiss_conflicts(MAX_DESCRIPTIONS))
+            })
+            .await?
         }
-        let console = self.clone();
-        let described = scan::run(move || {
-            let notices = StoredNotice::all(console.view.settings.directory());
-            let conflicts = describe(console.view.household().conflicts());
-            notices
-                .iter()
-                .filter_map(StoredNotice::title)
-                .chain(conflicts)
-                .collect()
-        });
-        described.await.unwrap_or_default()
+    };
+    let mut dismissed = clear_stored_notices(console.view.settings.directory()).await;
+    dismissed.extend(describe(&conflicts));
+    let text = match dismissed.len() {
+        0 => "There are no lost changes to dismiss.".to_owned(),
+        number => format!("Dismissed {}.", count(number, "lost change")),
+    };
+    if !dismissed.is_empty() {
+        let (client, changes) = (request.identity.client(), dismissed.join(" "));
+        tracing::info!(
+            plugin = "console",
+            author,
+            client,
+            changes,
+            "lost changes dismissed"
+        );
     }
+    Ok(DismissalReport { text, dismissed })
+}
 
-    async fn dismiss(&self, request: &AdminRequest) -> Result<DismissalReport, RequestError> {
-        expect_none(&request.query)?;
-        // A conflict may be only the first half of another member's changes.
-        wait_for_settings(&self.view.settings).await?;
-        let author = request
-            .identity
-            .author()
-            .map(|author| author.to_string())
-            .unwrap_or_default();
-        let conflicts = match self.lost_changes(request).await.is_empty() {
-            true => Vec::new(),
-            false => {
-                change_household(&self.view.settings, &author, |draft| {
-                    Ok::<_, ChangeFailure>(draft.dismiss_conflicts(MAX_DESCRIPTIONS))
-                })
-                .await?
+async fn submit_dismissal(console: &Console, request: &AdminRequest) -> AdminResponse {
+    let shown = read_or_default::<DismissalForm>(&request.body).shown;
+    match dismiss(console, request).await {
+        Ok(DismissalReport {
+            mut text,
+            dismissed,
+        }) => {
+            // Another change may have lost since the page was loaded.
+            if dismissed.len() != shown {
+                text = [vec![text], dismissed].concat().join(" ");
             }
-        };
-        let mut dismissed = clear_stored_notices(self.view.settings.directory()).await;
-        dismissed.extend(describe(&conflicts));
-        let text = match dismissed.len() {
-            0 => "There are no lost changes to dismiss.".to_owned(),
-            number => format!("Dismissed {}.", count(number, "lost change")),
-        };
-        if !dismissed.is_empty() {
-            let (client, changes) = (request.identity.client(), dismissed.join(" "));
-            tracing::info!(
-                plugin = "console",
-                author,
-                client,
-                changes,
-                "lost changes dismissed"
-            );
+            console.redirect_with(
+                request,
+                "",
+                Notice {
+                    text,
+                    ..Notice::default()
+                },
+            )
         }
-        Ok(DismissalReport { text, dismissed })
-    }
-
-    async fn submit_dismissal(&self, request: &AdminRequest) -> AdminResponse {
-        let shown = read_or_default::<DismissalForm>(&request.body).shown;
-        match self.dismiss(request).await {
-            Ok(DismissalReport {
-                mut text,
-                dismissed,
-            }) => {
-                // Another change may have lost since the page was loaded.
-                if dismissed.len() != shown {
-                    text = [vec![text], dismissed].concat().join(" ");
-                }
-                self.redirect_with(
-                    request,
-                    "",
-                    Notice {
-                        text,
-                        ..Notice::default()
-                    },
-                )
-            }
-            Err(error) => self.error_page(request, error),
-        }
+        Err(error) => console.error_page(request, error),
     }
 }
 

@@ -11,6 +11,7 @@ use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 
+use super::api::status_with_details;
 use crate::records::owner::change_item;
 use crate::{Console, parameters};
 
@@ -32,38 +33,36 @@ struct EventSubscriber {
 /// The error returned when the subscriber has disconnected.
 struct SubscriberDisconnected;
 
-impl Console {
-    /// Starts an event stream, which resumes after the client's `Last-Event-ID` if it sent one.
-    pub(crate) async fn events(
-        &self,
-        request: &AdminRequest,
-    ) -> Result<AdminResponse, RequestError> {
-        let (events, receiver) = mpsc::channel(MAX_QUEUED_EVENTS);
-        let plugins = self.plugins.events.iter();
-        let offers = Vec::from_iter(plugins.filter_map(|plugin| plugin.events(request, &events)));
-        let plugin_kinds = Vec::from_iter(offers.iter().map(|offer| offer.kind));
-        let kinds = parameters::event_kinds(&request.query, &plugin_kinds)?;
-        let mut streams = Vec::new();
-        for offer in offers {
-            if kinds.contains(offer.kind) {
-                streams.push(offer.subscribe.await?);
-            }
+/// Starts an event stream, which resumes after the client's `Last-Event-ID` if it sent one.
+pub(crate) async fn events(
+    console: &Console,
+    request: &AdminRequest,
+) -> Result<AdminResponse, RequestError> {
+    let (events, receiver) = mpsc::channel(MAX_QUEUED_EVENTS);
+    let plugins = console.plugins.events.iter();
+    let offers = Vec::from_iter(plugins.filter_map(|plugin| plugin.events(request, &events)));
+    let plugin_kinds = Vec::from_iter(offers.iter().map(|offer| offer.kind));
+    let kinds = parameters::event_kinds(&request.query, &plugin_kinds)?;
+    let mut streams = Vec::new();
+    for offer in offers {
+        if kinds.contains(offer.kind) {
+            streams.push(offer.subscribe.await?);
         }
-        let count = *self.view.builder.change_log().count().borrow();
-        let last = request.last_event.as_ref().and_then(|id| id.parse().ok());
-        let subscriber = EventSubscriber {
-            console: self.clone(),
-            kinds,
-            events,
-        };
-        // An ID that has not been assigned yet comes from an earlier process.
-        let last_change_id = last.filter(|last| *last <= count).unwrap_or(count);
-        streams.push(Box::pin(subscriber.run(last_change_id)));
-        for stream in streams {
-            self.tasks.spawn(stream);
-        }
-        Ok(AdminResponse::Events(receiver))
     }
+    let count = *console.view.builder.change_log().count().borrow();
+    let last = request.last_event.as_ref().and_then(|id| id.parse().ok());
+    let subscriber = EventSubscriber {
+        console: console.clone(),
+        kinds,
+        events,
+    };
+    // An ID that has not been assigned yet comes from an earlier process.
+    let last_change_id = last.filter(|last| *last <= count).unwrap_or(count);
+    streams.push(Box::pin(subscriber.run(last_change_id)));
+    for stream in streams {
+        console.tasks.spawn(stream);
+    }
+    Ok(AdminResponse::Events(receiver))
 }
 
 impl EventSubscriber {
@@ -82,7 +81,7 @@ impl EventSubscriber {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let (status, ..) = self.console.status_with_details(None).await;
+            let (status, ..) = status_with_details(&self.console, None).await;
             self.send("status", None, &status).await?;
         }
     }

@@ -7,6 +7,7 @@ use portolan_forward::UpstreamStatus;
 use portolan_table::change_history::ChangeLogEntry;
 use portolan_table::{NameCounts, RecordSource, RecordSourceGroup};
 
+use super::api::{explanation, status_with_details};
 use super::editor::form::RecordEditor;
 use crate::clients::devices::Device;
 use crate::explain::facts::zones;
@@ -32,7 +33,7 @@ const MAX_MARKERS: usize = 64;
 const MAX_SOURCE_LINES: usize = 12;
 
 pub(crate) async fn show_home(console: &Console, request: &AdminRequest) -> AdminResponse {
-    let (status, name_counts, upstreams) = console.status_with_details(Some(request)).await;
+    let (status, name_counts, upstreams) = status_with_details(&console, Some(request)).await;
     let frame = console.page_layout(request);
     let changes = console
         .view
@@ -116,7 +117,7 @@ pub(crate) async fn show_explain(console: &Console, request: &AdminRequest) -> A
     if names_client && request.identity.author().is_none() {
         return console.require_login("/explain", request).await;
     }
-    match console.explanation(request).await {
+    match explanation(&console, request).await {
         Ok(explanation) => {
             let plugins = console.plugins.controls.iter();
             let actions: Vec<_> = plugins
