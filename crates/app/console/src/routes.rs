@@ -23,6 +23,7 @@ use self::api_page::api_page;
 use self::backup::backup_routes;
 use self::clients::{client_page, clients_page};
 use self::dismiss::household_routes;
+use self::editor::editor_routes;
 use self::login::login_routes;
 use self::members::members_page;
 use self::pages::{show_explain, show_home, show_records};
@@ -39,7 +40,7 @@ pub fn all_routes(console: &Console) -> Vec<AdminRoute> {
     routes.extend(token_routes(console));
     routes.extend(backup_routes(console));
     routes.extend(household_routes(console));
-    routes.extend(console.editor_routes());
+    routes.extend(editor_routes(&console));
     routes.extend(
         console
             .plugins

@@ -10,38 +10,36 @@ use portolan_admin::error::RequestError;
 use portolan_admin::handler::{get, handler};
 use portolan_admin::{AdminRoute, RouteMethod};
 
+use self::page::{record_page, submit_record_form};
+use self::requests::{change_rrset, get_rrset};
 use crate::console::Console;
 
 /// The path of one RRset.
 const RRSET_PATH: &str = "/api/v1/records/{name}/{type}";
 
-impl Console {
-    /// Reading the records needs no login, because the list of records shows them too.
-    pub(crate) fn editor_routes(&self) -> Vec<AdminRoute> {
-        let form = handler(self, async |console, request| {
-            console.submit_record_form(&request).await
-        });
-        let mut routes = vec![
-            get(RRSET_PATH, self, async |console, request| {
-                console
-                    .get_rrset(&request)
-                    .unwrap_or_else(RequestError::into_response)
-            }),
-            get("/record", self, async |console, request| {
-                console.record_page(&request).await
-            }),
-            self.authorized_route(RouteMethod::Post, "/record", form),
-        ];
-        for method in [RouteMethod::Put, RouteMethod::Patch, RouteMethod::Delete] {
-            let change = handler(
-                &(self.clone(), method),
-                async |(console, method), request| {
-                    let response = console.change_rrset(method, &request).await;
-                    response.unwrap_or_else(RequestError::into_response)
-                },
-            );
-            routes.push(self.authorized_route(method, RRSET_PATH, change));
-        }
-        routes
+/// Reading the records needs no login, because the list of records shows them too.
+pub(crate) fn editor_routes(console: &Console) -> Vec<AdminRoute> {
+    let form = handler(console, async |console, request| {
+        submit_record_form(&console, &request).await
+    });
+    let mut routes = vec![
+        get(RRSET_PATH, console, async |console, request| {
+            get_rrset(&console, &request).unwrap_or_else(RequestError::into_response)
+        }),
+        get("/record", console, async |console, request| {
+            record_page(&console, &request).await
+        }),
+        console.authorized_route(RouteMethod::Post, "/record", form),
+    ];
+    for method in [RouteMethod::Put, RouteMethod::Patch, RouteMethod::Delete] {
+        let change = handler(
+            &(console.clone(), method),
+            async |(console, method), request| {
+                let response = change_rrset(&console, method, &request).await;
+                response.unwrap_or_else(RequestError::into_response)
+            },
+        );
+        routes.push(console.authorized_route(method, RRSET_PATH, change));
     }
+    routes
 }

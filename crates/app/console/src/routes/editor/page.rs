@@ -48,180 +48,182 @@ struct AddressQuestionPage {
     current: String,
 }
 
-impl Console {
-    /// Shows the form that edits a record or, without a token, the commands to run instead.
-    pub(super) async fn record_page(&self, request: &AdminRequest) -> AdminResponse {
-        let rights = PageRights::of(request);
-        if rights.can_log_in() {
-            return self.require_login("/record", request).await;
-        }
-        let wanted = RecordForm::parse(&request.query);
-        match self.record_edit_page(&wanted, request) {
-            Ok(page) => AdminResponse::Page(render(&page)),
-            Err(failure) => self.record_failure_page(failure, None, request),
-        }
+/// Shows the form that edits a record or, without a token, the commands to run instead.
+pub(super) async fn record_page(console: &Console, request: &AdminRequest) -> AdminResponse {
+    let rights = PageRights::of(request);
+    if rights.can_log_in() {
+        return console.require_login("/record", request).await;
     }
+    let wanted = RecordForm::parse(&request.query);
+    match record_edit_page(console, &wanted, request) {
+        Ok(page) => AdminResponse::Page(render(&page)),
+        Err(failure) => record_failure_page(console, failure, None, request),
+    }
+}
 
-    fn record_edit_page(
-        &self,
-        wanted: &RecordForm,
-        request: &AdminRequest,
-    ) -> Result<RecordPage, RequestError> {
-        let rights = PageRights::of(request);
-        let layout = self.view.active_config.load();
-        let target = wanted.target(self, &layout)?;
-        let (set, rdata) = target.find_value(&wanted.id)?;
-        let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
-        let back = link("records", &[("q", &name)]);
-        let form = RecordForm {
-            value: exact_value(target.rtype, &rdata),
-            ttl: set.rrset.ttl().to_string(),
+fn record_edit_page(
+    console: &Console,
+    wanted: &RecordForm,
+    request: &AdminRequest,
+) -> Result<RecordPage, RequestError> {
+    let rights = PageRights::of(request);
+    let layout = console.view.active_config.load();
+    let target = wanted.target(console, &layout)?;
+    let (set, rdata) = target.find_value(&wanted.id)?;
+    let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
+    let back = link("records", &[("q", &name)]);
+    let form = RecordForm {
+        value: exact_value(target.rtype, &rdata),
+        ttl: set.rrset.ttl().to_string(),
+        version: set.version(),
+        next: back.clone(),
+        ..wanted.clone()
+    };
+    let commands = (!rights.is_authorized()).then(|| {
+        let values = set.rrset.borrowed().rdata();
+        let values = Vec::from_iter(values.map(|it| exact_value(set.rtype(), it)));
+        let (ttl, own) = (&form.ttl, std::slice::from_ref(&form.value));
+        [
+            command(&format!("set --ttl {ttl}"), &name, &rtype, &values),
+            command("delete", &name, &rtype, own),
+        ]
+    });
+    let change = describe_change(&set.origin, "set it", rights.is_authorized());
+    let title = format!("Edit {name} {rtype}");
+    Ok(RecordPage {
+        frame: console
+            .page_layout(request)
+            .below("records")
+            .with_title(&title),
+        summary: match set.rrset.len() {
+            1 => format!("{change}."),
+            count => format!("{change}. The TTL applies to all {count} {rtype} records."),
+        },
+        notice: String::new(),
+        form: commands.is_none().then_some(form),
+        commands,
+        back,
+    })
+}
+
+/// Applies the change in a form, and returns to the list of records.
+pub(super) async fn submit_record_form(console: &Console, request: &AdminRequest) -> AdminResponse {
+    let layout = console.view.active_config.load().clone();
+    let form = RecordForm {
+        domain: obvious_domain(console),
+        ..RecordForm::parse(&request.body)
+    };
+    let action = form.action;
+    if let Some(page) = address_question(console, &form, &layout, request) {
+        let html = render(&page);
+        return AdminResponse::ErrorPage { status: 409, html };
+    }
+    let change = async {
+        let form = form.clone().completed(form.domain.as_deref())?;
+        let target = form.target(console, &layout)?;
+        let (edit, condition) = form.edit(&target)?;
+        let undo = (action == RecordFormAction::Delete)
+            .then(|| target.restoring_form(&form.id))
+            .transpose()?;
+        let report = target.change(edit, condition, request).await?;
+        let is_problem = report.rrset.is_some_and(|rrset| rrset.reason.is_some());
+        // The current page of the list may not contain a new name.
+        let next = if !form.is_edit() {
+            link(
+                "records",
+                &[
+                    ("q", &display_name(&target.name)),
+                    ("type", &type_name(target.rtype)),
+                ],
+            )
+        } else {
+            form.next
+        };
+        Ok::<_, RequestError>((
+            next,
+            Notice {
+                text: report.text,
+                is_problem,
+                undo,
+            },
+        ))
+    };
+    match change.await {
+        Ok((next, notice)) => console.redirect_with(request, &next, notice),
+        Err(failure) => record_failure_page(
+            console,
+            failure,
+            (action != RecordFormAction::Delete).then_some(form),
+            request,
+        ),
+    }
+}
+
+/// Returns the question to ask if a form adds another address to a name. Most likely the device
+/// has moved, and with both addresses half of the connections would fail.
+fn address_question(
+    console: &Console,
+    form: &RecordForm,
+    layout: &ActiveConfigSnapshot,
+    request: &AdminRequest,
+) -> Option<AddressQuestionPage> {
+    let form = form.clone().completed(form.domain.as_deref()).ok()?;
+    let target = form.target(console, layout).ok()?;
+    if form.action != RecordFormAction::Add || !matches!(target.rtype, Rtype::A | Rtype::AAAA) {
+        return None;
+    }
+    let set = target.rrset().ok()??;
+    let new = input::values("value", target.rtype, std::slice::from_ref(&form.value)).ok()?;
+    if set
+        .rrset
+        .borrowed()
+        .rdata()
+        .any(|old| new.iter().any(|new| new == old))
+    {
+        return None;
+    }
+    let title = format!("{} already has an address", display_name(&target.name));
+    Some(AddressQuestionPage {
+        frame: console
+            .page_layout(request)
+            .below("records")
+            .with_title(&title),
+        form: RecordForm {
+            name: target.name.to_string(),
             version: set.version(),
-            next: back.clone(),
-            ..wanted.clone()
-        };
-        let commands = (!rights.is_authorized()).then(|| {
-            let values = set.rrset.borrowed().rdata();
-            let values = Vec::from_iter(values.map(|it| exact_value(set.rtype(), it)));
-            let (ttl, own) = (&form.ttl, std::slice::from_ref(&form.value));
-            [
-                command(&format!("set --ttl {ttl}"), &name, &rtype, &values),
-                command("delete", &name, &rtype, own),
-            ]
-        });
-        let change = describe_change(&set.origin, "set it", rights.is_authorized());
-        let title = format!("Edit {name} {rtype}");
-        Ok(RecordPage {
-            frame: self
-                .page_layout(request)
-                .below("records")
-                .with_title(&title),
-            summary: match set.rrset.len() {
-                1 => format!("{change}."),
-                count => format!("{change}. The TTL applies to all {count} {rtype} records."),
-            },
-            notice: String::new(),
-            form: commands.is_none().then_some(form),
-            commands,
-            back,
-        })
-    }
+            ..form
+        },
+        current: join_abridged(&value_texts(&set.rrset), 3),
+    })
+}
 
-    /// Applies the change in a form, and returns to the list of records.
-    pub(super) async fn submit_record_form(&self, request: &AdminRequest) -> AdminResponse {
-        let layout = self.view.active_config.load().clone();
-        let form = RecordForm {
-            domain: obvious_domain(self),
-            ..RecordForm::parse(&request.body)
-        };
-        let action = form.action;
-        if let Some(page) = self.address_question(&form, &layout, request) {
-            let html = render(&page);
-            return AdminResponse::ErrorPage { status: 409, html };
-        }
-        let change = async {
-            let form = form.clone().completed(form.domain.as_deref())?;
-            let target = form.target(self, &layout)?;
-            let (edit, condition) = form.edit(&target)?;
-            let undo = (action == RecordFormAction::Delete)
-                .then(|| target.restoring_form(&form.id))
-                .transpose()?;
-            let report = target.change(edit, condition, request).await?;
-            let is_problem = report.rrset.is_some_and(|rrset| rrset.reason.is_some());
-            // The current page of the list may not contain a new name.
-            let next = if !form.is_edit() {
-                link(
-                    "records",
-                    &[
-                        ("q", &display_name(&target.name)),
-                        ("type", &type_name(target.rtype)),
-                    ],
-                )
-            } else {
-                form.next
-            };
-            Ok::<_, RequestError>((
-                next,
-                Notice {
-                    text: report.text,
-                    is_problem,
-                    undo,
-                },
-            ))
-        };
-        match change.await {
-            Ok((next, notice)) => self.redirect_with(request, &next, notice),
-            Err(failure) => self.record_failure_page(
-                failure,
-                (action != RecordFormAction::Delete).then_some(form),
-                request,
-            ),
-        }
-    }
-
-    /// Returns the question to ask if a form adds another address to a name. Most likely the device
-    /// has moved, and with both addresses half of the connections would fail.
-    fn address_question(
-        &self,
-        form: &RecordForm,
-        layout: &ActiveConfigSnapshot,
-        request: &AdminRequest,
-    ) -> Option<AddressQuestionPage> {
-        let form = form.clone().completed(form.domain.as_deref()).ok()?;
-        let target = form.target(self, layout).ok()?;
-        if form.action != RecordFormAction::Add || !matches!(target.rtype, Rtype::A | Rtype::AAAA) {
-            return None;
-        }
-        let set = target.rrset().ok()??;
-        let new = input::values("value", target.rtype, std::slice::from_ref(&form.value)).ok()?;
-        if set
-            .rrset
-            .borrowed()
-            .rdata()
-            .any(|old| new.iter().any(|new| new == old))
-        {
-            return None;
-        }
-        let title = format!("{} already has an address", display_name(&target.name));
-        Some(AddressQuestionPage {
-            frame: self
-                .page_layout(request)
-                .below("records")
-                .with_title(&title),
-            form: RecordForm {
-                name: target.name.to_string(),
-                version: set.version(),
-                ..form
-            },
-            current: join_abridged(&value_texts(&set.rrset), 3),
-        })
-    }
-
-    /// Reports a failure, and shows the form again with the text that the user has typed.
-    fn record_failure_page(
-        &self,
-        failure: RequestError,
-        form: Option<RecordForm>,
-        request: &AdminRequest,
-    ) -> AdminResponse {
-        let (status, detail) = failure.into_sentence();
-        let title = match status {
-            500.. => "The request failed",
-            _ => "Nothing was changed",
-        };
-        let edited = form.as_ref().filter(|form| form.is_edit());
-        let summary = edited.map(|form| format!("Edit {} {}", form.name, form.rtype));
-        let html = render(&RecordPage {
-            frame: self.page_layout(request).below("records").with_title(title),
-            summary: summary.unwrap_or_default(),
-            notice: detail,
-            // A form with an old version would only fail again.
-            form: form.filter(|_| status != 412),
-            commands: None,
-            back: "records".to_owned(),
-        });
-        AdminResponse::ErrorPage { status, html }
-    }
+/// Reports a failure, and shows the form again with the text that the user has typed.
+fn record_failure_page(
+    console: &Console,
+    failure: RequestError,
+    form: Option<RecordForm>,
+    request: &AdminRequest,
+) -> AdminResponse {
+    let (status, detail) = failure.into_sentence();
+    let title = match status {
+        500.. => "The request failed",
+        _ => "Nothing was changed",
+    };
+    let edited = form.as_ref().filter(|form| form.is_edit());
+    let summary = edited.map(|form| format!("Edit {} {}", form.name, form.rtype));
+    let html = render(&RecordPage {
+        frame: console
+            .page_layout(request)
+            .below("records")
+            .with_title(title),
+        summary: summary.unwrap_or_default(),
+        notice: detail,
+        // A form with an old version would only fail again.
+        form: form.filter(|_| status != 412),
+        commands: None,
+        back: "records".to_owned(),
+    });
+    AdminResponse::ErrorPage { status, html }
 }
 
 impl RecordForm {

@@ -41,51 +41,52 @@ pub(super) struct ModifyRequest {
     remove: Vec<String>,
 }
 
-impl Console {
-    /// Responds with a dynamic RRset and its entity tag.
-    pub(super) fn get_rrset(&self, request: &AdminRequest) -> Result<AdminResponse, RequestError> {
-        let config = self.view.active_config.load();
-        let target = RrsetTarget::find(&self.editor, &config, requested(request)?)?;
-        let Some(set) = target.rrset()? else {
-            let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
-            let detail = format!("{name} has no dynamic {rtype} records");
-            let status = 404;
-            return Err(RequestError::Server { status, detail });
-        };
-        let is_authorized = request.identity.author().is_some();
-        let item = target.item(&set, is_authorized);
-        Ok(AdminResponse::Tagged {
-            text: json(&item),
-            tag: item.version,
-        })
-    }
+/// Responds with a dynamic RRset and its entity tag.
+pub(super) fn get_rrset(
+    console: &Console,
+    request: &AdminRequest,
+) -> Result<AdminResponse, RequestError> {
+    let config = console.view.active_config.load();
+    let target = RrsetTarget::find(&console.editor, &config, requested(request)?)?;
+    let Some(set) = target.rrset()? else {
+        let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
+        let detail = format!("{name} has no dynamic {rtype} records");
+        let status = 404;
+        return Err(RequestError::Server { status, detail });
+    };
+    let is_authorized = request.identity.author().is_some();
+    let item = target.item(&set, is_authorized);
+    Ok(AdminResponse::Tagged {
+        text: json(&item),
+        tag: item.version,
+    })
+}
 
-    /// Applies a PUT, PATCH or DELETE request.
-    pub(super) async fn change_rrset(
-        &self,
-        method: RouteMethod,
-        request: &AdminRequest,
-    ) -> Result<AdminResponse, RequestError> {
-        let config = self.view.active_config.load().clone();
-        let target = RrsetTarget::find(&self.editor, &config, requested(request)?)?;
-        let action = match method {
-            RouteMethod::Put => replacement(&target, &request.body)?,
-            RouteMethod::Patch => modification(target.rtype, &request.body)?,
-            _ if request.body.trim().is_empty() => EditAction::Delete,
-            // Ignoring the body would delete more than the sender has listed in it.
-            _ => return Err(invalid("DELETE takes no body; use PATCH for single values").into()),
-        };
-        let condition = condition(
-            request.if_match.as_deref(),
-            request.if_none_match.as_deref(),
-        )?;
-        let report = target.change(action, condition, request).await?;
-        let text = json(&report);
-        Ok(match report.rrset {
-            Some(DynamicRrsetItem { version: tag, .. }) => AdminResponse::Tagged { tag, text },
-            None => AdminResponse::Json(text),
-        })
-    }
+/// Applies a PUT, PATCH or DELETE request.
+pub(super) async fn change_rrset(
+    console: &Console,
+    method: RouteMethod,
+    request: &AdminRequest,
+) -> Result<AdminResponse, RequestError> {
+    let config = console.view.active_config.load().clone();
+    let target = RrsetTarget::find(&console.editor, &config, requested(request)?)?;
+    let action = match method {
+        RouteMethod::Put => replacement(&target, &request.body)?,
+        RouteMethod::Patch => modification(target.rtype, &request.body)?,
+        _ if request.body.trim().is_empty() => EditAction::Delete,
+        // Ignoring the body would delete more than the sender has listed in it.
+        _ => return Err(invalid("DELETE takes no body; use PATCH for single values").into()),
+    };
+    let condition = condition(
+        request.if_match.as_deref(),
+        request.if_none_match.as_deref(),
+    )?;
+    let report = target.change(action, condition, request).await?;
+    let text = json(&report);
+    Ok(match report.rrset {
+        Some(DynamicRrsetItem { version: tag, .. }) => AdminResponse::Tagged { tag, text },
+        None => AdminResponse::Json(text),
+    })
 }
 
 fn requested(request: &AdminRequest) -> Result<(Name, Rtype), UrlParameterError> {
