@@ -4,8 +4,8 @@ pub(crate) mod clients;
 pub mod columns;
 pub(crate) mod pools;
 
-use portolan_console::text::count;
-use portolan_console::{ListPage, QueryExplanation, RecordItem, ServerStatus};
+use portolan_inspection::text::count;
+use portolan_inspection::{ListPage, QueryExplanation, RecordItem, ServerStatus};
 
 use self::columns::table;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use portolan_admin::AdminAccessPolicy;
+use portolan_admin::accounts::{Accounts, password};
 use portolan_basic::acl::{AclRule, restricts};
 use portolan_certificates::ServerTls;
 use portolan_config::{ConsoleEndpoint, ValidatedConfig};
@@ -14,8 +15,6 @@ use portolan_proto::Name;
 use portolan_server::Server;
 use portolan_server::bind::interfaces;
 use portolan_state::SharedSettings;
-
-use crate::accounts::{Accounts, password};
 
 /// The console's access rules from the active configuration. Clones share their state.
 #[derive(Clone)]

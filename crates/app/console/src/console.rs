@@ -8,6 +8,13 @@ pub(crate) mod plugin;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use portolan_backup::Backups;
+use portolan_inspection::clients::devices::DeviceList;
+use portolan_inspection::explain::Explainer;
+use portolan_inspection::records::RecordList;
+use portolan_inspection::status::StatusCollector;
+use portolan_inspection::view::ServerView;
+use portolan_members::MemberReporter;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
 use portolan_wan::WanMonitor;
@@ -15,16 +22,9 @@ use portolan_wan::WanMonitor;
 use self::notices::PendingNotices;
 use self::plugin::PagePlugins;
 use crate::access::ConsoleAccess;
-use crate::backup::create::Backups;
-use crate::clients::devices::DeviceList;
 use crate::editor::zone::RecordStores;
-use crate::explain::Explainer;
 use crate::flush::ActiveCaches;
 use crate::household;
-use crate::records::RecordList;
-use crate::reports::reporter::MemberReporter;
-use crate::status::StatusCollector;
-use crate::view::ServerView;
 
 /// The request handler of the console and the API. Clones share their state.
 #[derive(Clone)]

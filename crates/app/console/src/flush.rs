@@ -8,13 +8,13 @@ use portolan_admin::fields::{Fields, Parsed};
 use portolan_admin::handler::json;
 use portolan_admin::url::escaped;
 use portolan_forward::{CacheFlushSelector, ResponseCache};
+use portolan_members::{MEMBER_TRAVEL_TIME, unreached_members};
 use portolan_proto::Name;
 use portolan_state::MemberRequests;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::parameters::RecordType;
-use crate::{MEMBER_TRAVEL_TIME, unreached_members};
 
 /// The path of the flush endpoint.
 pub(crate) const FLUSH_PATH: &str = "/cache/flush";

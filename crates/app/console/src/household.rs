@@ -5,11 +5,10 @@ use std::sync::Arc;
 use portolan_admin::error::{RequestError, failure};
 use portolan_household::change::Draft;
 use portolan_household::{ChangeError, Household, Moment};
+use portolan_inspection::text::count;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_runtime::clock::{now, time_of_day};
 use portolan_state::{SettingsError, SharedSettings};
-
-use crate::text::count;
 
 const CHANGE_LOST: ProblemKind = ProblemKind::warning("change_lost");
 
@@ -91,9 +90,8 @@ fn problem(lost: usize) -> Problem {
 
 #[cfg(test)]
 mod tests {
+    use portolan_admin::accounts::password::PRIVATE_PREFIX;
     use portolan_household::merge::LOST_PREFIX;
-
-    use crate::accounts::password::PRIVATE_PREFIX;
 
     #[test]
     fn backups_leave_out_the_descriptions_of_lost_changes() {

@@ -2,11 +2,11 @@
 //! descriptions are the doc comments of those types.
 
 use portolan_admin::fields::schema::fields_of;
+use portolan_inspection::ListPage;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
-use crate::ListPage;
 use crate::parameters::{DEFAULT_LIMIT, MAX_LIMIT};
 
 /// The description of one method on one path of the API.

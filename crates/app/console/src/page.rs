@@ -11,6 +11,11 @@ pub mod view;
 
 use askama::Template;
 use portolan_admin::url::link;
+use portolan_inspection::items::RecordItem;
+use portolan_inspection::list::ListPage;
+use portolan_inspection::status::summary::{NO_NAMES, ServerStatus};
+use portolan_inspection::status::traffic::ChartSample;
+use portolan_inspection::text::count;
 
 use self::chart::{ChartMarker, chart};
 use self::view::{
@@ -18,11 +23,6 @@ use self::view::{
     RecordLine,
 };
 pub(crate) use self::view::{NameChangeLine, UpstreamStatusLine};
-use crate::items::RecordItem;
-use crate::list::ListPage;
-use crate::status::summary::{NO_NAMES, ServerStatus};
-use crate::status::traffic::ChartSample;
-use crate::text::count;
 
 /// The style sheet of the console.
 pub(crate) const STYLE: &str = include_str!("../assets/style.css");
@@ -214,12 +214,13 @@ pub(crate) const MAX_CHANGES: usize = 5;
 
 #[cfg(test)]
 mod tests {
-    use super::explain::explain_page;
-    use super::*;
-    use crate::ServerProblemItem;
-    use crate::items::{
+    use portolan_inspection::ServerProblemItem;
+    use portolan_inspection::items::{
         ExplainedQuery, ExplanationStep, QueryExplanation, RecordProvenance, SecondaryAnswerCause,
     };
+
+    use super::explain::explain_page;
+    use super::*;
 
     #[test]
     fn the_total_accounts_for_duplicates_and_zones() {

@@ -7,15 +7,14 @@ use std::str::FromStr;
 use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields;
 use portolan_admin::fields::{Fields, Parsed};
+use portolan_inspection::explain::query::{ExplainClientParam, ExplainQueryParams};
+use portolan_inspection::list::{ListPage, PageRequest};
+use portolan_inspection::records::filter::RecordFilter;
 use portolan_proto::{Name, Rtype};
 use portolan_zone::rtype_of;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use url::Url;
-
-use crate::explain::query::{ExplainClientParam, ExplainQueryParams};
-use crate::list::{ListPage, PageRequest};
-use crate::records::filter::RecordFilter;
 
 /// The parameters that select a page of a list, whose cursor is a `C`. They are described by
 /// [`crate::Operation::paginated`].

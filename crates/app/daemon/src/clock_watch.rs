@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use portolan_console::text::format_timestamp;
+use portolan_inspection::text::format_timestamp;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::{TimeOfDay, now, remember, time_of_day, trusted_time};

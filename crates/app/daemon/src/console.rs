@@ -2,17 +2,15 @@
 
 use std::sync::Arc;
 
-use portolan_console::backup::{Backups, unfinished_restore};
-use portolan_console::clients::devices::DeviceList;
+use portolan_backup::{Backups, unfinished_restore};
 use portolan_console::editor::RecordStores;
-use portolan_console::explain::Explainer;
-use portolan_console::records::{RecordList, unreachable};
-use portolan_console::reports::reporter::MemberReporter;
-use portolan_console::status::{StatusCollector, traffic};
-use portolan_console::{
-    Console, ConsoleHandles, MemberReports, PendingNotices, PluginRegistry, ServerView,
-    TrafficHistory, announce_version,
-};
+use portolan_console::{Console, ConsoleHandles, PendingNotices, PluginRegistry, announce_version};
+use portolan_inspection::clients::devices::DeviceList;
+use portolan_inspection::explain::Explainer;
+use portolan_inspection::records::{RecordList, unreachable};
+use portolan_inspection::status::{StatusCollector, traffic};
+use portolan_inspection::{ServerView, TrafficHistory};
+use portolan_members::{MemberReporter, MemberReports};
 use portolan_runtime::clock::wall_time;
 use portolan_runtime::readiness::Readiness;
 use portolan_telemetry::metrics::MetricsRegistry;

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use portolan_admin::accounts::password::PRIVATE_PREFIX;
 use portolan_authority::ZoneServices;
 use portolan_basic::CounterRegistry;
 use portolan_certificates::CertificateWatcher;
 use portolan_clients::ClientDirectory;
 use portolan_cluster::ActiveClusters;
-use portolan_console::accounts::password::PRIVATE_PREFIX;
-use portolan_console::{ActiveCaches, ActiveConfig, ConsoleAccess};
+use portolan_console::{ActiveCaches, ConsoleAccess};
 use portolan_forward as forward;
 use portolan_health::HealthProber;
+use portolan_inspection::ActiveConfig;
 use portolan_metrics::Metric as _;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_console::ActiveConfigSnapshot;
+use portolan_inspection::ActiveConfigSnapshot;
 use portolan_proto::{Name, Rtype, address_from_rdata};
 use portolan_table::writer::{TableBuilderHandle, TableObserver};
 use portolan_table::{RecordTable, TableSnapshot};

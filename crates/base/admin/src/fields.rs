@@ -6,7 +6,7 @@
 
 mod json;
 pub mod schema;
-mod values;
+pub(crate) mod values;
 
 use std::collections::BTreeMap;
 

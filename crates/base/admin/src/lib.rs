@@ -14,6 +14,7 @@
 #![forbid(unsafe_code)]
 
 mod access;
+pub mod accounts;
 mod address;
 mod attempts;
 mod authorization;

@@ -1,7 +1,7 @@
 //! Block lists and allow lists, which AdGuard Home calls filters and identifies by their URLs.
 
-use portolan_console::ListPage;
 use portolan_household::{ListLocation, ListUrl};
+use portolan_inspection::ListPage;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -8,8 +8,8 @@ use portolan_cli::admin_client::AdminApiAddress;
 use portolan_cli::api::{ServerConnectionArgs, api_path, parse_response, post, show};
 use portolan_cli::exit::EXIT_NO_RECORDS;
 use portolan_cli::terminal::print_error;
-use portolan_console::ListPage;
 use portolan_daemon::ServerOptions;
+use portolan_inspection::ListPage;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

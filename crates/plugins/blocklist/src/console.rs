@@ -22,22 +22,21 @@ use portolan_admin::error::RequestError;
 use portolan_admin::fields::{Fields, expect_none};
 use portolan_admin::handler::{get, handler, respond};
 use portolan_admin::{AdminRequest, AdminRoute, NamedTokenAccess, RouteMethod};
+use portolan_backup::{BackupPart, BackupPlugin};
 use portolan_clients::ClientIdentity;
-use portolan_console::backup::BackupPart;
-use portolan_console::backup::part::BackupPlugin;
-use portolan_console::clients::devices::Device;
-use portolan_console::explain::plugin::ExplainPlugin;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
 use portolan_console::parameters::paginated;
-use portolan_console::reports::report::BlockingPlugin;
-use portolan_console::status::StatusPlugin;
 use portolan_console::{
-    ActiveConfigSnapshot, BlockingReport, ClientPagePlugin, ClientSections, Console, ConsolePlugin,
-    ControlsPlugin, ExplainContext, Operation, OverviewLead, OverviewPlugin, PageLink,
-    PluginRegistry, QueryExplanation, RoutePlugin, ServerStatus,
+    ClientPagePlugin, ClientSections, Console, ConsolePlugin, ControlsPlugin, Operation,
+    OverviewLead, OverviewPlugin, PageLink, PluginRegistry, RoutePlugin,
 };
 use portolan_household::catalog::CATALOG;
+use portolan_inspection::clients::devices::Device;
+use portolan_inspection::explain::plugin::ExplainPlugin;
+use portolan_inspection::status::StatusPlugin;
+use portolan_inspection::{ActiveConfigSnapshot, ExplainContext, QueryExplanation, ServerStatus};
+use portolan_members::{BlockingPlugin, BlockingReport};
 use portolan_runtime::BoxFuture;
 use portolan_runtime::clock::now;
 

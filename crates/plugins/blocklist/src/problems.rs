@@ -4,9 +4,9 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::SystemTime;
 
-use portolan_console::text::join_abridged;
 use portolan_household::ListLocation;
 use portolan_household::catalog::CATALOG;
+use portolan_inspection::text::join_abridged;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_server::BlockedResponse;
 

@@ -15,16 +15,15 @@ use std::sync::Arc;
 use portolan_admin::error::RequestError;
 use portolan_admin::handler::{get, handler};
 use portolan_admin::{AdminRoute, RouteMethod};
-use portolan_console::backup::BackupPart;
-use portolan_console::backup::part::BackupPlugin;
+use portolan_backup::{BackupPart, BackupPlugin};
 use portolan_console::editor::{EditableZone, EditableZones};
-use portolan_console::explain::plugin::ExplainPlugin;
-use portolan_console::records::PluginRecords;
-use portolan_console::records::filter::RecordPageBuilder;
-use portolan_console::status::StatusPlugin;
-use portolan_console::{
-    ActiveConfigSnapshot, ActiveServerBlock, Console, ConsolePlugin, ExplainContext, Operation,
-    PluginRegistry, QueryExplanation, RoutePlugin, ServerStatus,
+use portolan_console::{Console, ConsolePlugin, Operation, PluginRegistry, RoutePlugin};
+use portolan_inspection::explain::plugin::ExplainPlugin;
+use portolan_inspection::records::PluginRecords;
+use portolan_inspection::records::filter::RecordPageBuilder;
+use portolan_inspection::status::StatusPlugin;
+use portolan_inspection::{
+    ActiveConfigSnapshot, ActiveServerBlock, ExplainContext, QueryExplanation, ServerStatus,
 };
 use portolan_proto::{Name, Rtype};
 use portolan_runtime::BoxFuture;

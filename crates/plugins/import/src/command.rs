@@ -4,9 +4,9 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
+use portolan_backup::Backup;
 use portolan_cli::PluginCommand;
 use portolan_cli::terminal::{print_error, print_verbatim};
-use portolan_console::backup::Backup;
 use portolan_daemon::ServerOptions;
 use portolan_state::write_private_file;
 use portolan_text::file::read_to_limit;

@@ -1,7 +1,7 @@
 //! The fuzz targets `adguard_home` and `pi_hole`: a restore accepts the settings of an import,
 //! and no input adds a directive to the Corefile.
 
-use portolan_console::backup::Backup;
+use portolan_backup::Backup;
 use portolan_household::Audience;
 use portolan_household::backup::{self, SavedSetting};
 use portolan_runtime::clock::now;

@@ -30,9 +30,8 @@ mod tests;
 
 use std::sync::Arc;
 
+use portolan_backup::{Backup, BackupConverter, ConvertedBackup};
 use portolan_cli::{CommandDefinition, PluginDefinition};
-use portolan_console::backup::part::BackupConverter;
-use portolan_console::backup::{Backup, ConvertedBackup};
 use portolan_console::{ConsolePlugin, PluginRegistry};
 use portolan_household::Setting;
 

@@ -2,7 +2,7 @@
 //! publishers once.
 
 use portolan_cli::{CommandGroup, PluginCommand};
-use portolan_console::items::NamePublishExplanation;
+use portolan_inspection::items::NamePublishExplanation;
 
 use self::once::{PublishOnceOptions, names_to_take_over, run_cycles};
 mod once;
@@ -14,8 +14,8 @@ use portolan_admin::url::escaped;
 use portolan_cli::admin_client::AdminApiAddress;
 use portolan_cli::api::{ServerConnectionArgs, parse_response, show};
 use portolan_cli::exit::EXIT_DEGRADED;
-use portolan_console::ListPage;
 use portolan_daemon::ServerOptions;
+use portolan_inspection::ListPage;
 
 use crate::{PublishRunResult, PublishedZoneReport};
 

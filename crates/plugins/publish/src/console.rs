@@ -7,14 +7,16 @@ use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields::Fields;
 use portolan_admin::handler::{get, respond};
 use portolan_admin::{AdminRoute, RouteAccessLevel, RouteMethod, fields};
-use portolan_console::explain::plugin::ExplainPlugin;
-use portolan_console::items::NamePublishExplanation;
 use portolan_console::page::render;
 use portolan_console::parameters::paginated;
-use portolan_console::status::StatusPlugin;
 use portolan_console::{
-    ActiveConfigSnapshot, Console, ConsolePlugin, ExplainContext, ListPage, Operation,
-    OverviewPlugin, PluginRegistry, QueryExplanation, RoutePlugin, ServerStatus,
+    Console, ConsolePlugin, Operation, OverviewPlugin, PluginRegistry, RoutePlugin,
+};
+use portolan_inspection::explain::plugin::ExplainPlugin;
+use portolan_inspection::items::NamePublishExplanation;
+use portolan_inspection::status::StatusPlugin;
+use portolan_inspection::{
+    ActiveConfigSnapshot, ExplainContext, ListPage, QueryExplanation, ServerStatus,
 };
 use portolan_proto::Name;
 use portolan_runtime::BoxFuture;

@@ -1,6 +1,6 @@
 //! Describes whether a name is published to external DNS servers, and if not, why.
 
-use portolan_console::items::NamePublishExplanation;
+use portolan_inspection::items::NamePublishExplanation;
 
 /// The state of one name at one publisher.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -24,17 +24,17 @@ use portolan_admin::{
     AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod, ServerSentEvent,
 };
 use portolan_clients::ClientIdentity;
-use portolan_console::clients::devices::{ActivityPlugin, ActivityReport, Device, RECENT_HOURS};
-use portolan_console::clients::selection::typed_label;
-use portolan_console::explain::plugin::ExplainPlugin;
 use portolan_console::page::notice::Notice;
 use portolan_console::page::view::PageLayout;
-use portolan_console::text::age::age;
 use portolan_console::{
-    ClientPagePlugin, ClientSections, Console, ConsolePlugin, EventPlugin, ExplainContext,
-    Operation, OverviewPlugin, OverviewSection, PageLink, PluginEvents, PluginRegistry,
-    QueryExplanation, RoutePlugin,
+    ClientPagePlugin, ClientSections, Console, ConsolePlugin, EventPlugin, Operation,
+    OverviewPlugin, OverviewSection, PageLink, PluginEvents, PluginRegistry, RoutePlugin,
 };
+use portolan_inspection::clients::devices::{ActivityPlugin, ActivityReport, Device, RECENT_HOURS};
+use portolan_inspection::clients::selection::typed_label;
+use portolan_inspection::explain::plugin::ExplainPlugin;
+use portolan_inspection::text::age::age;
+use portolan_inspection::{ExplainContext, QueryExplanation};
 use portolan_runtime::BoxFuture;
 use tokio::sync::mpsc;
 

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use portolan_admin::RouteMethod;
-use portolan_console::backup::{Backup, BackupError, MAX_FILE_BYTES};
-use portolan_console::text::count;
+use portolan_backup::{Backup, BackupError, MAX_FILE_BYTES};
 use portolan_daemon::ServerOptions;
+use portolan_inspection::text::count;
 use portolan_state::write_private_file;
 
 use crate::admin_client::AdminApiAddress;

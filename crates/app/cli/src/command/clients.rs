@@ -1,7 +1,7 @@
 //! `portolan clients`: lists the clients of a running server.
 
-use portolan_console::{ClientItem, ListPage};
 use portolan_daemon::ServerOptions;
+use portolan_inspection::{ClientItem, ListPage};
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::show::clients::show_clients;

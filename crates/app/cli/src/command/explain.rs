@@ -1,7 +1,7 @@
 //! `portolan explain`: shows how a running server answers a name.
 
-use portolan_console::QueryExplanation;
 use portolan_daemon::ServerOptions;
+use portolan_inspection::QueryExplanation;
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_NO_RECORDS;

@@ -5,7 +5,7 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use anyhow::Context as _;
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use portolan_admin::RouteMethod;
-use portolan_console::accounts::password::PasswordChange;
+use portolan_admin::accounts::password::PasswordChange;
 use portolan_daemon::ServerOptions;
 use serde_json::json;
 

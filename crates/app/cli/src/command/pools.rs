@@ -1,8 +1,8 @@
 //! `portolan pools`: lists the targets of pools and their health.
 
 use portolan_admin::url::escaped;
-use portolan_console::{AddressPoolItem, ListPage};
 use portolan_daemon::ServerOptions;
+use portolan_inspection::{AddressPoolItem, ListPage};
 
 use crate::admin_client::AdminApiAddress;
 use crate::api::{ServerConnectionArgs, parse_response, show};

@@ -1,7 +1,7 @@
 //! `portolan records`: lists the local records of a running server.
 
-use portolan_console::{ListPage, RecordItem};
 use portolan_daemon::ServerOptions;
+use portolan_inspection::{ListPage, RecordItem};
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_NO_RECORDS;

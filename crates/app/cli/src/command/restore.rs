@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, ensure};
 use portolan_admin::RouteMethod;
-use portolan_console::backup::{BackupError, MAX_FILE_BYTES, RestoreReport};
+use portolan_backup::{BackupError, MAX_FILE_BYTES, RestoreReport};
 use portolan_daemon::ServerOptions;
 
 use crate::admin_client::{AdminApiAddress, RequestRefusedError, is_unanswered};

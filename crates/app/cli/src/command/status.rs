@@ -3,8 +3,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use portolan_console::ServerStatus;
 use portolan_daemon::ServerOptions;
+use portolan_inspection::ServerStatus;
 
 use crate::admin_client::AdminApiAddress;
 use crate::api::{ServerConnectionArgs, api_path, parse_response, show};

@@ -4,9 +4,9 @@ use std::io::{self, Write as _};
 use std::iter::once;
 
 use clap::Subcommand;
-use portolan_console::ListPage;
-use portolan_console::accounts::tokens::{TokenChange, TokenItem};
+use portolan_admin::accounts::tokens::{TokenChange, TokenItem};
 use portolan_daemon::ServerOptions;
+use portolan_inspection::ListPage;
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, post, show};
 use crate::exit::EXIT_NO_RECORDS;

@@ -4,8 +4,8 @@ mod screen;
 
 use std::time::Duration;
 
-use portolan_console::{ListPage, NameChangeItem, ServerStatus, TopQueriedName, UpstreamItem};
 use portolan_daemon::ServerOptions;
+use portolan_inspection::{ListPage, NameChangeItem, ServerStatus, TopQueriedName, UpstreamItem};
 
 use self::screen::TerminalScreen;
 use super::upstreams::show_upstreams;

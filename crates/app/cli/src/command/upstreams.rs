@@ -1,7 +1,7 @@
 //! `portolan upstreams`: lists the upstreams of a running server and their state.
 
-use portolan_console::{ListPage, UpstreamItem};
 use portolan_daemon::ServerOptions;
+use portolan_inspection::{ListPage, UpstreamItem};
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_DEGRADED;

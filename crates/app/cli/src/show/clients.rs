@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use portolan_console::ClientItem;
-use portolan_console::text::age::age;
+use portolan_inspection::ClientItem;
+use portolan_inspection::text::age::age;
 
 use super::columns::table;
 

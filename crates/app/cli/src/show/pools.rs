@@ -1,6 +1,6 @@
 //! The table of pools.
 
-use portolan_console::AddressPoolItem;
+use portolan_inspection::AddressPoolItem;
 
 use super::columns::table;
 

@@ -2,13 +2,13 @@
 
 use portolan_admin::error::RequestError;
 use portolan_admin::{AdminRequest, AdminResponse};
+use portolan_inspection::text::capitalize;
 
 use super::Console;
 use crate::page::layout::{ErrorPage, PageLayout};
 use crate::page::login::PageRights;
 use crate::page::render;
 use crate::page::view::PageLink;
-use crate::text::capitalize;
 
 const OVERVIEW: PageLink = PageLink {
     page: "",

@@ -1,6 +1,7 @@
 //! Shows the form for a login in place of a page that needs one.
 
 use askama::Template;
+use portolan_admin::accounts::password;
 use portolan_admin::fields::read_or_default;
 use portolan_admin::handler::{handler, route};
 use portolan_admin::{
@@ -9,7 +10,6 @@ use portolan_admin::{
 use serde::Deserialize;
 
 use super::Console;
-use crate::accounts::password;
 use crate::page::layout::PageLayout;
 use crate::page::login::login_page;
 use crate::page::render;

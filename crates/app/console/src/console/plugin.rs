@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use portolan_admin::error::RequestError;
 use portolan_admin::{AdminRequest, AdminRoute, ServerSentEvent};
+use portolan_backup::{BackupConverter, BackupPlugin};
 use portolan_clients::ClientIdentity;
+use portolan_inspection::clients::devices::{ActivityPlugin, Device};
+use portolan_inspection::explain::plugin::ExplainPlugin;
+use portolan_inspection::items::QueryExplanation;
+use portolan_inspection::records::PluginRecords;
+use portolan_inspection::status::StatusPlugin;
+use portolan_inspection::status::summary::ServerStatus;
+use portolan_members::BlockingPlugin;
 use portolan_runtime::BoxFuture;
 use tokio::sync::mpsc;
 
-use crate::backup::part::{BackupConverter, BackupPlugin};
-use crate::clients::devices::{ActivityPlugin, Device};
 use crate::editor::zone::EditableZones;
-use crate::explain::plugin::ExplainPlugin;
-use crate::items::QueryExplanation;
 use crate::page::view::{OverviewLead, OverviewSection, PageLayout, PageLink};
-use crate::records::PluginRecords;
-use crate::reports::report::BlockingPlugin;
-use crate::status::StatusPlugin;
-use crate::status::summary::ServerStatus;
 use crate::{Console, Operation};
 
 /// A plugin that extends the console or the jobs behind it.

@@ -2,6 +2,7 @@
 
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
+use portolan_inspection::active::ActiveConfigSnapshot;
 use portolan_proto::{Name, Rtype};
 
 use super::custom::CustomRecords;
@@ -9,7 +10,6 @@ use super::zone::{EditableZone, RecordStores, no_zone};
 use super::{
     DynamicRrset, DynamicRrsetItem, EditAction, RecordChangeReport, RecordEdit, VersionCondition,
 };
-use crate::active::ActiveConfigSnapshot;
 
 /// One RRset that can be changed at run time. It need not exist.
 pub(crate) struct RrsetTarget<'l> {

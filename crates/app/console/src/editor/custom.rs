@@ -8,6 +8,10 @@ use portolan_admin::error::{RequestError, failure};
 use portolan_custom_records::directive::PLUGIN;
 use portolan_household::Stored;
 use portolan_household::record::CustomRrset;
+use portolan_inspection::active::ActiveConfigSnapshot;
+use portolan_inspection::records::hidden::EARLIER_STAGE;
+use portolan_inspection::text::format_timestamp;
+use portolan_members::ChangedSetting;
 use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rdata, Rrset, Rtype, address_from_rdata};
 use portolan_runtime::clock::unix_time;
@@ -18,11 +22,7 @@ use super::input::DEFAULT_TTL;
 use super::items::{DynamicRrsetItem, RecordChangeReport, value_texts};
 use super::zone::RecordStores;
 use super::{ChangeOrigin, DynamicRrset, EditAction, RecordEdit};
-use crate::ChangedSetting;
-use crate::active::ActiveConfigSnapshot;
 use crate::household::{ChangeFailure, change_household};
-use crate::records::hidden::EARLIER_STAGE;
-use crate::text::format_timestamp;
 
 /// The custom records of a configuration that has `custom-records`.
 pub(super) struct CustomRecords<'l> {

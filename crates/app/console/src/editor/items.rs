@@ -3,13 +3,13 @@
 use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use portolan_inspection::text::{capitalize, display_name, format_timestamp, join_abridged};
 use portolan_proto::{Name, Rrset, Rtype};
 use portolan_zone::{read_rdata, type_name, value_text};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::ChangeOrigin;
-use crate::text::{capitalize, display_name, format_timestamp, join_abridged};
 
 /// The dynamic records of one name and type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

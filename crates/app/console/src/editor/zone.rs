@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use portolan_admin::error::RequestError;
+use portolan_inspection::ActiveConfigSnapshot;
+use portolan_inspection::text::{display_name, join_abridged};
+use portolan_inspection::view::ServerView;
+use portolan_members::MemberReporter;
 use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rtype};
 use portolan_runtime::BoxFuture;
 
 use super::{DynamicRrset, DynamicRrsetItem, RecordChangeReport, RecordEdit};
-use crate::ActiveConfigSnapshot;
-use crate::reports::reporter::MemberReporter;
-use crate::text::{display_name, join_abridged};
-use crate::view::ServerView;
 
 /// A plugin that has zones for the editor.
 pub trait EditableZones: Send + Sync {

@@ -9,10 +9,9 @@ use std::time::Duration;
 
 use askama::filters::{Html, escape};
 use jiff::Timestamp;
+use portolan_inspection::status::traffic::{CHART_POINTS, ChartSample};
+use portolan_inspection::text::grouped;
 use portolan_runtime::clock::unix_time;
-
-use crate::status::traffic::{CHART_POINTS, ChartSample};
-use crate::text::grouped;
 
 /// A marker on the query chart for a name that was added or removed.
 #[derive(Clone, Debug, PartialEq)]
@@ -188,7 +187,7 @@ impl ChartPlot {
         for (x, sample) in self.intervals.iter().rev().enumerate() {
             let Some(sample) = sample else { continue };
             let (seconds, time) = self.time_before_end(columns - x, columns);
-            let numbers = sample.numbers(self.has_counts);
+            let numbers = numbers(sample, self.has_counts);
             write!(
                 svg,
                 "<rect x=\"{x}\" width=\"1\" height=\"1\">\
@@ -310,25 +309,23 @@ impl TimeAxis {
     }
 }
 
-impl ChartSample {
-    /// Describes the sample, such as `1,200 queries, 30 blocked`.
-    fn numbers(&self, is_count: bool) -> String {
-        let number = |share: f64| match is_count {
-            true => grouped((self.rate * share).round()),
-            false => format!("{:.1}", self.rate * share),
-        };
-        let mut text = match number(1.0) {
-            all if !is_count => format!("{all} queries/s"),
-            all if all == "1" => "1 query".to_owned(),
-            all => format!("{all} queries"),
-        };
-        for (share, outcome) in [(self.blocked, "blocked"), (self.failed, "failed")] {
-            if share > 0.0 {
-                text = format!("{text}, {} {outcome}", number(share));
-            }
+/// Describes the sample, such as `1,200 queries, 30 blocked`.
+fn numbers(sample: &ChartSample, is_count: bool) -> String {
+    let number = |share: f64| match is_count {
+        true => grouped((sample.rate * share).round()),
+        false => format!("{:.1}", sample.rate * share),
+    };
+    let mut text = match number(1.0) {
+        all if !is_count => format!("{all} queries/s"),
+        all if all == "1" => "1 query".to_owned(),
+        all => format!("{all} queries"),
+    };
+    for (share, outcome) in [(sample.blocked, "blocked"), (sample.failed, "failed")] {
+        if share > 0.0 {
+            text = format!("{text}, {} {outcome}", number(share));
         }
-        text
     }
+    text
 }
 
 /// Formats a rate in at most four characters, such as `0.2`, `500` or `1.5k`.

@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use askama::Template;
 use portolan_admin::fields::read_or_default;
 use portolan_admin::url::link;
+use portolan_inspection::items::{ExplainedQuery, NamePublishExplanation, QueryExplanation};
+use portolan_inspection::text::shell::shell_word;
 use serde::Deserialize;
 
 use super::render;
 use super::view::{ExplanationStepLine, PageHeadline, PageLayout};
-use crate::items::{ExplainedQuery, NamePublishExplanation, QueryExplanation};
-use crate::text::shell::shell_word;
 
 /// The template of the page that explains a query.
 #[derive(Template)]

@@ -1,12 +1,12 @@
 //! View models for the templates, which contain no logic of their own.
 
 use portolan_admin::url::link;
+use portolan_inspection::clients::devices::Device;
+use portolan_inspection::items::problem::ServerProblemItem;
+use portolan_inspection::items::{ExplanationStep, RecordItem};
+use portolan_inspection::status::summary::ServerStatus;
 
 pub use super::layout::PageLayout;
-use crate::clients::devices::Device;
-use crate::items::problem::ServerProblemItem;
-use crate::items::{ExplanationStep, RecordItem};
-use crate::status::summary::ServerStatus;
 
 /// The large first sentence of a console page, with the text and remedies below it.
 pub(super) struct PageHeadline {

@@ -8,6 +8,14 @@ use portolan_admin::{
     RouteMethod,
 };
 use portolan_forward::UpstreamStatus;
+use portolan_inspection::clients::ClientItem;
+use portolan_inspection::explain::query::{ExplainError, Reader};
+use portolan_inspection::items::{NameChangeItem, QueryExplanation, TopQueriedName};
+use portolan_inspection::list::ListPage;
+use portolan_inspection::records::owner::change_item;
+use portolan_inspection::status::pools::item::AddressPoolItem;
+use portolan_inspection::status::pools::pool_items;
+use portolan_inspection::status::summary::ServerStatus;
 use portolan_table::NameCounts;
 
 use super::dismiss::lost_changes;
@@ -15,17 +23,9 @@ use super::events::events;
 use super::operations::all_operations;
 use super::wan;
 use crate::Console;
-use crate::clients::ClientItem;
-use crate::explain::query::{ExplainError, Reader};
 use crate::flush::FLUSH_PATH;
-use crate::items::{NameChangeItem, QueryExplanation, TopQueriedName};
-use crate::list::ListPage;
 use crate::openapi::openapi_document;
 use crate::parameters::{self, ClientListParams, paginated};
-use crate::records::owner::change_item;
-use crate::status::pools::item::AddressPoolItem;
-use crate::status::pools::pool_items;
-use crate::status::summary::ServerStatus;
 
 /// The number of names that `top_names` returns at most.
 const MAX_TOP_NAMES: usize = 10;

@@ -9,17 +9,16 @@ use portolan_admin::error::{RequestError, failure};
 use portolan_admin::fields::{Fields, expect_none, read_or_default};
 use portolan_admin::handler::{handler, respond};
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod};
+use portolan_backup::file::MAX_FILE_BYTES;
+use portolan_backup::{ConvertedBackup, RestoreReport};
+use portolan_inspection::text::{capitalize, format_timestamp};
 use portolan_runtime::clock::wall_time;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::Console;
-use crate::backup::file::MAX_FILE_BYTES;
-use crate::backup::part::ConvertedBackup;
-use crate::backup::report::RestoreReport;
 use crate::page::render;
 use crate::page::view::PageLayout;
-use crate::text::{capitalize, format_timestamp};
 
 /// The handler of the page.
 #[derive(Clone)]

@@ -9,17 +9,18 @@ use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields::Fields;
 use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
+use portolan_inspection::ListPage;
+use portolan_inspection::clients::devices::{Device, RECENT_HOURS};
+use portolan_inspection::clients::selection::durable_client;
+use portolan_inspection::text::{count, grouped};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::clients::devices::{Device, RECENT_HOURS};
-use crate::clients::selection::durable_client;
 use crate::page::layout::PageLayout;
 use crate::page::notice::Notice;
 use crate::page::render;
 use crate::parameters::{ClientListParams, stale_cursor};
-use crate::text::{count, grouped};
-use crate::{ClientSections, Console, ListPage};
+use crate::{ClientSections, Console};
 
 #[derive(Template)]
 #[template(path = "clients.html")]
@@ -237,9 +238,9 @@ fn new_devices(recent: &[Device], longer: &[Device]) -> BTreeSet<String> {
 #[cfg(test)]
 mod tests {
     use portolan_clients::{ClientDirectory, ClientIdentity};
+    use portolan_inspection::clients::devices::ClientActivity;
 
     use super::*;
-    use crate::clients::devices::ClientActivity;
 
     /// Returns a device for each last byte of an address, with its number of queries.
     fn devices(counts: &[(u8, u64)]) -> Vec<Device> {

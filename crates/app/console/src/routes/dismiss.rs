@@ -5,18 +5,18 @@ use portolan_admin::fields::{expect_none, read_or_default};
 use portolan_admin::handler::{handler, respond};
 use portolan_admin::settings::wait_for_settings;
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
+use portolan_backup::restore::clear_stored_notices;
 use portolan_household::Conflict;
 use portolan_household::merge::MAX_LOST_CHANGES;
+use portolan_inspection::scan;
+use portolan_inspection::text::count;
 use portolan_state::StoredNotice;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::backup::restore::clear_stored_notices;
 use crate::console::Console;
 use crate::household::{ChangeFailure, change_household};
 use crate::page::notice::Notice;
-use crate::scan;
-use crate::text::count;
 
 /// The result of dismissing the changes that have lost.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

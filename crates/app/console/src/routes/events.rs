@@ -7,12 +7,12 @@ use std::time::Duration;
 use portolan_admin::error::RequestError;
 use portolan_admin::handler::json;
 use portolan_admin::{AdminRequest, AdminResponse, ServerSentEvent};
+use portolan_inspection::records::owner::change_item;
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 
 use super::api::status_with_details;
-use crate::records::owner::change_item;
 use crate::{Console, parameters};
 
 /// The interval between `status` events.

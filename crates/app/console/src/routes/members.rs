@@ -5,15 +5,16 @@ use std::future::ready;
 use askama::Template;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_cluster::MemberStatus;
+use portolan_inspection::ServerProblemItem;
+use portolan_inspection::text::count;
 use portolan_state::{
     MEMBER_REPLY_TIMEOUT, MemberFailure, MemberFailureReason, MemberReplies, MemberRequests,
 };
 use tokio::sync::Mutex;
 
+use crate::Console;
 use crate::page::layout::PageLayout;
 use crate::page::render;
-use crate::text::count;
-use crate::{Console, ServerProblemItem};
 
 #[derive(Template)]
 #[template(path = "members.html")]

@@ -1,20 +1,23 @@
 //! The operations of the API .
 
+use portolan_admin::accounts::password::PasswordChange;
+use portolan_admin::accounts::tokens::{
+    NewTokenParameters, TokenChange, TokenItem, TokenParameters,
+};
+use portolan_backup::{Backup, RestoreReport};
 use portolan_cluster::MemberStatus;
+use portolan_inspection::{
+    AddressPoolItem, ClientItem, NameChangeItem, QueryExplanation, RecordItem, RecordSourceItem,
+    ServerStatus, UpstreamItem,
+};
 use serde_json::json;
 
 use super::password::NewPassword;
 use super::wan::WanReport;
-use crate::accounts::password::PasswordChange;
-use crate::accounts::tokens::{NewTokenParameters, TokenChange, TokenItem, TokenParameters};
-use crate::backup::{Backup, RestoreReport};
 use crate::console::Console;
 use crate::openapi::Operation;
 use crate::parameters::{ClientSearch, EventParameters, ExplainParameters, RecordParameters};
-use crate::{
-    AddressPoolItem, CacheFlushReport, ClientItem, DismissalReport, NameChangeItem,
-    QueryExplanation, RecordItem, RecordSourceItem, ServerStatus, UpstreamItem,
-};
+use crate::{CacheFlushReport, DismissalReport};
 
 fn built_in() -> Vec<Operation> {
     let flag = json!({"type": "boolean", "default": false});

@@ -4,26 +4,26 @@ use std::collections::BTreeMap;
 
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_forward::UpstreamStatus;
+use portolan_inspection::clients::devices::Device;
+use portolan_inspection::explain::facts::zones;
+use portolan_inspection::explain::query::ExplainClientParam;
+use portolan_inspection::items::RecordProvenance;
+use portolan_inspection::records::owner::owner;
+use portolan_inspection::status::members::{is_member_unreachable, withdrawn};
+use portolan_inspection::status::summary::ServerStatus;
+use portolan_inspection::status::traffic::CHART_SPAN;
+use portolan_inspection::status::upstreams::describe_state;
+use portolan_inspection::text::age::age;
+use portolan_inspection::text::{count, display_name, elapsed_since, is_forward_name};
 use portolan_table::change_history::ChangeLogEntry;
 use portolan_table::{NameCounts, RecordSource, RecordSourceGroup};
 
 use super::api::{explanation, status_with_details};
 use super::editor::form::RecordEditor;
-use crate::clients::devices::Device;
-use crate::explain::facts::zones;
-use crate::explain::query::ExplainClientParam;
-use crate::items::RecordProvenance;
 use crate::page::chart::ChartMarker;
 use crate::page::explain::explain_page;
 use crate::page::view::{NameChangeLine, UpstreamStatusLine};
 use crate::page::{HomePageData, MAX_CHANGES, home_page, records_page};
-use crate::records::owner::owner;
-use crate::status::members::{is_member_unreachable, withdrawn};
-use crate::status::summary::ServerStatus;
-use crate::status::traffic::CHART_SPAN;
-use crate::status::upstreams::describe_state;
-use crate::text::age::age;
-use crate::text::{count, display_name, elapsed_since, is_forward_name};
 use crate::{Console, parameters};
 
 /// The maximum number of name additions and removals that are marked on the query chart.

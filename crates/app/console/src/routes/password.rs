@@ -1,19 +1,19 @@
 //! The form that sets the first password with the code from the log, or changes the password.
 
+use portolan_admin::accounts::password;
+use portolan_admin::accounts::password::PasswordChange;
 use portolan_admin::error::{RequestError, UrlParameterError, failure};
 use portolan_admin::fields::read_or_default;
 use portolan_admin::{AdminRequest, AdminResponse, ChangeAuthor, TokenRejection};
+use portolan_inspection::text::capitalize;
+use portolan_members::ChangedSetting;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::login::{describe_rejection, redirect};
 use crate::Console;
-use crate::accounts::password;
-use crate::accounts::password::PasswordChange;
 use crate::console::guard::NOT_LOGGED_IN;
 use crate::page::notice::Notice;
-use crate::reports::confirm::ChangedSetting;
-use crate::text::capitalize;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]

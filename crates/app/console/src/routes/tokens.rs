@@ -1,21 +1,21 @@
 //! The API and the page for tokens.
 
 use askama::Template;
+use portolan_admin::accounts::tokens::{TokenChange, TokenItem};
 use portolan_admin::error::RequestError;
 use portolan_admin::fields::Fields;
 use portolan_admin::handler::{handler, respond};
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod};
+use portolan_inspection::text::capitalize;
+use portolan_members::ChangedSetting;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::Console;
-use crate::accounts::tokens::{TokenChange, TokenItem};
 use crate::page::notice::Notice;
 use crate::page::render;
 use crate::page::view::PageLayout;
 use crate::parameters::paginated;
-use crate::reports::confirm::ChangedSetting;
-use crate::text::capitalize;
 
 #[derive(Template)]
 #[template(path = "tokens.html")]

@@ -6,13 +6,12 @@ use portolan_admin::{
     AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteHandler,
     RouteMethod,
 };
+use portolan_inspection::text::format_timestamp;
 use portolan_runtime::clock::wall_time;
 use portolan_wan::WanMonitor;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
-
-use crate::text::format_timestamp;
 
 /// The state of the discovery of the public addresses.
 #[derive(Serialize, JsonSchema)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use portolan_admin::AdminEndpoint;
 use portolan_certificates::ServerTls;
-use portolan_console::ActiveServerBlock;
+use portolan_inspection::ActiveServerBlock;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
 use portolan_runtime::readiness::ReadinessMode;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_console::PluginStates;
 use portolan_forward::Resolver;
+use portolan_inspection::PluginStates;
 use portolan_server::{
     ForwardPolicy, LocalRecordLayer, QueryLog, QueryStage, ServerBlockId, SourceStartupProgress,
     UpdateHandler, ZoneFeed,

@@ -1,7 +1,7 @@
 //! Opens the stored state that a configuration uses, and releases the rest.
 
+use portolan_admin::accounts::{password, tokens};
 use portolan_config::ValidatedConfig;
-use portolan_console::accounts::{password, tokens};
 
 use super::Supervisor;
 use crate::{clusters, crashes};

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use portolan_console::RecordSourceInspector;
 use portolan_docker::HostAddressContext;
 use portolan_health::HealthProber;
+use portolan_inspection::RecordSourceInspector;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
 use portolan_runtime::readiness::Readiness;

@@ -1,10 +1,10 @@
 //! The `custom-records` directive: the records in the shared settings.
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
-use portolan_console::RecordSourceInspector;
 use portolan_custom_records::CustomRecordSource;
 use portolan_custom_records::directive::{CustomRecordsSettings, PLUGIN};
 use portolan_forward::ForwardConfig;
+use portolan_inspection::RecordSourceInspector;
 use portolan_server::LocalRecordLayer;
 use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
 

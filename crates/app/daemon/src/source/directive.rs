@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use portolan_config::{ServerBlock, SourcePosition};
-use portolan_console::RecordSourceInspector;
+use portolan_inspection::RecordSourceInspector;
 use portolan_server::{LocalRecordLayer, LookupLog};
 use portolan_table::{DesiredRecordStore, PublishedRecordSource, PublisherElection, TableLayerId};
 use tokio::sync::watch;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use portolan_cluster as cluster;
 use portolan_config as config;
 use portolan_config::{Located, ServerBlock, SourcePosition};
-use portolan_console::{RecordSourceInspector, derived};
 use portolan_docker as docker;
 use portolan_docker::directive::DockerSettings;
 use portolan_docker::{HostAddressConsumer, HostAddressReporter};
+use portolan_inspection::{RecordSourceInspector, derived};
 use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
 use portolan_table::{

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
-use portolan_console::RecordSourceInspector;
 use portolan_files as files;
+use portolan_inspection::RecordSourceInspector;
 use portolan_server::LocalRecordLayer;
 use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
 use prometheus::Registry;

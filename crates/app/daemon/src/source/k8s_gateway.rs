@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
-use portolan_console::RecordSourceInspector;
 use portolan_corefile::unknown_action::UnknownNameAction;
+use portolan_inspection::RecordSourceInspector;
 use portolan_kubernetes::{
     ApiCredentialSource, K8sGateway, KubernetesClients, KubernetesRecordSink, PLUGIN,
 };

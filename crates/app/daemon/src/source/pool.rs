@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use portolan_config::{ServerBlock, SourcePosition};
-use portolan_console::RecordSourceInspector;
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownNameAction;
+use portolan_inspection::RecordSourceInspector;
 use portolan_pool::PoolRecordSink;
 use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_console::{RecordSourceInfo, derived};
+use portolan_inspection::{RecordSourceInfo, derived};
 use portolan_kubernetes::KubernetesHandle;
 use portolan_runtime::Tasks;
 use portolan_server::ServerBlockId;

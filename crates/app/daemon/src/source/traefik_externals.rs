@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
-use portolan_console::RecordSourceInspector;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_docker::HostAddressConsumer;
 use portolan_files::traefik::{
     PLUGIN, TraefikExternals, TraefikMetrics, TraefikTask, TraefikTaskInputs, process_variables,
 };
+use portolan_inspection::RecordSourceInspector;
 use portolan_proto::{Name, Rtype};
 use portolan_server::{LocalRecordLayer, LookupLog};
 use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};

@@ -3,8 +3,8 @@
 use askama::Template;
 use portolan_admin::AdminRequest;
 use portolan_admin::url::link;
-use portolan_console::QueryExplanation;
 use portolan_console::page::login::PageRights;
+use portolan_inspection::QueryExplanation;
 
 /// The buttons that allow a name, or the link to the login that they need.
 #[derive(Template)]

@@ -15,11 +15,12 @@ use std::time::Duration;
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
 use portolan_admin::fields::Fields;
+use portolan_console::Console;
 use portolan_console::household::change_household;
-use portolan_console::{ChangedSetting, Console};
 use portolan_household::ChangeError;
 use portolan_household::change::Draft;
 use portolan_household::rule::RuleAction;
+use portolan_members::ChangedSetting;
 use tokio::time::timeout;
 use tracing::info;
 

@@ -3,16 +3,17 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use portolan_console::active::block::format_location;
-use portolan_console::clients::selection::durable_client;
-use portolan_console::explain::facts::LocalRecordPresence;
-use portolan_console::text::age::age;
-use portolan_console::text::{capitalize, display_name};
-use portolan_console::{
-    BlockingDetails, Console, ExplainContext, QueryExplanation, SecondaryAnswerCause,
-};
+use portolan_console::Console;
 use portolan_household::rule::{RuleAction, RuleTime};
 use portolan_household::{Audience, Schedule};
+use portolan_inspection::active::block::format_location;
+use portolan_inspection::clients::selection::durable_client;
+use portolan_inspection::explain::facts::LocalRecordPresence;
+use portolan_inspection::text::age::age;
+use portolan_inspection::text::{capitalize, display_name};
+use portolan_inspection::{
+    BlockingDetails, ExplainContext, QueryExplanation, SecondaryAnswerCause,
+};
 use portolan_runtime::clock::now;
 use portolan_server::BlockedResponse;
 

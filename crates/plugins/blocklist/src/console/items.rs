@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use portolan_clients::ClientNameRule;
-use portolan_console::active::block::format_location;
-use portolan_console::text::format_timestamp;
 use portolan_household::group::default_name;
 use portolan_household::pause::Pause;
 use portolan_household::rule::{NamePattern, Rule, RuleAction, RuleSlot};
 use portolan_household::{Audience, Stored};
+use portolan_inspection::active::block::format_location;
+use portolan_inspection::text::format_timestamp;
 use portolan_runtime::clock::now;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

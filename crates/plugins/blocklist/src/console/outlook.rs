@@ -4,10 +4,10 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use portolan_clients::{ClientId, ClientIdentity, ClientName, ClientNameSource, ClientPattern};
-use portolan_console::text::age::age;
-use portolan_console::text::format_timestamp;
 use portolan_household::offline::OfflineState;
 use portolan_household::{Audience, Household, clock_time};
+use portolan_inspection::text::age::age;
+use portolan_inspection::text::format_timestamp;
 use portolan_runtime::clock::{now, wall_time};
 
 use crate::index::{HouseholdIndex, IndexedGroup};

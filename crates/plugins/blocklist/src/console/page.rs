@@ -14,13 +14,13 @@ use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
 use portolan_clients::{ClientId, ClientName, ClientPattern, MacAddress};
 use portolan_console::Console;
-use portolan_console::clients::selection::known_clients;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
-use portolan_console::text::{capitalize, count, grouped};
 use portolan_household::catalog::{CATALOG, CatalogEntry};
 use portolan_household::rule::Rule;
 use portolan_household::{Audience, Schedule};
+use portolan_inspection::clients::selection::known_clients;
+use portolan_inspection::text::{capitalize, count, grouped};
 
 use super::BlockingConsole;
 use super::form::{DAYS, GROUP_CHOICE};

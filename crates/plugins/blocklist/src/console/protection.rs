@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use portolan_clients::ClientName;
-use portolan_console::text::{count, join_abridged};
 use portolan_household::group::default_name;
 use portolan_household::list::List;
 use portolan_household::protection::GroupSetting;
 use portolan_household::rule::RuleAction;
 use portolan_household::{Audience, Household};
+use portolan_inspection::text::{count, join_abridged};
 
 use crate::index::HouseholdIndex;
 

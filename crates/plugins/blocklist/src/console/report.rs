@@ -1,8 +1,8 @@
 //! The result of a change, and its wording for the command line and for the console.
 
 use portolan_admin::error::{RequestError, UrlParameterError};
-use portolan_console::text::capitalize;
 use portolan_household::{ChangeError, ChangeErrorKind, Remedy};
+use portolan_inspection::text::capitalize;
 use portolan_state::SettingsError;
 
 use super::items::BlockChangeReport;

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use portolan_admin::fields::{Parsed, Switch};
 use portolan_clients::{ClientName, ClientPattern};
-use portolan_console::clients::selection::name_of_label;
 use portolan_console::parameters::name;
-use portolan_console::text::display_name;
 use portolan_household::client::{TypedName, parse_name};
 use portolan_household::expression::Expression;
 use portolan_household::rule::{NamePattern, RuleAction, RuleSlot, rule_name};
 use portolan_household::service::ServiceId;
 use portolan_household::{ChangeError, Schedule};
+use portolan_inspection::clients::selection::name_of_label;
+use portolan_inspection::text::display_name;
 use portolan_proto::{Name, Rtype};
 use schemars::JsonSchema;
 use serde::Deserialize;

@@ -1,9 +1,10 @@
 //! The state of blocking, for `status`, for programs and for the other members.
 
 use portolan_admin::error::RequestError;
-use portolan_console::text::join_abridged;
-use portolan_console::{BlockingReport, ListReport, ServerStatus};
 use portolan_household::group::default_name;
+use portolan_inspection::ServerStatus;
+use portolan_inspection::text::join_abridged;
+use portolan_members::{BlockingReport, ListReport};
 use portolan_runtime::clock::now;
 
 use super::items::{BlockStateItem, GroupItem};

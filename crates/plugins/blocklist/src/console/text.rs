@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use portolan_cli::show::columns::table;
-use portolan_console::text::age::age;
-use portolan_console::text::elapsed_since;
-use portolan_console::text::shell::shell_word;
 use portolan_household::Audience;
 use portolan_household::catalog::CATALOG;
+use portolan_inspection::text::age::age;
+use portolan_inspection::text::elapsed_since;
+use portolan_inspection::text::shell::shell_word;
 
 use super::items::{
     BlockListItem, BlockPauseItem, BlockRuleItem, BlockingOverview, GroupItem, NamedClientItem,

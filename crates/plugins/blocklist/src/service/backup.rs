@@ -2,7 +2,7 @@
 
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
-use portolan_console::backup::{Backup, BackupPart, RestoreReport, RestoreStep};
+use portolan_backup::{Backup, BackupPart, RestoreReport, RestoreStep};
 use portolan_household::SettingKind;
 use portolan_runtime::BoxFuture;
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use portolan_admin::handler::json;
-use portolan_console::MEMBER_TRAVEL_TIME;
+use portolan_members::MEMBER_TRAVEL_TIME;
 use portolan_proto::Name;
 use portolan_state::{MemberFailure, MemberRequests};
 

@@ -8,12 +8,10 @@ use std::sync::Arc;
 
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
-use portolan_console::ActiveConfigSnapshot;
-use portolan_console::backup::{
-    Backup, BackupPart, BackupZone, RestoreReport, RestoreStep, invalid_entry,
-};
+use portolan_backup::{Backup, BackupPart, BackupZone, RestoreReport, RestoreStep, invalid_entry};
 use portolan_console::editor::domain_name;
-use portolan_console::text::{display_name, join_abridged};
+use portolan_inspection::ActiveConfigSnapshot;
+use portolan_inspection::text::{display_name, join_abridged};
 use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rtype};
 use portolan_runtime::BoxFuture;

@@ -1,12 +1,12 @@
 //! A dynamic zone as a place in which the console's editor stores RRsets.
 
 use portolan_admin::error::RequestError;
-use portolan_console::ServerView;
 use portolan_console::editor::{
     DynamicRrset, DynamicRrsetItem, EditableZone, RecordChangeReport, RecordEdit, VersionCondition,
     value_texts,
 };
-use portolan_console::text::format_timestamp;
+use portolan_inspection::ServerView;
+use portolan_inspection::text::format_timestamp;
 use portolan_proto::{Name, Rtype};
 use portolan_runtime::BoxFuture;
 use portolan_table::{NameChange, RecordSource, TableLayerId};

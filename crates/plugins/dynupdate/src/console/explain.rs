@@ -1,12 +1,12 @@
 //! Explains the effect of dynamic records, their deletion and refused updates on an answer.
 
-use portolan_console::active::block::format_location;
 use portolan_console::editor::{describe_change, domain_name};
-use portolan_console::explain::facts::BlockingZoneName;
-use portolan_console::records::hidden::EARLIER_STAGE;
-use portolan_console::text::shell::shell_word;
-use portolan_console::text::{count, display_name};
-use portolan_console::{ExplainContext, QueryExplanation, RecordItem, SecondaryAnswerCause};
+use portolan_inspection::active::block::format_location;
+use portolan_inspection::explain::facts::BlockingZoneName;
+use portolan_inspection::records::hidden::EARLIER_STAGE;
+use portolan_inspection::text::shell::shell_word;
+use portolan_inspection::text::{count, display_name};
+use portolan_inspection::{ExplainContext, QueryExplanation, RecordItem, SecondaryAnswerCause};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::{Zone, type_name, value_text};
 

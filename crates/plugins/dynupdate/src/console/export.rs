@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use portolan_admin::error::RequestError;
 use portolan_admin::{AdminRequest, AdminResponse};
+use portolan_console::Console;
 use portolan_console::editor::exact_value;
-use portolan_console::{Console, scan};
+use portolan_inspection::scan;
 use portolan_proto::{Name, RrsetRef, Rtype};
 use portolan_zone::{Zone, type_name, value_text};
 

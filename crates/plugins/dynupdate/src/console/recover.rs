@@ -5,7 +5,7 @@ use portolan_admin::handler::json;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::Console;
 use portolan_console::editor::parse_body;
-use portolan_console::text::display_name;
+use portolan_inspection::text::display_name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

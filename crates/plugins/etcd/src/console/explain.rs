@@ -1,9 +1,9 @@
 //! Explains an answer from etcd by the keys that it comes from.
 
-use portolan_console::active::block::ActiveServerBlock;
-use portolan_console::explain::facts::collect::CollectedQueryFacts;
-use portolan_console::text::{count, format_timestamp, join_abridged};
-use portolan_console::{ExplainContext, QueryExplanation, SecondaryAnswerCause};
+use portolan_inspection::active::block::ActiveServerBlock;
+use portolan_inspection::explain::facts::collect::CollectedQueryFacts;
+use portolan_inspection::text::{count, format_timestamp, join_abridged};
+use portolan_inspection::{ExplainContext, QueryExplanation, SecondaryAnswerCause};
 use portolan_proto::Rtype;
 use portolan_server::{QueryTrace, TraceStepOutcome};
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use portolan_console::items::NamePublishExplanation;
-use portolan_console::text::format_timestamp;
+use portolan_inspection::items::NamePublishExplanation;
+use portolan_inspection::text::format_timestamp;
 use portolan_proto::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

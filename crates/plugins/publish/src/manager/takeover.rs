@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_console::items::NamePublishExplanation;
+use portolan_inspection::items::NamePublishExplanation;
 use portolan_proto::Name;
 use tokio::time::{Instant, timeout_at};
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use askama::Template;
 use portolan_admin::url::link;
-use portolan_console::clients::devices::Device;
-use portolan_console::clients::selection::durable_client;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
-use portolan_console::text::capitalize;
+use portolan_inspection::clients::devices::Device;
+use portolan_inspection::clients::selection::durable_client;
+use portolan_inspection::text::capitalize;
 use portolan_proto::Rtype;
 use portolan_server::QueryTraceRequest;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_console::{ExplainContext, SecondaryAnswerCause};
+use portolan_inspection::{ExplainContext, SecondaryAnswerCause};
 
 use super::text::counted;
 use crate::{

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use portolan_admin::url::link;
-use portolan_console::clients::selection::durable_client;
+use portolan_inspection::clients::selection::durable_client;
 use portolan_server::UnlistedCause;
 
 use super::QueryLogConsole;

@@ -8,13 +8,13 @@ use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, fields};
 use portolan_console::OverviewSection;
-use portolan_console::clients::devices::Device;
 use portolan_console::page::chart::{TimeAxis, history_chart};
 use portolan_console::page::render;
 use portolan_console::page::view::{PageLayout, device_link};
-use portolan_console::status::traffic::ChartSample;
-use portolan_console::text::age::age;
-use portolan_console::text::grouped;
+use portolan_inspection::clients::devices::Device;
+use portolan_inspection::status::traffic::ChartSample;
+use portolan_inspection::text::age::age;
+use portolan_inspection::text::grouped;
 use schemars::JsonSchema;
 use serde::Deserialize;
 

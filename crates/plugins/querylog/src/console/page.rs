@@ -4,10 +4,10 @@ use askama::Template;
 use portolan_admin::error::RequestError;
 use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
-use portolan_console::clients::selection::{client_named, durable_selection};
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
-use portolan_console::text::{capitalize, grouped};
+use portolan_inspection::clients::selection::{client_named, durable_selection};
+use portolan_inspection::text::{capitalize, grouped};
 
 use super::QueryLogConsole;
 use super::export::MAX_EXPORTED;

@@ -1,7 +1,7 @@
 //! The table of the most frequent names or clients, which several pages have.
 
 use askama::Template;
-use portolan_console::text::grouped;
+use portolan_inspection::text::grouped;
 
 use super::text::without_final_dot;
 use crate::QueryCount;

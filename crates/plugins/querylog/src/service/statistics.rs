@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use portolan_console::scan;
+use portolan_inspection::scan;
 use portolan_state::{MEMBER_REPLY_TIMEOUT, MemberFailureReason, MemberReplies};
 
 use super::QueryHistoryService;

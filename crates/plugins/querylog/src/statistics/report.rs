@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use portolan_clients::{ClientDirectory, MacAddress};
-use portolan_console::clients::devices::ClientActivity;
+use portolan_inspection::clients::devices::ClientActivity;
 use serde::{Deserialize, Serialize};
 
 use super::ranking::{KEPT_NAMES, Ranking, Tallies, keep_most_frequent};

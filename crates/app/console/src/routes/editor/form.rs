@@ -4,14 +4,15 @@ use askama::Template;
 use portolan_admin::AdminRequest;
 use portolan_admin::fields::read_or_default;
 use portolan_admin::url::link;
+use portolan_inspection::RecordItem;
 use serde::Deserialize;
 
 use super::shorthand::obvious_domain;
+use crate::Console;
 use crate::editor::items::value_id;
 use crate::page::login::PageRights;
 use crate::page::render;
 use crate::page::view::RecordControls;
-use crate::{Console, RecordItem};
 
 /// The controls that the list of records has if the server has a dynamic zone or custom records.
 #[derive(Template)]

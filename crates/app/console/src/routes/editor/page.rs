@@ -4,13 +4,15 @@ use askama::Template;
 use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
+use portolan_inspection::active::ActiveConfigSnapshot;
+use portolan_inspection::text::shell::shell_word;
+use portolan_inspection::text::{display_name, join_abridged};
 use portolan_proto::Rtype;
 use portolan_zone::{type_name, value_text};
 
 use super::form::{RecordForm, RecordFormAction};
 use super::shorthand::obvious_domain;
 use crate::Console;
-use crate::active::ActiveConfigSnapshot;
 use crate::editor::change::RrsetTarget;
 use crate::editor::edit::{EditAction, VersionCondition};
 use crate::editor::input;
@@ -20,8 +22,6 @@ use crate::page::login::PageRights;
 use crate::page::notice::{Notice, UndoForm};
 use crate::page::render;
 use crate::page::view::PageLayout;
-use crate::text::shell::shell_word;
-use crate::text::{display_name, join_abridged};
 
 #[derive(Template)]
 #[template(path = "record.html")]

@@ -4,6 +4,7 @@ use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::fields::expect_none;
 use portolan_admin::handler::json;
 use portolan_admin::{AdminRequest, AdminResponse, RouteMethod};
+use portolan_inspection::text::display_name;
 use portolan_proto::{Name, Rtype};
 use portolan_zone::type_name;
 use schemars::JsonSchema;
@@ -15,7 +16,6 @@ use crate::editor::edit::{EditAction, VersionCondition};
 use crate::editor::input;
 use crate::editor::input::{parse_body, path_segment};
 use crate::editor::items::DynamicRrsetItem;
-use crate::text::display_name;
 
 /// The body of a PUT request. Other fields are ignored, so that a client can send back the result
 /// of a GET request.

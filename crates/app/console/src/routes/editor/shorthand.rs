@@ -5,10 +5,10 @@ use std::net::IpAddr;
 
 use portolan_admin::error::UrlParameterError;
 use portolan_custom_records::usual_domain;
+use portolan_inspection::text::{display_name, is_forward_name};
 
 use super::form::RecordForm;
 use crate::Console;
-use crate::text::{display_name, is_forward_name};
 
 /// The domain of home networks (RFC 8375).
 const HOME_DOMAIN: &str = "home.arpa";

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use portolan_console::ContainerEngineHandle;
 use portolan_docker as docker;
 use portolan_docker::InitialSyncState;
+use portolan_inspection::ContainerEngineHandle;
 use tokio::sync::watch;
 
 use super::super::context::RecordSourceContext;

@@ -2,8 +2,8 @@
 
 use portolan_admin::fields::Parsed;
 use portolan_clients::{ClientId, ClientPattern};
-use portolan_console::clients::selection::durable_id;
 use portolan_household::{Audience, ChangeError};
+use portolan_inspection::clients::selection::durable_id;
 
 use super::ChangeRequest;
 use super::clients::host_bits_warning;

@@ -3,11 +3,11 @@
 use ipnet::IpNet;
 use portolan_admin::fields::Parsed;
 use portolan_clients::{ClientId, ClientName, ClientPattern};
-use portolan_console::clients::selection::{client_named, durable_id, known_clients};
 use portolan_household::change::ClientChange;
 use portolan_household::client::TypedName;
 use portolan_household::group::default_name;
 use portolan_household::{ChangeError, Remedy};
+use portolan_inspection::clients::selection::{client_named, durable_id, known_clients};
 
 use super::{ChangeRequest, ChangeResult};
 use crate::console::protection::describe_move;

@@ -12,11 +12,12 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use portolan_clients::{ClientId, ClientIdentity, ClientName, ClientPattern};
-use portolan_console::clients::devices::RECENT_HOURS;
-use portolan_console::text::join_abridged;
-use portolan_console::{Console, scan};
+use portolan_console::Console;
 use portolan_household::group::default_name;
 use portolan_household::{Audience, Remedy};
+use portolan_inspection::clients::devices::RECENT_HOURS;
+use portolan_inspection::scan;
+use portolan_inspection::text::join_abridged;
 use portolan_proto::{Name, Rtype};
 use portolan_server::{QueryTrace, QueryTraceRequest};
 

@@ -2,12 +2,13 @@
 
 use portolan_admin::fields::Parsed;
 use portolan_clients::ClientName;
-use portolan_console::active::block::format_location;
-use portolan_console::text::{count, join_abridged};
-use portolan_console::{MAX_NAMED_MEMBERS, unreached_members};
 use portolan_household::change::NewList;
 use portolan_household::list::GroupSelection;
 use portolan_household::{Audience, ChangeError, ListLocation, Remedy};
+use portolan_inspection::MAX_NAMED_MEMBERS;
+use portolan_inspection::active::block::format_location;
+use portolan_inspection::text::{count, join_abridged};
+use portolan_members::unreached_members;
 
 use super::confirm::join_audiences;
 use super::{ChangeRequest, ChangeResult};

@@ -2,9 +2,9 @@
 
 use portolan_admin::fields::Parsed;
 use portolan_clients::{ClientId, ClientIdentity, ClientPattern};
-use portolan_console::clients::selection::{durable_selection, known_clients};
 use portolan_household::change::ChosenClient;
 use portolan_household::{Audience, ChangeError, Remedy};
+use portolan_inspection::clients::selection::{durable_selection, known_clients};
 use portolan_runtime::clock::now;
 
 use super::{ChangeRequest, ChangeResult};

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use portolan_admin::fields::{Fields, Parsed};
 use portolan_clients::ClientName;
-use portolan_console::text::age::age;
-use portolan_console::text::join_abridged;
 use portolan_household::change::{Draft, GroupChange};
 use portolan_household::expression::Expression;
 use portolan_household::rule::{NamePattern, Rule, RuleAction, RuleTime};
 use portolan_household::service::ServiceId;
 use portolan_household::{Audience, ChangeError, Remedy, Schedule};
+use portolan_inspection::text::age::age;
+use portolan_inspection::text::join_abridged;
 use portolan_runtime::clock::now;
 
 use super::audience::RequestedClients;

@@ -3,12 +3,12 @@
 use askama::Template;
 use portolan_clients::ClientIdentity;
 use portolan_console::ClientSections;
-use portolan_console::clients::devices::Device;
-use portolan_console::clients::selection::typed_label;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
-use portolan_console::text::grouped;
 use portolan_household::Audience;
+use portolan_inspection::clients::devices::Device;
+use portolan_inspection::clients::selection::typed_label;
+use portolan_inspection::text::grouped;
 use portolan_runtime::clock::now;
 
 use super::family::OfflineSubject;

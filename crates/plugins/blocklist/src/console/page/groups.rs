@@ -5,9 +5,9 @@ use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
-use portolan_console::text::{count, grouped};
 use portolan_household::Audience;
 use portolan_household::group::DEFAULT_GROUP;
+use portolan_inspection::text::{count, grouped};
 use portolan_runtime::clock::now;
 
 use super::family::OfflineSubject;

@@ -5,8 +5,8 @@ use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
-use portolan_console::text::grouped;
 use portolan_household::catalog::{CATALOG, CatalogEntry};
+use portolan_inspection::text::grouped;
 
 use crate::console::BlockingConsole;
 use crate::console::items::BlockListItem;

@@ -1,10 +1,10 @@
 //! The services on the page of a group.
 
 use portolan_clients::ClientName;
-use portolan_console::text::capitalize;
 use portolan_household::Audience;
 use portolan_household::rule::{Rule, RuleAction, RuleTime};
 use portolan_household::service::{COMMON_SERVICES, ServiceId};
+use portolan_inspection::text::capitalize;
 use portolan_runtime::clock::now;
 
 use super::weekly_times;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_admin::error::RequestError;
-use portolan_console::backup::invalid_entry;
+use portolan_backup::invalid_entry;
 use portolan_console::editor::MAX_TTL;
 use portolan_proto::{Class, Name, ReplyRecord, Rrset, Rtype, Section};
 use portolan_zone::{canonical_rdata, is_valid_rdata, read_record};

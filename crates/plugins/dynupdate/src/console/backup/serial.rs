@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portolan_admin::error::RequestError;
-use portolan_console::backup::{Backup, BackupZone, RestoreStep};
+use portolan_backup::{Backup, BackupZone, RestoreStep};
 use portolan_proto::Name;
 use portolan_runtime::BoxFuture;
 use portolan_runtime::clock::{unix_seconds, wall_time};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use portolan_admin::error::RequestError;
-use portolan_console::backup::{BackupZone, RestoreStep, invalid_entry};
+use portolan_backup::{BackupZone, RestoreStep, invalid_entry};
 use portolan_runtime::BoxFuture;
 
 use super::parse::SavedNames;

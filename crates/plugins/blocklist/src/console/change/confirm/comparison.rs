@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use portolan_clients::ClientPattern;
-use portolan_console::clients::selection::durable_id;
 use portolan_household::Audience;
+use portolan_inspection::clients::selection::durable_id;
 
 use super::{Trial, TrialClient, join_audiences};
 use crate::console::report::Warning;

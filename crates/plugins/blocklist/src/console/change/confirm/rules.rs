@@ -1,9 +1,9 @@
 //! Confirms that a rule was added or removed, by comparing the decisions before and after.
 
 use foldhash::HashMap;
-use portolan_console::text::display_name;
 use portolan_household::rule::{NamePattern, Rule, RuleAction};
 use portolan_household::{Audience, Remedy};
+use portolan_inspection::text::display_name;
 use portolan_proto::{Name, Rcode, Rtype};
 use portolan_server::{BlockedResponse, QueryTrace, TraceStepOutcome};
 

@@ -1,0 +1,22 @@
+//! Backups of the settings and the dynamic zones.
+//!
+//! `file` defines the format, and `restore` checks and applies a file. The household crate checks the
+//! settings, and a feature contributes its zones through a [`BackupPart`].
+
+#![forbid(unsafe_code)]
+
+mod create;
+mod custom_records;
+pub mod file;
+mod part;
+mod report;
+pub mod restore;
+mod settings;
+
+pub use self::create::Backups;
+pub use self::file::{
+    Backup, BackupError, BackupSetting, BackupZone, MAX_FILE_BYTES, invalid_entry,
+};
+pub use self::part::{BackupConverter, BackupPart, BackupPlugin, ConvertedBackup, RestoreStep};
+pub use self::report::{RestoreChange, RestoreReport};
+pub use self::restore::{clear_stored_notices, unfinished_restore};

@@ -1,0 +1,199 @@
+//! The active configuration, in the form that the console and the API inspect.
+
+pub mod block;
+pub(crate) mod inspector;
+mod problems;
+mod rewrites;
+pub(crate) mod states;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use arc_swap::{ArcSwap, Guard};
+use portolan_custom_records::CustomRecordSource;
+use portolan_forward::Resolver;
+use portolan_problems::ProblemReporter;
+use portolan_runtime::clock::wall_time;
+use portolan_server::RuntimeServerBlock;
+use portolan_table::TableLayerId;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use self::block::ActiveServerBlock;
+use self::inspector::{ContainerEngineHandle, RecordSourceInfo, RecordSourceInspector};
+
+/// A shared handle to the active configuration, which each reload replaces.
+#[derive(Clone, Default)]
+pub struct ActiveConfig {
+    layout: Arc<ArcSwap<ActiveConfigSnapshot>>,
+    reporter: Arc<ProblemReporter>,
+    replaced: Arc<Notify>,
+}
+
+/// A snapshot of the active configuration's server blocks and sources, for the console and the API.
+#[derive(Default)]
+pub struct ActiveConfigSnapshot {
+    /// The server blocks, in configuration order.
+    pub blocks: Vec<ActiveServerBlock>,
+    /// The sources that supply records, such as Docker engines and hosts files.
+    pub sources: Vec<RecordSourceInfo>,
+    /// The time at which the configuration was loaded.
+    pub(crate) loaded: Option<SystemTime>,
+    /// The name under which the host is displayed.
+    pub(crate) host: String,
+}
+
+impl ActiveConfig {
+    /// Records a newly applied configuration, and raises or clears the problem reports about its
+    /// parts that no query can reach.
+    pub fn replace(&self, blocks: Vec<ActiveServerBlock>, sources: Vec<RecordSourceInfo>) {
+        let address = blocks.iter().find_map(|block| block.address.clone());
+        let name = portolan_server::host_name();
+        // In a container the host name is the container's ID, which means nothing to users.
+        let is_id = name.len() == 12 && name.bytes().all(|octet| octet.is_ascii_hexdigit());
+        let host = address.filter(|_| is_id).unwrap_or(name);
+        let problems = blocks.iter().flat_map(|block| &block.problems);
+        problems::replace(&self.reporter, &problems);
+        self.layout.store(Arc::new(ActiveConfigSnapshot {
+            blocks,
+            sources,
+            loaded: Some(wall_time()),
+            host,
+        }));
+        self.replaced.notify_one();
+    }
+
+    /// Returns the signal that wakes one task after each [`replace`](Self::replace).
+    pub(crate) fn replaced(&self) -> Arc<Notify> {
+        Arc::clone(&self.replaced)
+    }
+
+    /// Returns a snapshot of the active configuration.
+    pub fn load(&self) -> Guard<Arc<ActiveConfigSnapshot>> {
+        self.layout.load()
+    }
+}
+
+impl ActiveConfigSnapshot {
+    /// Returns the first configured address of the host.
+    pub(crate) fn host_ip(&self) -> Option<String> {
+        self.blocks.iter().find_map(|block| block.address.clone())
+    }
+
+    /// Returns the configured block that the running `instance` belongs to.
+    pub(crate) fn block(&self, instance: &Arc<RuntimeServerBlock>) -> Option<&ActiveServerBlock> {
+        self.blocks.get(self.block_index(instance)?)
+    }
+
+    /// Returns the position in the configuration of the block that `instance` belongs to.
+    pub fn block_index(&self, instance: &Arc<RuntimeServerBlock>) -> Option<usize> {
+        let is_match =
+            |block: &ActiveServerBlock| block.instances.iter().any(|it| Arc::ptr_eq(it, instance));
+        self.blocks.iter().position(is_match)
+    }
+
+    /// Returns the handle for inspecting the record source that owns a record table layer, or
+    /// `None` if the layer is unknown.
+    pub(crate) fn inspector(&self, layer: TableLayerId) -> Option<&RecordSourceInspector> {
+        self.source(layer).map(|source| &source.inspector)
+    }
+
+    fn source(&self, layer: TableLayerId) -> Option<&RecordSourceInfo> {
+        self.sources.iter().find(|source| source.owns_layer(layer))
+    }
+
+    /// Returns the name of the directive that owns a record table layer, or an empty string if the
+    /// layer is unknown.
+    pub(crate) fn plugin(&self, layer: TableLayerId) -> &'static str {
+        self.source(layer).map_or("", |source| source.plugin)
+    }
+
+    /// Returns the remaining time for which the records of the stopped container `id` are served.
+    pub(crate) async fn lingers(&self, id: &Arc<str>) -> Option<Duration> {
+        for engine in self.engines() {
+            let left = timeout(ENGINE_REPLY_TIMEOUT, engine.explainer.lingers(id)).await;
+            if let Ok(Some(left)) = left {
+                return Some(left);
+            }
+        }
+        None
+    }
+
+    /// Returns the Traefik files that cannot be parsed.
+    pub(crate) fn broken_files(&self) -> BTreeSet<Arc<str>> {
+        let mut files = BTreeSet::new();
+        for source in &self.sources {
+            if let RecordSourceInspector::Traefik(_, task) = &source.inspector {
+                files.extend(task.broken.borrow().iter().cloned());
+            }
+        }
+        files
+    }
+
+    /// Iterates over the running sources of `custom-records`.
+    pub fn custom_records(&self) -> impl Iterator<Item = &CustomRecordSource> {
+        self.sources
+            .iter()
+            .filter_map(|source| match &source.inspector {
+                RecordSourceInspector::Custom(source) => Some(source),
+                _ => None,
+            })
+    }
+
+    /// Returns whether any server block has a `blocklist` directive.
+    pub fn has_block_lists(&self) -> bool {
+        let mut blocks = self.blocks.iter();
+        blocks.any(|block| block.directive_location("blocklist").is_some())
+    }
+
+    /// Iterates over the upstreams and the cache of each block that forwards.
+    pub fn resolvers(&self) -> impl Iterator<Item = &Resolver> {
+        self.blocks
+            .iter()
+            .filter_map(|block| block.resolver.as_ref())
+    }
+
+    /// Returns whether any Docker engine is unreachable.
+    pub fn is_docker_unreachable(&self) -> bool {
+        self.blocks
+            .iter()
+            .any(|block| self.docker_unreachable_since(block).is_some())
+    }
+
+    /// Returns whether any names come from a Docker engine.
+    pub(crate) fn has_docker(&self) -> bool {
+        self.engines().next().is_some()
+    }
+
+    /// Returns the key of the Docker label that gives a container a DNS name, or `None` if no
+    /// Docker engine is configured.
+    pub fn label(&self) -> Option<String> {
+        self.engines().next()?.explainer.label().map(str::to_owned)
+    }
+
+    /// Iterates over the Docker engines of all sources.
+    pub fn engines(&self) -> impl Iterator<Item = &ContainerEngineHandle> {
+        let sources = self.sources.iter();
+        sources.flat_map(|source| engines(&source.inspector))
+    }
+
+    /// Returns the time at which a Docker engine of `block` became unreachable, or `None` if all
+    /// are reachable.
+    pub(crate) fn docker_unreachable_since(&self, block: &ActiveServerBlock) -> Option<SystemTime> {
+        let sources = self.sources.iter().filter(|it| block.has_layer(it.layer));
+        let mut engines = sources.flat_map(|source| engines(&source.inspector));
+        engines.find_map(|engine| *engine.unreachable_since.borrow())
+    }
+}
+
+/// Returns the Docker engines of a source; empty for other kinds of source.
+fn engines(inspector: &RecordSourceInspector) -> &[ContainerEngineHandle] {
+    match inspector {
+        RecordSourceInspector::Engines(engines) => engines,
+        _ => &[],
+    }
+}
+
+/// The maximum time to wait for a reply from the task that watches a Docker engine.
+const ENGINE_REPLY_TIMEOUT: Duration = Duration::from_millis(200);

@@ -1,0 +1,261 @@
+//! The clients as people think of them: one for each device, whichever member it asked.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_clients::{ClientDirectory, ClientIdentity, ClientName, ClientPattern};
+use portolan_runtime::BoxFuture;
+
+use super::selection::{durable_client, name_of_label, typed_label};
+use crate::text::age::age;
+use crate::view::ServerView;
+
+/// A plugin that counts the queries of clients.
+pub trait ActivityPlugin: Send + Sync {
+    /// Returns the clients of all members in the last `hours`, if the plugin counts queries.
+    fn client_activity(&self, hours: usize) -> BoxFuture<'_, Option<ActivityReport>>;
+}
+
+/// A client with all of its addresses and its queries.
+#[derive(Clone, Debug)]
+pub struct Device {
+    /// The word that selects it in links, rules and pauses.
+    pub key: String,
+    /// The client at one of its addresses, which is made up if it has not been seen.
+    pub identity: ClientIdentity,
+    /// The addresses from which it has sent queries, IPv4 first.
+    pub addresses: BTreeSet<IpAddr>,
+    /// The number of its queries.
+    pub queries: u64,
+    /// The number of its blocked queries.
+    pub blocked: u64,
+    /// The time since its last query.
+    pub idle: Option<Duration>,
+    /// Its name as a person has typed it, once [`Console::with_labels`] has looked that up.
+    typed_label: Option<String>,
+}
+
+/// The queries of one client at one member.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientActivity {
+    /// The client, as it was known at the time.
+    pub client: ClientIdentity,
+    /// The number of queries.
+    pub queries: u64,
+    /// The number of blocked queries.
+    pub blocked: u64,
+    /// The time since the last query.
+    pub idle: Duration,
+}
+
+/// The activity of the clients of all members.
+#[derive(Debug, Default)]
+pub struct ActivityReport {
+    /// The clients, IPv4 first, of which several may be the same device.
+    pub clients: Vec<ClientActivity>,
+    /// A sentence for each reason why the counts may be incomplete.
+    pub notes: Vec<String>,
+}
+
+/// The number of hours that the counts of a device cover.
+pub const RECENT_HOURS: usize = 24;
+
+/// The list of devices.
+pub struct DeviceList {
+    /// The running server.
+    pub view: Arc<ServerView>,
+    /// The plugins that count queries.
+    pub plugins: Vec<Arc<dyn ActivityPlugin>>,
+}
+
+impl DeviceList {
+    /// Returns the clients of all members in the last `hours`, if a plugin counts queries.
+    pub async fn client_activity(&self, hours: usize) -> Option<ActivityReport> {
+        for plugin in &self.plugins {
+            if let Some(report) = plugin.client_activity(hours).await {
+                return Some(report);
+            }
+        }
+        None
+    }
+
+    /// Gives devices the labels that people have typed for them.
+    pub fn with_labels(&self, mut devices: Vec<Device>) -> Vec<Device> {
+        let household = self.view.household();
+        for device in &mut devices {
+            device.typed_label = typed_label(&household, &device.identity).map(str::to_owned);
+        }
+        devices
+    }
+
+    /// Returns the value and the label of each option of a field that picks a client. `selected`
+    /// is among them, unless it is empty.
+    pub async fn client_choices(
+        &self,
+        selected: &str,
+        value: fn(&Device) -> String,
+    ) -> Vec<[String; 2]> {
+        let report = self.client_activity(RECENT_HOURS).await.unwrap_or_default();
+        let devices = self.with_labels(Device::all(&self.view.clients, &report.clients));
+        let mut choices = Vec::from_iter(
+            devices
+                .iter()
+                .map(|device| [value(device), device.distinct_label(&devices)]),
+        );
+        if !selected.is_empty() && choices.iter().all(|[value, _]| value != selected) {
+            choices.push([selected, selected].map(str::to_owned));
+        }
+        choices
+    }
+}
+
+impl Device {
+    /// Returns the devices that are in `directory` or have `activity`, the named ones first.
+    pub fn all(directory: &ClientDirectory, activity: &[ClientActivity]) -> Vec<Self> {
+        let mut devices = BTreeMap::new();
+        for summary in directory.list() {
+            for address in &summary.addresses {
+                Self::entry(&mut devices, directory.by_address(*address))
+                    .add_sighting(*address, summary.idle);
+            }
+            let unseen = summary.name.filter(|_| summary.addresses.is_empty());
+            if let Some(client) = unseen.and_then(|name| directory.by_name(name)) {
+                Self::entry(&mut devices, client.identity);
+            }
+        }
+        Self::with_activity(devices, directory, activity)
+    }
+
+    /// Returns only the devices that have `activity`.
+    pub fn active(directory: &ClientDirectory, activity: &[ClientActivity]) -> Vec<Self> {
+        Self::with_activity(BTreeMap::new(), directory, activity)
+    }
+
+    fn with_activity(
+        mut devices: BTreeMap<String, Self>,
+        directory: &ClientDirectory,
+        activity: &[ClientActivity],
+    ) -> Vec<Self> {
+        for counted in activity {
+            let mut client = directory.recognize(counted.client);
+            // Only the MAC address links an IPv6 address to a device named by its IPv4 address.
+            if client.address.is_ipv6()
+                && client.mac.is_some()
+                && !client.is_name_trusted
+                && !client.is_mac_shared
+            {
+                let mut known = devices.values().map(|device| device.identity);
+                client = known
+                    .find(|other| other.mac == client.mac)
+                    .unwrap_or(client);
+            }
+            let device = Self::entry(&mut devices, client);
+            device.add_sighting(counted.client.address, Some(counted.idle));
+            device.queries = device.queries.saturating_add(counted.queries);
+            device.blocked = device.blocked.saturating_add(counted.blocked);
+        }
+        let mut devices = Vec::from_iter(devices.into_values());
+        devices.sort_by_key(|Self { identity, .. }| {
+            (identity.name.is_none(), identity.name, identity.address)
+        });
+        devices
+    }
+
+    /// Returns the device that has `word` as its key, or else as an address, a name or a label.
+    pub fn find<'a>(devices: &'a [Self], word: &str) -> Option<&'a Self> {
+        let name = name_of_label(word);
+        let word = name.as_ref().map_or(word, ClientName::as_str);
+        let (pattern, address) = (word.parse::<ClientPattern>().ok()?, word.parse().ok());
+        let matching = devices.iter().filter(|device| {
+            pattern.matches(&device.identity)
+                || address.is_some_and(|address| device.addresses.contains(&address))
+        });
+        matching.min_by_key(|device| (device.key != word, device.idle.unwrap_or(Duration::MAX)))
+    }
+
+    /// Returns the text to show: what a person has typed, or else the name or the address.
+    pub fn label(&self) -> String {
+        let typed = self.typed_label.clone();
+        typed.unwrap_or_else(|| self.identity.to_string())
+    }
+
+    /// Returns the label, with the address if one of the other `devices` has the same name.
+    pub fn distinct_label(&self, devices: &[Self]) -> String {
+        let ClientIdentity {
+            name,
+            address,
+            is_name_trusted,
+            ..
+        } = self.identity;
+        let is_namesake = |other: &Self| other.identity.name == name && other.key != self.key;
+        match name {
+            Some(name) if !is_name_trusted && devices.iter().any(is_namesake) => {
+                format!("{name} ({address})")
+            }
+            _ => self.label(),
+        }
+    }
+
+    /// Returns the word that selects the device in an explanation, which takes no MAC address.
+    pub fn name_or_address(&self) -> String {
+        match self.identity.is_name_trusted {
+            true => self.identity.to_string(),
+            false => self.identity.address.to_string(),
+        }
+    }
+
+    /// Returns the first address and the MAC address, unless the label shows them.
+    pub fn ids(&self) -> Vec<String> {
+        let address = self
+            .addresses
+            .first()
+            .filter(|_| self.identity.name.is_some());
+        let mac = self.identity.mac.map(|mac| mac.to_string());
+        address
+            .map(ToString::to_string)
+            .into_iter()
+            .chain(mac)
+            .collect()
+    }
+
+    pub fn last_query(&self) -> String {
+        self.idle.map_or_else(
+            || "not seen".to_owned(),
+            |idle| format!("{} ago", age(idle)),
+        )
+    }
+
+    pub fn contains(&self, text: &str) -> bool {
+        let addresses = self.addresses.iter().map(ToString::to_string);
+        [self.label().to_lowercase(), self.identity.to_string()]
+            .into_iter()
+            .chain(self.ids())
+            .chain(addresses)
+            .any(|field| field.contains(text))
+    }
+
+    fn entry(devices: &mut BTreeMap<String, Self>, identity: ClientIdentity) -> &mut Self {
+        let device = devices
+            .entry(durable_client(&identity))
+            .or_insert_with_key(|key| Self {
+                key: key.clone(),
+                identity,
+                addresses: BTreeSet::new(),
+                queries: 0,
+                blocked: 0,
+                idle: None,
+                typed_label: None,
+            });
+        if device.addresses.is_empty() {
+            device.identity = identity;
+        }
+        device
+    }
+
+    fn add_sighting(&mut self, address: IpAddr, idle: Option<Duration>) {
+        self.addresses.insert(address);
+        self.idle = self.idle.into_iter().chain(idle).min();
+    }
+}

@@ -1,0 +1,222 @@
+//! Reports how a query is answered and why.
+
+mod client;
+mod diagnose;
+pub mod facts;
+pub mod plugin;
+mod pools;
+pub mod query;
+pub(crate) mod signing;
+pub(crate) mod similar;
+mod steps;
+mod unsigned;
+
+use std::sync::Arc;
+
+use portolan_proto::Rtype;
+use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
+
+use self::client::SimulatedClient;
+use self::diagnose::diagnose;
+use self::facts::collect::CollectedQueryFacts;
+use self::plugin::{ExplainContext, ExplainPlugin};
+use self::query::{ExplainError, ExplainQueryParams, Reader};
+use crate::SecondaryAnswerCause;
+use crate::items::{ExplainedQuery, QueryExplanation};
+use crate::status::problems;
+use crate::view::ServerView;
+
+/// The explainer of answers.
+pub struct Explainer {
+    /// The running server.
+    pub view: Arc<ServerView>,
+    /// The plugins that add their steps and causes.
+    pub plugins: Vec<Arc<dyn ExplainPlugin>>,
+}
+
+impl Explainer {
+    /// Traces the query described by the request's parameters and explains the result.
+    pub async fn explain(
+        &self,
+        params: &ExplainQueryParams,
+        reader: Reader,
+    ) -> Result<QueryExplanation, ExplainError> {
+        let client = SimulatedClient::choose(&self.view, params.client, reader)?;
+        let to = params
+            .to
+            .as_deref()
+            .map(|to| self.listener(to))
+            .transpose()?;
+        let ExplainQueryParams { name, rtype, .. } = params;
+        let trace_request = QueryTraceRequest {
+            qname: name.clone(),
+            qtype: *rtype,
+            client: client.address,
+        };
+        let trace = self.trace(&trace_request, to, params.resolve).await;
+        let trace = trace.ok_or(ExplainError::NotListening)?;
+        if matches!(*rtype, Rtype::AXFR | Rtype::IXFR)
+            && let Some(written) = self.transfer_location(&trace)
+        {
+            let detail = format!(
+                "transfer ({written}) controls zone transfers, which explain does not simulate"
+            );
+            return Err(ExplainError::Type(detail));
+        }
+        let collected =
+            CollectedQueryFacts::collect(&self.view, self.view.host(), &trace_request, &trace)
+                .await;
+        let (diagnosis, mut near) = diagnose(&collected.facts);
+        near.extend(self.missing_alias_target(&trace_request, &trace).await);
+        near.extend(client.note);
+        near.extend(collected.incomplete_note());
+        near.extend(collected.facts.dnssec_note());
+        let records = trace.answers().into_iter().map(|record| {
+            let (owner, ttl) = (record.owner, record.ttl);
+            format!("{owner} {ttl} IN {} {}", record.rtype, record.value)
+        });
+        let steps = steps::steps(&collected, &trace);
+        let explanation = QueryExplanation {
+            question: ExplainedQuery {
+                name: name.to_string(),
+                rtype: rtype.to_string(),
+                client: client.label,
+                to: trace.listener.to_string(),
+            },
+            rcode: trace.rcode().map(|rcode| rcode.to_string()),
+            records: records.collect(),
+            pending: matches!(trace.result, QueryTraceResult::Upstreams),
+            cause: diagnosis.cause.to_owned(),
+            title: diagnosis.title,
+            text: diagnosis.text,
+            remedy: diagnosis.remedy,
+            near,
+            publications: Vec::new(),
+            problems: problems::affecting(
+                &collected.layout,
+                name,
+                &trace,
+                &steps,
+                self.view.redact,
+            ),
+            steps,
+            blocking: None,
+        };
+        let mut explanation = pools::explain(explanation, &collected, &trace);
+        explanation.note_filtering_upstream(&trace);
+        let query = ExplainContext {
+            view: &self.view,
+            request: &trace_request,
+            trace: &trace,
+            collected: &collected,
+            is_authorized: reader.is_authorized,
+            has_chosen_client: params.client.is_some(),
+        };
+        for plugin in &self.plugins {
+            plugin.explain(&mut explanation, &query).await;
+        }
+        Ok(match self.required_tsig_location(&trace, &trace_request) {
+            Some(written) => explanation.unsigned(&written),
+            None => explanation,
+        })
+    }
+
+    /// Explains why the target of a local alias does not exist, if that is so.
+    async fn missing_alias_target(
+        &self,
+        request: &QueryTraceRequest,
+        trace: &QueryTrace,
+    ) -> Option<SecondaryAnswerCause> {
+        let has_data = trace.answers().iter().any(|it| it.rtype == request.qtype);
+        let target = trace.local.aliases.last().filter(|_| !has_data)?;
+        let request = QueryTraceRequest {
+            qname: target.clone(),
+            ..*request
+        };
+        let trace = self.trace(&request, Some(trace.listener), false).await?;
+        let collected =
+            CollectedQueryFacts::collect(&self.view, self.view.host(), &request, &trace).await;
+        let (diagnosis, _) = diagnose(&collected.facts);
+        // A target that is merely forwarded has nothing to fix.
+        diagnosis.remedy.map(|remedy| SecondaryAnswerCause {
+            cause: diagnosis.cause.to_owned(),
+            text: format!(
+                "The name is an alias of {}. {} {}",
+                crate::text::display_name(target),
+                diagnosis.title,
+                diagnosis.text
+            ),
+            remedy: Some(remedy),
+        })
+    }
+
+    /// Returns the location of the `tsig` directive that requires this query to be signed, if there
+    /// is one.
+    fn required_tsig_location(
+        &self,
+        trace: &QueryTrace,
+        trace_request: &QueryTraceRequest,
+    ) -> Option<String> {
+        let layout = self.view.active_config.load();
+        let block = layout.block(trace.block.as_ref()?)?;
+        let is_wanted = block.requires_signature(&trace_request.qname, trace_request.qtype);
+        block.directive_location("tsig").filter(|_| is_wanted)
+    }
+
+    /// Traces a query at a listener, and also queries the upstreams if `resolve` is set. Returns
+    /// `None` if no listener is open.
+    async fn trace(
+        &self,
+        trace_request: &QueryTraceRequest,
+        to: Option<ListenAddr>,
+        resolve: bool,
+    ) -> Option<QueryTrace> {
+        let trace = self.view.server.trace(trace_request, to)?;
+        if resolve {
+            return self.view.server.resolve(trace).await;
+        }
+        Some(trace)
+    }
+
+    /// Returns the location of the `transfer` directive in the answering block, if it has one.
+    fn transfer_location(&self, trace: &QueryTrace) -> Option<String> {
+        let layout = self.view.active_config.load();
+        layout
+            .block(trace.block.as_ref()?)?
+            .directive_location("transfer")
+    }
+
+    /// Finds the listener that `text` names: `:54`, `54` or `192.0.2.1:54`.
+    fn listener(&self, text: &str) -> Result<ListenAddr, ExplainError> {
+        let listeners = self.view.server.listeners();
+        let is_match = |listener: &&ListenAddr| {
+            let port = text.strip_prefix(':').unwrap_or(text);
+            listener.to_string() == text || listener.port.to_string() == port
+        };
+        listeners.iter().find(is_match).copied().ok_or_else(|| {
+            let known: Vec<String> = listeners.iter().map(ToString::to_string).collect();
+            ExplainError::Listener(format!("{text:?} is not one of {}", known.join(", ")))
+        })
+    }
+}
+
+impl QueryExplanation {
+    /// Names the upstream as the cause if it answers with the unspecified address, as a filter does.
+    fn note_filtering_upstream(&mut self, trace: &QueryTrace) {
+        let answers = trace.answers();
+        let null = answers
+            .iter()
+            .find(|it| matches!(&*it.value, "0.0.0.0" | "::"));
+        if let Some(record) = null.filter(|_| matches!(&*self.cause, "forwarded" | "cached")) {
+            let name = self.question.name.trim_end_matches('.');
+            "blocked_address".clone_into(&mut self.cause);
+            self.title = format!("{name} is blocked by the upstream.");
+            self.text = format!(
+                "It answers with {}, as servers that filter names do.",
+                record.value
+            );
+            let remedy = "Allow the name in the upstream's settings, or use another upstream.";
+            self.remedy = Some(remedy.to_owned());
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! A problem as the API, the command line and the pages show it.
+
+use std::collections::BTreeMap;
+
+use portolan_problems::Severity;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::MAX_NAMED_MEMBERS;
+use crate::text::join_abridged;
+
+/// The maximum number of listed problems with the same code.
+const MAX_PER_CODE: usize = 10;
+
+/// A current problem of the server, as listed in the API.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Problem")]
+pub struct ServerProblemItem {
+    /// The stable identifier of the problem's kind.
+    pub code: String,
+    /// The problem's severity: `critical`, `warning`, `notice` or `info`.
+    #[schemars(extend("enum" = ["critical", "warning", "notice", "info"]))]
+    pub severity: String,
+    /// The affected file, upstream, container or zone. Empty if it is the whole server.
+    #[serde(default)]
+    pub subject: String,
+    /// One sentence that says what is wrong.
+    pub title: String,
+    /// The cause and the consequence.
+    pub text: String,
+    /// The suggested fix.
+    pub remedy: String,
+    /// The time at which the problem was raised, in UTC. Older servers may omit it.
+    pub since: Option<String>,
+    /// Whether only other members have the problem, or it is a difference between members. It then
+    /// does not affect this server's `state`.
+    #[serde(default)]
+    pub remote: bool,
+    /// The other members that report the problem.
+    #[serde(default)]
+    pub members: Vec<String>,
+}
+
+impl ServerProblemItem {
+    /// Keeps the first few problems of each code, so that one kind cannot bury the others.
+    pub fn abridged(mut problems: Vec<Self>) -> Vec<Self> {
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+        problems.retain(|problem| {
+            let count = counts.entry(problem.code.clone()).or_default();
+            *count += 1;
+            *count <= MAX_PER_CODE
+        });
+        problems
+    }
+
+    /// Returns the problem with a title that names its members, of which this one is `host`.
+    pub fn with_host(&self, host: &str) -> Self {
+        let mut problem = self.clone();
+        if !self.remote {
+            let members = [&[host.to_owned()], &*self.members].concat();
+            problem.title = format!(
+                "On {}: {}",
+                join_abridged(&members, MAX_NAMED_MEMBERS),
+                self.title
+            );
+        }
+        problem
+    }
+
+    /// Returns a key that sorts the worst problems first.
+    pub fn rank(&self) -> (bool, bool, bool) {
+        (
+            !self.is_malfunction(),
+            !self.can_be_headline(),
+            self.severity != Severity::Critical.as_str(),
+        )
+    }
+
+    /// Returns whether this problem means that a configured feature does not work.
+    pub fn is_malfunction(&self) -> bool {
+        self.severity != Severity::Info.as_str()
+    }
+
+    pub(crate) fn can_be_headline(&self) -> bool {
+        self.is_malfunction() && self.severity != Severity::Notice.as_str()
+    }
+
+    /// Returns the problem's title, prefixed with its severity if the problem is a minor one.
+    pub fn heading(&self) -> String {
+        match (self.can_be_headline(), self.is_malfunction()) {
+            (true, _) => self.title.clone(),
+            (false, true) => format!("Notice: {}", self.title),
+            (false, false) => format!("Info: {}", self.title),
+        }
+    }
+}

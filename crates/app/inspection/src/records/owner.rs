@@ -1,0 +1,154 @@
+//! Converts record sources into the owner descriptions shown to users.
+
+use portolan_table::RecordSource;
+use portolan_table::change_history::ChangeLogEntry;
+
+use crate::items::{NameChangeItem, RecordProvenance};
+use crate::text::format_timestamp;
+
+/// Converts the source of a table record to its API description. `host` is the name of this host.
+pub fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
+    let here = RecordProvenance {
+        host: host.to_owned(),
+        here: true,
+        ..RecordProvenance::default()
+    };
+    match source {
+        RecordSource::HostsFile(path) => RecordProvenance {
+            kind: "hosts".to_owned(),
+            file: Some(path.to_string()),
+            ..here
+        },
+        RecordSource::Custom => RecordProvenance {
+            kind: "custom".to_owned(),
+            ..here
+        },
+        RecordSource::Dynamic(author) => RecordProvenance {
+            kind: "dynamic".to_owned(),
+            author: Some(author.to_string()),
+            ..here
+        },
+        RecordSource::Pool(name) => RecordProvenance {
+            kind: "pool".to_owned(),
+            name: Some(name.to_string()),
+            ..here
+        },
+        RecordSource::Kubernetes { cluster, object } => RecordProvenance {
+            kind: "kubernetes".to_owned(),
+            name: Some(object.to_string()),
+            host: cluster.to_string(),
+            ..RecordProvenance::default()
+        },
+        RecordSource::TraefikFile(path) => RecordProvenance {
+            kind: "traefik".to_owned(),
+            file: Some(path.to_string()),
+            ..here
+        },
+        RecordSource::Container { member, id, name }
+        | RecordSource::Service { member, id, name } => {
+            // A remote engine is identified by its address.
+            let elsewhere = member.split_once("://").filter(|(kind, _)| *kind != "unix");
+            let elsewhere = elsewhere.map(|(_, address)| address.to_owned());
+            let is_service = matches!(source, RecordSource::Service { .. });
+            RecordProvenance {
+                kind: if is_service { "service" } else { "container" }.to_owned(),
+                name: Some(name.to_string()),
+                id: Some(id.get(..12).unwrap_or(id).to_owned()),
+                here: elsewhere.is_none(),
+                host: elsewhere.unwrap_or(here.host),
+                ..RecordProvenance::default()
+            }
+        }
+        RecordSource::Remote {
+            member, caption, ..
+        } => remote_owner(member, &caption.0),
+        // The remaining sources have no user-visible name.
+        _ => RecordProvenance {
+            kind: "config".to_owned(),
+            ..here
+        },
+    }
+}
+
+/// Parses the source description that another cluster member sent with its records, such as
+/// `container web (3f2a9c1b7e44) on attic`.
+fn remote_owner(member: &str, caption: &str) -> RecordProvenance {
+    let host = member.rsplit_once('#').map_or(member, |(name, _)| name);
+    let what = caption.strip_suffix(&format!(" on {host}"));
+    let what = what.unwrap_or(caption);
+    let owner = RecordProvenance {
+        host: host.to_owned(),
+        ..RecordProvenance::default()
+    };
+    let (kind, rest) = what.split_once(' ').unwrap_or_default();
+    let is_docker = matches!(kind, "container" | "service");
+    match rest.rsplit_once(" (").filter(|_| is_docker) {
+        Some((name, id)) => RecordProvenance {
+            kind: kind.to_owned(),
+            name: Some(name.to_owned()),
+            id: Some(id.trim_end_matches(')').to_owned()),
+            ..owner
+        },
+        None => RecordProvenance {
+            kind: "hosts".to_owned(),
+            file: Some(what.to_owned()),
+            ..owner
+        },
+    }
+}
+
+/// Converts a change log entry to its API form. `host` is the name of this host.
+pub fn change_item(entry: &ChangeLogEntry, host: &str) -> NameChangeItem {
+    NameChangeItem {
+        id: entry.id,
+        time: format_timestamp(entry.time),
+        change: if entry.change.is_added {
+            "came"
+        } else {
+            "went"
+        }
+        .to_owned(),
+        name: entry.change.name.to_string(),
+        owner: owner(&entry.change.source, host),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_table::RemoteSourceDescription;
+
+    use super::*;
+
+    #[test]
+    fn owner_descriptions_include_the_location() {
+        let container = |member: &str| RecordSource::Container {
+            member: member.into(),
+            id: "3f2a9c1b7e44aaaa".into(),
+            name: "web".into(),
+        };
+        let remote = RecordSource::Remote {
+            member: "attic#00c0ffee00c0ffee".into(),
+            key: 1,
+            caption: RemoteSourceDescription("container app (3f2a9c1b7e44) on attic".into()),
+        };
+        for (source, expected) in [
+            (
+                container("unix:///var/run/docker.sock"),
+                "container web on this host",
+            ),
+            (
+                container("tcp://192.0.2.9:2375"),
+                "container web on 192.0.2.9:2375",
+            ),
+            (remote, "container app on attic"),
+            (RecordSource::HostsFile("/etc/hosts".into()), "/etc/hosts"),
+            (
+                RecordSource::TraefikFile("/etc/traefik/nas.yml".into()),
+                "nas.yml",
+            ),
+            (RecordSource::Inline, "the configuration"),
+        ] {
+            assert_eq!(owner(&source, "nas").phrase(), expected);
+        }
+    }
+}

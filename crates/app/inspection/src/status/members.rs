@@ -1,0 +1,39 @@
+//! What has become of the names of other members.
+
+use std::time::SystemTime;
+
+use portolan_table::change_history::ChangeLogEntry;
+use portolan_table::{MAX_NAME_CHANGES, RecordSource};
+
+use crate::ServerView;
+use crate::text::is_forward_name;
+
+/// Returns the number of names, not counting reverse names, that were last removed for the
+/// cluster member `id`, and the time of the removal. Returns `None` if the change log no longer
+/// covers the whole removal.
+pub fn withdrawn(view: &ServerView, id: &str) -> Option<(usize, SystemTime)> {
+    let of_member = |entry: &ChangeLogEntry| match &entry.change.source {
+        RecordSource::Remote { member, .. } => **member == *id,
+        _ => false,
+    };
+    let changes = view.builder.change_log().last(usize::MAX);
+    // The member may have lost more names than the change log holds.
+    let oldest = changes.get(MAX_NAME_CHANGES - 1);
+    if oldest.is_some_and(|entry| of_member(entry) && !entry.change.is_added) {
+        return None;
+    }
+    let changes = changes.into_iter();
+    let changes = changes.filter(|entry| of_member(entry) && is_forward_name(&entry.change.name));
+    let gone: Vec<ChangeLogEntry> = changes.take_while(|entry| !entry.change.is_added).collect();
+    Some((gone.len(), gone.first()?.time))
+}
+
+/// Returns whether `source` belongs to a cluster member that is not alive.
+pub fn is_member_unreachable(view: &ServerView, source: &RecordSource) -> bool {
+    let RecordSource::Remote { member, .. } = source else {
+        return false;
+    };
+    let members = view.clusters.members();
+    let mut members = members.iter();
+    !members.any(|it| *it.id == **member && matches!(&*it.state, "self" | "alive") && !it.behind)
+}

@@ -1,0 +1,137 @@
+//! Reads the problem registry for `status` and `explain`.
+
+use portolan_problems::{ActiveProblem, Severity};
+use portolan_proto::Name;
+use portolan_server::QueryTrace;
+use serde::{Deserialize, Serialize};
+
+use crate::active::ActiveConfigSnapshot;
+use crate::items::ExplanationStep;
+use crate::items::problem::ServerProblemItem;
+use crate::text::format_timestamp;
+
+/// A problem with the sentences that only authorized users see.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DetailedProblem {
+    #[serde(flatten)]
+    pub item: ServerProblemItem,
+    #[serde(default)]
+    pub private_text: String,
+}
+
+/// Returns the current problems of this server, worst first.
+pub fn own(redact: fn(&str) -> String) -> Vec<DetailedProblem> {
+    let active = portolan_problems::active().into_iter();
+    active
+        .map(|active| DetailedProblem::new(active, redact))
+        .collect()
+}
+
+impl DetailedProblem {
+    pub fn new(active: ActiveProblem, redact: fn(&str) -> String) -> Self {
+        Self {
+            private_text: redact(&active.problem.private_detail),
+            item: to_api_problem(active, redact),
+        }
+    }
+
+    pub fn into_item(mut self, is_authorized: bool) -> ServerProblemItem {
+        if is_authorized && !self.private_text.is_empty() {
+            self.item.text = format!("{} {}", self.item.text, self.private_text);
+        }
+        self.item
+    }
+}
+
+/// Returns the current problems that can affect a query for `qname`, given the directives that it
+/// passes through.
+pub(crate) fn affecting(
+    layout: &ActiveConfigSnapshot,
+    qname: &Name,
+    trace: &QueryTrace,
+    steps: &[ExplanationStep],
+    redact: fn(&str) -> String,
+) -> Vec<ServerProblemItem> {
+    let mut names = vec![qname, &trace.effective_name];
+    names.extend(&trace.local.aliases);
+    let reached = steps
+        .iter()
+        .filter(|it| !matches!(&*it.result, "skipped" | "not_reached"));
+    let mut reached: Vec<&str> = reached.map(|it| &*it.step).collect();
+    // Upstreams also resolve the target of a local alias, and cause the failures that are cached.
+    if trace.preview.is_some() || trace.cached.as_ref().is_some_and(|entry| entry.is_failure) {
+        reached.push("forward");
+    }
+    // `loadbalance` is not a step, but it orders the addresses of every answer.
+    let block = trace.block.as_ref().and_then(|block| layout.block(block));
+    if block.is_some_and(|block| block.directive_location("loadbalance").is_some()) {
+        reached.push("loadbalance");
+    }
+    let active = portolan_problems::active().into_iter();
+    let related = active.filter(|active| affects(&active.problem, &names, &reached));
+    ServerProblemItem::abridged(related.map(|it| to_api_problem(it, redact)).collect())
+}
+
+/// Returns whether a problem can affect a query that involves `names` and the `reached` directives.
+fn affects(problem: &portolan_problems::Problem, names: &[&Name], reached: &[&str]) -> bool {
+    let is_reached = problem.plugin.is_some_and(|it| reached.contains(&it));
+    let Some(zone) = &problem.zone else {
+        // A notice is about one item, which is unrelated to most names.
+        return is_reached && problem.kind.severity <= Severity::Warning;
+    };
+    let zone = format!("{}.", zone.strip_prefix("*.").unwrap_or(zone)).parse::<Name>();
+    let is_within = zone.is_ok_and(|zone| names.iter().any(|name| name.is_within(&zone)));
+    // Directives such as `publish` and `transfer` are never a step. A source of names matters also
+    // where it is not reached, because the problem may be the reason for that.
+    is_within && (is_reached || !matches!(problem.plugin, Some("forward" | "cache")))
+}
+
+pub fn to_api_problem(
+    ActiveProblem { problem, since }: ActiveProblem,
+    redact: fn(&str) -> String,
+) -> ServerProblemItem {
+    ServerProblemItem {
+        code: problem.kind.code.to_owned(),
+        severity: problem.kind.severity.as_str().to_owned(),
+        subject: redact(&problem.subject),
+        title: redact(&problem.title),
+        text: redact(&problem.detail),
+        remedy: redact(&problem.remedy),
+        since: Some(format_timestamp(since)),
+        ..ServerProblemItem::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_problems::{Problem, ProblemKind};
+
+    use super::*;
+
+    const KIND: ProblemKind = ProblemKind {
+        severity: Severity::Warning,
+        code: "test",
+    };
+
+    #[test]
+    fn a_problem_is_related_by_its_directive_or_by_its_zone() {
+        let name: Name = "a.example.org".parse().unwrap();
+        for (plugin, zone, expected) in [
+            ("hosts", None, true),
+            ("forward", None, false),
+            ("forward", Some("example.org"), false),
+            ("publish", None, false),
+            ("publish", Some("a.example.org"), true),
+            ("transfer", Some("."), true),
+            ("pool", Some("*.example.org"), true),
+            ("hosts", Some("example.net"), false),
+        ] {
+            let mut problem = Problem::new(KIND, "", "").with_plugin(plugin);
+            if let Some(zone) = zone {
+                problem = problem.with_zone(&zone);
+            }
+            let found = affects(&problem, &[&name], &["hosts"]);
+            assert_eq!(found, expected, "{plugin} {zone:?}");
+        }
+    }
+}

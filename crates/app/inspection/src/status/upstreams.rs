@@ -1,0 +1,81 @@
+//! The API's list of upstreams and their health.
+
+use portolan_forward::UpstreamStatus;
+
+use super::StatusCollector;
+use crate::active::ActiveConfigSnapshot;
+use crate::items::UpstreamItem;
+
+impl StatusCollector {
+    /// Returns the upstreams of all server blocks.
+    pub fn upstreams(&self) -> Vec<UpstreamItem> {
+        let [sent] = &self.series(&["coredns_forward_requests_total"]);
+        let layout = self.view.active_config.load();
+        let upstreams = upstreams(&layout).into_iter();
+        let items = upstreams.map(|(upstream, written)| {
+            let sent = sent.iter().find(|(to, _)| *to == upstream.address);
+            UpstreamItem {
+                queries: sent.map_or(0, |(_, count)| *count),
+                via: upstream.via.to_owned(),
+                written,
+                state: upstream.state.to_owned(),
+                round_trip_ms: upstream.round_trip.map(|time| {
+                    let microseconds = (time.as_secs_f64() * 1_000_000.0).round();
+                    microseconds / 1_000.0
+                }),
+                failures: upstream.failures,
+                last_failure: upstream.last_failure.map(str::to_owned),
+                address: upstream.address,
+            }
+        });
+        items.collect()
+    }
+}
+
+/// Returns the upstreams in configuration order, each with the location of its `forward` directive.
+/// An upstream shared by several directives is listed once: as failing if it fails for any of them,
+/// and otherwise with the most informative state.
+pub(crate) fn upstreams(layout: &ActiveConfigSnapshot) -> Vec<(UpstreamStatus, Option<String>)> {
+    let mut all: Vec<(UpstreamStatus, Option<String>)> = Vec::new();
+    for block in &layout.blocks {
+        let stanzas = block.resolver.iter().flat_map(|it| it.stanzas());
+        for (number, stanza) in stanzas.enumerate() {
+            for upstream in stanza.states() {
+                match all
+                    .iter_mut()
+                    .find(|(it, _)| it.address == upstream.address)
+                {
+                    None => all.push((upstream, block.stanza_location(number))),
+                    Some(known) if rank(&upstream) > rank(&known.0) => {
+                        *known = (upstream, block.stanza_location(number));
+                    }
+                    Some(_) => {}
+                }
+            }
+        }
+    }
+    all
+}
+
+fn rank(upstream: &UpstreamStatus) -> (bool, bool, bool) {
+    let (has_answered, has_failed) = (
+        upstream.round_trip.is_some(),
+        upstream.last_failure.is_some(),
+    );
+    (upstream.fails(), has_answered, has_failed)
+}
+
+/// Describes an upstream's state: its round-trip time, or its failure.
+pub fn describe_state(upstream: &UpstreamStatus) -> String {
+    match (failure(upstream), upstream.round_trip) {
+        (Some(failure), _) => failure,
+        (None, Some(time)) => format!("{:.0} ms", 1_000.0 * time.as_secs_f64()),
+        (None, None) => "not queried yet".to_owned(),
+    }
+}
+
+/// Returns the description of an upstream's last failure, or `None` if it is healthy.
+pub(crate) fn failure(upstream: &UpstreamStatus) -> Option<String> {
+    let failure = upstream.last_failure.unwrap_or("does not answer");
+    upstream.fails().then(|| failure.to_owned())
+}

@@ -1,0 +1,60 @@
+//! The reports that cluster members exchange, so that any member can show the state of all.
+//!
+//! `report` is the content, and `exchange` keeps the copies current. `differences` compares two
+//! reports, `reachability` probes the DNS port of the others, `confirm` asks for the effect of a change,
+//! and `serving` decides whether this host should get the queries.
+
+#![forbid(unsafe_code)]
+
+pub mod confirm;
+mod differences;
+mod exchange;
+mod own;
+mod problems;
+mod reachability;
+mod report;
+mod reporter;
+mod requests;
+mod serving;
+mod store;
+
+use std::sync::Arc;
+
+use portolan_runtime::Tasks;
+use portolan_state::MemberRequest;
+
+pub use self::confirm::ChangedSetting;
+pub use self::report::{BlockingPlugin, BlockingReport, ListReport};
+pub use self::reporter::MemberReporter;
+pub use self::requests::{MEMBER_TRAVEL_TIME, unreached_members};
+pub use self::store::MemberReports;
+
+impl MemberReporter {
+    /// Starts to exchange reports, and to answer the requests of other members.
+    pub fn start(self: &Arc<Self>, tasks: &Tasks) {
+        self.answer_members(exchange::TOPIC, async |reporter, request| {
+            reporter.answer_report(&request)
+        });
+        self.answer_members(confirm::TOPIC, async |reporter, request| {
+            reporter.answer_confirmation(&request).await
+        });
+        tasks.spawn(exchange::run(Arc::clone(self)));
+        tasks.spawn(reachability::run(Arc::clone(self)));
+    }
+
+    /// Sets the handler of a request from other members. It runs on the cluster's thread.
+    fn answer_members<F>(
+        self: &Arc<Self>,
+        topic: &'static str,
+        answer: impl Fn(Arc<Self>, MemberRequest) -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = Result<Vec<u8>, String>> + Send + 'static,
+    {
+        // The reporter owns its handlers.
+        let reporter = Arc::downgrade(self);
+        self.requests.register(topic, move |request| {
+            let reply = reporter.upgrade().map(|reporter| answer(reporter, request));
+            async { reply.ok_or("it is stopping")?.await }
+        });
+    }
+}

@@ -1,0 +1,127 @@
+//! Collects the report of this member.
+
+use std::collections::BTreeSet;
+use std::net::{SocketAddr, UdpSocket};
+use std::sync::atomic::Ordering;
+
+use portolan_household::SettingKind;
+use portolan_inspection::active::ActiveConfigSnapshot;
+use portolan_inspection::status::problems;
+use portolan_inspection::status::problems::DetailedProblem;
+use portolan_runtime::clock::{now, unix_time};
+
+use crate::reachability::DNS_UNREACHABLE;
+use crate::report::{BlockingReport, DNS_PORT, MemberFacts, MemberReport, ZoneReport};
+use crate::reporter::MemberReporter;
+
+const MAX_LISTS: usize = 64;
+
+const MAX_ZONES: usize = 32;
+
+const MAX_UPSTREAMS: usize = 4;
+
+const MAX_LISTENERS: usize = 16;
+
+impl MemberReporter {
+    /// Returns this member's current report.
+    pub(crate) fn own_report(&self) -> MemberReport {
+        let number = self.reports.next_number.fetch_add(1, Ordering::Relaxed);
+        let mut problems = problems::own(self.view.redact);
+        // Each member finds the other differences by itself, but none can test its own firewall.
+        let unreachable = self
+            .reports
+            .differences
+            .active()
+            .into_iter()
+            .filter(|active| active.problem.kind == DNS_UNREACHABLE);
+        problems.extend(unreachable.map(|active| DetailedProblem::new(active, self.view.redact)));
+        problems.sort_by_key(|problem| problem.item.rank());
+        MemberReport {
+            number,
+            clock: unix_time().as_secs(),
+            facts: self.own_facts(),
+            ..MemberReport::of_problems(problems)
+        }
+    }
+
+    pub(crate) fn own_facts(&self) -> MemberFacts {
+        let (config, settings) = (
+            self.view.active_config.load(),
+            self.view.settings.snapshot(),
+        );
+        let mut blocking = self
+            .plugins
+            .iter()
+            .find_map(|plugin| plugin.blocking_report());
+        for list in blocking.iter_mut().flat_map(|blocking| &mut blocking.lists) {
+            list.name = (self.view.redact)(&list.name);
+        }
+        if let Some(BlockingReport { lists, .. }) = &mut blocking {
+            lists.sort_by_key(|list| list.rules.is_some());
+            lists.truncate(MAX_LISTS);
+        }
+        let own = self
+            .view
+            .clusters
+            .members()
+            .into_iter()
+            .find(|member| member.state == "self");
+        let address = own
+            .and_then(|member| member.address?.parse().ok())
+            .as_ref()
+            .map(SocketAddr::ip);
+        let listeners = self.view.server.listeners().into_iter();
+        MemberFacts {
+            is_resolver: config
+                .resolvers()
+                .any(|resolver| resolver.resolves_all_names().is_some()),
+            service: self.service_level(&config),
+            blocking,
+            serves_custom_records: config.custom_records().next().is_some(),
+            has_custom_records: settings
+                .below(SettingKind::Records.prefix(), now())
+                .next()
+                .is_some(),
+            zones: zones(&config),
+            address,
+            is_address_local: address.is_some_and(|address| UdpSocket::bind((address, 0)).is_ok()),
+            listeners: listeners
+                .filter(|listener| listener.port == DNS_PORT)
+                .map(|listener| listener.ip)
+                .take(MAX_LISTENERS)
+                .collect(),
+        }
+    }
+}
+
+fn zones(config: &ActiveConfigSnapshot) -> Option<Vec<ZoneReport>> {
+    let mut zones = BTreeSet::new();
+    for block in &config.blocks {
+        let served = block.zones.all().into_iter().map(|zone| (zone.apex, None));
+        let forwarded = block
+            .resolver
+            .iter()
+            .flat_map(|resolver| resolver.stanzas())
+            .flat_map(|stanza| {
+                let addresses = stanza
+                    .states()
+                    .into_iter()
+                    .filter_map(|upstream| upstream.address.parse().ok());
+                let upstreams = BTreeSet::from_iter(addresses.take(MAX_UPSTREAMS));
+                stanza
+                    .forwarded_zones()
+                    .iter()
+                    .map(move |zone| (zone.clone(), Some(upstreams.clone())))
+            });
+        for (zone, upstreams) in served.chain(forwarded) {
+            zones.insert(ZoneReport {
+                zone: zone.to_string(),
+                upstreams,
+            });
+            if zones.len() > MAX_ZONES {
+                return None;
+            }
+        }
+    }
+    Some(zones.into_iter().collect())
+}

@@ -1,0 +1,114 @@
+//! The latest report of each other member.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use portolan_problems::ProblemReporter;
+use portolan_runtime::clock::now;
+use portolan_state::{MemberFailureReason, MemberIdentity};
+
+use crate::report::MemberReport;
+use crate::requests::describe_failures;
+
+/// The latest reports of the other members.
+pub struct MemberReports {
+    /// The members that are running, by their IDs.
+    pub(crate) members: Mutex<BTreeMap<String, ReportingMember>>,
+    /// The number of this member's next report.
+    pub(crate) next_number: AtomicU64,
+    pub(crate) differences: ProblemReporter,
+    /// The time at which `/serving` last had the upstreams probed.
+    pub(crate) last_probe: Mutex<Option<Instant>>,
+}
+
+/// Another member that is running.
+#[derive(Clone)]
+pub(crate) struct ReportingMember {
+    pub(crate) name: String,
+    /// Its latest report, and the time at which that arrived.
+    pub(crate) report: Option<(Arc<MemberReport>, Instant)>,
+    /// The reason why the last exchange of reports has failed.
+    pub(crate) failure: Option<MemberFailureReason>,
+}
+
+impl Default for MemberReports {
+    fn default() -> Self {
+        Self {
+            members: Mutex::default(),
+            next_number: AtomicU64::new(0),
+            differences: ProblemReporter::unlisted(),
+            last_probe: Mutex::default(),
+        }
+    }
+}
+
+impl MemberReports {
+    /// Stores the report of a member, unless a later one has overtaken it.
+    pub(crate) fn store(&self, from: &MemberIdentity, report: MemberReport) {
+        let mut members = self.members.lock();
+        let member = members
+            .entry(from.id.clone())
+            .or_insert_with(|| ReportingMember::new(from.name.clone()));
+        if member
+            .report()
+            .is_none_or(|known| known.number < report.number)
+        {
+            (member.report, member.failure) = (Some((Arc::new(report), now())), None);
+        }
+    }
+
+    /// Returns the other members, ordered by name.
+    pub(crate) fn members(&self) -> Vec<ReportingMember> {
+        self.members.lock().values().cloned().collect()
+    }
+
+    pub fn is_reporting(&self, id: &str) -> bool {
+        self.members
+            .lock()
+            .get(id)
+            .is_some_and(ReportingMember::is_reporting)
+    }
+
+    /// Returns whether the member has reported, or is known not to.
+    pub(crate) fn has_tried(&self, id: &str) -> bool {
+        self.members
+            .lock()
+            .get(id)
+            .is_some_and(|member| member.report.is_some() || member.failure.is_some())
+    }
+
+    /// Returns the reporter of the differences between this member and others.
+    pub(crate) fn differences(&self) -> &ProblemReporter {
+        &self.differences
+    }
+
+    /// Returns a sentence for each reason why members do not report.
+    pub fn not_reporting(&self) -> Vec<String> {
+        let members = self.members();
+        let failures = members
+            .iter()
+            .filter_map(|member| Some((&*member.name, member.failure.as_ref()?)));
+        describe_failures(failures, |names| format!("Not reporting: {names}"))
+    }
+}
+
+impl ReportingMember {
+    pub(crate) fn new(name: String) -> Self {
+        Self {
+            name,
+            report: None,
+            failure: None,
+        }
+    }
+
+    pub(crate) fn report(&self) -> Option<&MemberReport> {
+        self.report.as_ref().map(|(report, _)| &**report)
+    }
+
+    pub(crate) fn is_reporting(&self) -> bool {
+        self.report.is_some() && self.failure.is_none()
+    }
+}
