@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use portolan_admin::error::{RequestError, failure};
 use portolan_admin::settings::wait_for_settings;
-use portolan_inspection::scan;
 use portolan_inspection::text::format_timestamp;
-use portolan_inspection::view::ServerView;
+use portolan_inspection::{ServerView, scan};
 use portolan_members::MemberReporter;
 use portolan_memory::ensure_room;
 use portolan_runtime::Tasks;

@@ -1,16 +1,17 @@
 //! Backups of the settings and the dynamic zones.
 //!
-//! `file` defines the format, and `restore` checks and applies a file. The household crate checks the
+//! `file` defines the format, `create` makes a file, and `restore` checks and applies one.
+//! The household crate checks the
 //! settings, and a feature contributes its zones through a [`BackupPart`].
 
 #![forbid(unsafe_code)]
 
 mod create;
 mod custom_records;
-pub mod file;
+mod file;
 mod part;
 mod report;
-pub mod restore;
+mod restore;
 mod settings;
 
 pub use self::create::Backups;

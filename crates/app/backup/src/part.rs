@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
-use portolan_inspection::active::ActiveConfigSnapshot;
+use portolan_inspection::ActiveConfigSnapshot;
 use portolan_runtime::BoxFuture;
 
 use crate::{Backup, BackupZone, RestoreReport};

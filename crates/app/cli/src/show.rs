@@ -162,3 +162,34 @@ pub fn show_status(status: &ServerStatus) -> Vec<String> {
     ));
     lines
 }
+
+#[cfg(test)]
+mod tests {
+    use portolan_inspection::ServerProblemItem;
+
+    use crate::*;
+
+    #[test]
+    fn a_problem_of_another_member_is_shown_at_every_severity() {
+        for severity in ["critical", "warning", "notice", "info"] {
+            let title = "On attic: The disk is full.";
+            let problem = ServerProblemItem {
+                severity: severity.to_owned(),
+                title: title.to_owned(),
+                remedy: "Fix it.".to_owned(),
+                remote: true,
+                ..ServerProblemItem::default()
+            };
+            let status = ServerStatus {
+                problems: vec![problem],
+                ..ServerStatus::default()
+            };
+            let shown = show_status(&status).join("\n");
+            assert!(
+                shown.contains(title) && shown.contains("Fix it."),
+                "{shown}"
+            );
+            assert!(show_member_problems(&status).join("\n").contains(title));
+        }
+    }
+}

@@ -9,11 +9,11 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use portolan_backup::Backups;
+use portolan_inspection::ServerView;
 use portolan_inspection::clients::devices::DeviceList;
 use portolan_inspection::explain::Explainer;
 use portolan_inspection::records::RecordList;
 use portolan_inspection::status::StatusCollector;
-use portolan_inspection::view::ServerView;
 use portolan_members::MemberReporter;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;

@@ -11,11 +11,10 @@ pub mod view;
 
 use askama::Template;
 use portolan_admin::url::link;
-use portolan_inspection::items::RecordItem;
-use portolan_inspection::list::ListPage;
-use portolan_inspection::status::summary::{NO_NAMES, ServerStatus};
+use portolan_inspection::status::summary::NO_NAMES;
 use portolan_inspection::status::traffic::ChartSample;
 use portolan_inspection::text::count;
+use portolan_inspection::{ListPage, RecordItem, ServerStatus};
 
 use self::chart::{ChartMarker, chart};
 use self::view::{
@@ -214,9 +213,9 @@ pub(crate) const MAX_CHANGES: usize = 5;
 
 #[cfg(test)]
 mod tests {
-    use portolan_inspection::ServerProblemItem;
-    use portolan_inspection::items::{
+    use portolan_inspection::{
         ExplainedQuery, ExplanationStep, QueryExplanation, RecordProvenance, SecondaryAnswerCause,
+        ServerProblemItem,
     };
 
     use super::explain::explain_page;
@@ -272,7 +271,7 @@ mod tests {
                 text: evil.to_owned(),
                 remedy: None,
             }],
-            publications: vec![crate::api::NamePublishExplanation {
+            publications: vec![portolan_inspection::items::NamePublishExplanation {
                 publisher: evil.to_owned(),
                 state: String::new(),
                 text: evil.to_owned(),

@@ -7,8 +7,9 @@ use std::str::FromStr;
 use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields;
 use portolan_admin::fields::{Fields, Parsed};
+use portolan_inspection::ListPage;
 use portolan_inspection::explain::query::{ExplainClientParam, ExplainQueryParams};
-use portolan_inspection::list::{ListPage, PageRequest};
+use portolan_inspection::list::PageRequest;
 use portolan_inspection::records::filter::RecordFilter;
 use portolan_proto::{Name, Rtype};
 use portolan_zone::rtype_of;
@@ -254,7 +255,9 @@ impl ClientListParams {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use portolan_admin::fields::expect_none;
+
+    use crate::*;
 
     #[test]
     fn a_name_may_be_an_address_or_a_url() {

@@ -40,7 +40,7 @@ pub fn all_routes(console: &Console) -> Vec<AdminRoute> {
     routes.extend(token_routes(console));
     routes.extend(backup_routes(console));
     routes.extend(household_routes(console));
-    routes.extend(editor_routes(&console));
+    routes.extend(editor_routes(console));
     routes.extend(
         console
             .plugins

@@ -38,6 +38,7 @@ pub struct ClientItem {
 }
 
 impl ClientItem {
+    /// Describes a client, with the label that the household has given it.
     pub fn new(summary: &ClientSummary, household: &Household) -> Self {
         let last_query = summary.idle.and_then(|idle| wall_time().checked_sub(idle));
         let is_stored = summary.source == Some(ClientNameSource::Settings);
@@ -59,6 +60,7 @@ impl ClientItem {
         key.cloned().unwrap_or_default()
     }
 
+    /// Returns whether a name or an address contains `text`, which is in lower case.
     pub fn contains(&self, text: &str) -> bool {
         let mut fields = self.name.iter().chain(&self.mac).chain(&self.addresses);
         let is_in_label = |label: &String| label.to_lowercase().contains(text);

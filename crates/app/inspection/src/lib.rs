@@ -26,7 +26,7 @@ pub mod scan;
 pub mod sources;
 pub mod status;
 pub mod text;
-pub mod view;
+mod view;
 
 pub use self::active::block::ActiveServerBlock;
 pub use self::active::inspector::{

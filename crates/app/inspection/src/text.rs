@@ -88,27 +88,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_state_of_a_record_is_described_in_words() {
-        let describe = |state: &str, reason: Option<&str>| {
-            let row = RecordItem {
-                name: "a.example.".to_owned(),
-                rtype: "A".to_owned(),
-                value: "192.0.2.1".to_owned(),
-                ttl: 60,
-                stage: "hosts".to_owned(),
-                state: state.to_owned(),
-                reason: reason.map(str::to_owned),
-                owner: RecordProvenance::default(),
-            };
-            row.state_phrase()
-        };
-        assert_eq!(describe("served", None), "served");
-        let hidden = describe("hidden", Some("zone_data"));
-        assert_eq!(hidden, "hidden: the zone has its own records");
-        assert_eq!(describe("hidden", Some("newer")), "hidden: newer");
-    }
-
-    #[test]
     fn lists_are_joined_in_english() {
         let parts = ["a", "b", "c", "d"].map(str::to_owned);
         assert_eq!(join_list(&parts[..1]), "a");

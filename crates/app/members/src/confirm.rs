@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use portolan_inspection::text::{MAX_NAMED_MEMBERS, count};
+use portolan_inspection::MAX_NAMED_MEMBERS;
+use portolan_inspection::text::count;
 use portolan_state::{MemberFailure, MemberFailureReason, MemberRequest};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};

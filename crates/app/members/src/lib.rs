@@ -1,12 +1,13 @@
 //! The reports that cluster members exchange, so that any member can show the state of all.
 //!
-//! `report` is the content, and `exchange` keeps the copies current. `differences` compares two
+//! `report` is the content, `own` collects this member's, `exchange` keeps the copies in `store`
+//! current, and `problems` merges their problems. `differences` compares two
 //! reports, `reachability` probes the DNS port of the others, `confirm` asks for the effect of a change,
 //! and `serving` decides whether this host should get the queries.
 
 #![forbid(unsafe_code)]
 
-pub mod confirm;
+mod confirm;
 mod differences;
 mod exchange;
 mod own;
@@ -23,7 +24,7 @@ use std::sync::Arc;
 use portolan_runtime::Tasks;
 use portolan_state::MemberRequest;
 
-pub use self::confirm::ChangedSetting;
+pub use self::confirm::{ChangedSetting, unreachable_member};
 pub use self::report::{BlockingPlugin, BlockingReport, ListReport};
 pub use self::reporter::MemberReporter;
 pub use self::requests::{MEMBER_TRAVEL_TIME, unreached_members};

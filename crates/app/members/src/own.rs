@@ -5,7 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::Ordering;
 
 use portolan_household::SettingKind;
-use portolan_inspection::active::ActiveConfigSnapshot;
+use portolan_inspection::ActiveConfigSnapshot;
 use portolan_inspection::status::problems;
 use portolan_inspection::status::problems::DetailedProblem;
 use portolan_runtime::clock::{now, unix_time};

@@ -1,9 +1,8 @@
 //! Merges the problems of all members into one list.
 
-use portolan_inspection::MAX_NAMED_MEMBERS;
-use portolan_inspection::items::problem::ServerProblemItem;
 use portolan_inspection::status::problems::{own, to_api_problem};
 use portolan_inspection::text::join_abridged;
+use portolan_inspection::{MAX_NAMED_MEMBERS, ServerProblemItem};
 
 use crate::report::MemberReport;
 use crate::reporter::MemberReporter;
@@ -111,7 +110,7 @@ mod tests {
     use super::*;
 
     /// Another test keeps this page equal to the kinds in the code.
-    const CATALOG: &str = include_str!("../../../../../../docs/reference/problems.md");
+    const CATALOG: &str = include_str!("../../../../docs/reference/problems.md");
 
     fn kinds() -> impl Iterator<Item = ProblemKind> {
         CATALOG.lines().filter_map(|line| {
@@ -144,21 +143,15 @@ mod tests {
             let report = MemberReport::decode(&MemberReport::of_problems(raised).encode()).unwrap();
             for is_authorized in [false, true] {
                 let problems = merge("nas", Vec::new(), &[("attic", &report)], is_authorized);
-                let overview = ServerStatusOverview {
-                    problems,
-                    names: 1,
-                    ..ServerStatusOverview::default()
-                };
+                let mut overview = ServerStatusOverview::default();
+                (overview.problems, overview.names) = (problems, 1);
                 let status = overview.describe(ServerStatus::default());
-                let (shown, expected) = (
-                    show_status(&status).join("\n"),
-                    format!("On attic: {title}"),
-                );
+                let (shown, expected) =
+                    (crate::report::json(&status), format!("On attic: {title}"));
                 assert!(
                     shown.contains(&expected) && shown.contains("Fix it."),
                     "{shown}"
                 );
-                assert!(show_member_problems(&status).join("\n").contains(&expected));
                 assert_eq!(shown.contains("A secret."), is_authorized);
                 assert_eq!(status.state, "healthy");
                 assert_eq!(

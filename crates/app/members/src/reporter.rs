@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_inspection::view::ServerView;
+use portolan_inspection::ServerView;
 use portolan_runtime::readiness::Readiness;
 use portolan_state::MemberRequests;
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use portolan_inspection::text::{MAX_NAMED_MEMBERS, join_abridged};
+use portolan_inspection::MAX_NAMED_MEMBERS;
+use portolan_inspection::text::join_abridged;
 use portolan_state::{MemberFailure, MemberFailureReason};
 
 /// The time that a request and its reply may travel. Behind a firewall, each waits for 500 ms before it

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use portolan_cluster::MemberStatus;
 use portolan_forward::Resolver;
-use portolan_inspection::active::ActiveConfigSnapshot;
+use portolan_inspection::ActiveConfigSnapshot;
 use portolan_runtime::clock::now;
 use portolan_runtime::readiness::ReadinessStatus;
 
@@ -31,6 +31,7 @@ impl MemberReporter {
         }
     }
 
+    /// Returns why the queries should now go to another member, if they should.
     pub fn reason_to_yield(&self) -> Option<&'static str> {
         let (own, members) = (self.own_facts(), self.reports.members());
         let mut lists = own.blocking.iter().flat_map(|blocking| &blocking.lists);

@@ -65,6 +65,7 @@ impl MemberReports {
         self.members.lock().values().cloned().collect()
     }
 
+    /// Returns whether the member `id` has a report and still answers.
     pub fn is_reporting(&self, id: &str) -> bool {
         self.members
             .lock()

@@ -1,5 +1,5 @@
 //! The parts that every long-running component needs: background tasks, clocks, the delay between
-//! retries, and state that outlives a reload.
+//! retries, readiness, and state that outlives a reload.
 
 #![forbid(unsafe_code)]
 

@@ -2,7 +2,7 @@
 
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
-use portolan_inspection::active::ActiveConfigSnapshot;
+use portolan_inspection::ActiveConfigSnapshot;
 use portolan_proto::{Name, Rtype};
 
 use super::custom::CustomRecords;

@@ -8,7 +8,7 @@ use portolan_admin::error::{RequestError, failure};
 use portolan_custom_records::directive::PLUGIN;
 use portolan_household::Stored;
 use portolan_household::record::CustomRrset;
-use portolan_inspection::active::ActiveConfigSnapshot;
+use portolan_inspection::ActiveConfigSnapshot;
 use portolan_inspection::records::hidden::EARLIER_STAGE;
 use portolan_inspection::text::format_timestamp;
 use portolan_members::ChangedSetting;

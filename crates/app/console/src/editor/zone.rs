@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use portolan_admin::error::RequestError;
-use portolan_inspection::ActiveConfigSnapshot;
 use portolan_inspection::text::{display_name, join_abridged};
-use portolan_inspection::view::ServerView;
+use portolan_inspection::{ActiveConfigSnapshot, ServerView};
 use portolan_members::MemberReporter;
 use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rtype};

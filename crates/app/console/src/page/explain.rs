@@ -5,8 +5,9 @@ use std::net::IpAddr;
 use askama::Template;
 use portolan_admin::fields::read_or_default;
 use portolan_admin::url::link;
-use portolan_inspection::items::{ExplainedQuery, NamePublishExplanation, QueryExplanation};
+use portolan_inspection::items::NamePublishExplanation;
 use portolan_inspection::text::shell::shell_word;
+use portolan_inspection::{ExplainedQuery, QueryExplanation};
 use serde::Deserialize;
 
 use super::render;

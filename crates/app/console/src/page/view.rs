@@ -2,9 +2,7 @@
 
 use portolan_admin::url::link;
 use portolan_inspection::clients::devices::Device;
-use portolan_inspection::items::problem::ServerProblemItem;
-use portolan_inspection::items::{ExplanationStep, RecordItem};
-use portolan_inspection::status::summary::ServerStatus;
+use portolan_inspection::{ExplanationStep, RecordItem, ServerProblemItem, ServerStatus};
 
 pub use super::layout::PageLayout;
 

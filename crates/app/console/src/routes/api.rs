@@ -8,14 +8,13 @@ use portolan_admin::{
     RouteMethod,
 };
 use portolan_forward::UpstreamStatus;
-use portolan_inspection::clients::ClientItem;
 use portolan_inspection::explain::query::{ExplainError, Reader};
-use portolan_inspection::items::{NameChangeItem, QueryExplanation, TopQueriedName};
-use portolan_inspection::list::ListPage;
 use portolan_inspection::records::owner::change_item;
-use portolan_inspection::status::pools::item::AddressPoolItem;
 use portolan_inspection::status::pools::pool_items;
-use portolan_inspection::status::summary::ServerStatus;
+use portolan_inspection::{
+    AddressPoolItem, ClientItem, ListPage, NameChangeItem, QueryExplanation, ServerStatus,
+    TopQueriedName,
+};
 use portolan_table::NameCounts;
 
 use super::dismiss::lost_changes;

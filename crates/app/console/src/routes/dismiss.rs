@@ -5,7 +5,7 @@ use portolan_admin::fields::{expect_none, read_or_default};
 use portolan_admin::handler::{handler, respond};
 use portolan_admin::settings::wait_for_settings;
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
-use portolan_backup::restore::clear_stored_notices;
+use portolan_backup::clear_stored_notices;
 use portolan_household::Conflict;
 use portolan_household::merge::MAX_LOST_CHANGES;
 use portolan_inspection::scan;

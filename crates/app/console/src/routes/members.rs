@@ -44,6 +44,7 @@ const VERSION_TOPIC: &str = "version/1";
 /// Held during a request for the versions, so that visitors cannot keep the members busy.
 static TURN: Mutex<()> = Mutex::const_new(());
 
+/// Tells `version` to each member that asks for it.
 pub fn announce_version(requests: &MemberRequests, version: &'static str) {
     requests.register(VERSION_TOPIC, move |_| ready(Ok(version.into())));
 }

@@ -1,6 +1,6 @@
 //! The operations of the API .
 
-use portolan_admin::accounts::password::PasswordChange;
+use portolan_admin::accounts::password::{NewPassword, PasswordChange};
 use portolan_admin::accounts::tokens::{
     NewTokenParameters, TokenChange, TokenItem, TokenParameters,
 };
@@ -12,7 +12,6 @@ use portolan_inspection::{
 };
 use serde_json::json;
 
-use super::password::NewPassword;
 use super::wan::WanReport;
 use crate::console::Console;
 use crate::openapi::Operation;

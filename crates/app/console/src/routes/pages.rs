@@ -7,14 +7,13 @@ use portolan_forward::UpstreamStatus;
 use portolan_inspection::clients::devices::Device;
 use portolan_inspection::explain::facts::zones;
 use portolan_inspection::explain::query::ExplainClientParam;
-use portolan_inspection::items::RecordProvenance;
 use portolan_inspection::records::owner::owner;
 use portolan_inspection::status::members::{is_member_unreachable, withdrawn};
-use portolan_inspection::status::summary::ServerStatus;
 use portolan_inspection::status::traffic::CHART_SPAN;
 use portolan_inspection::status::upstreams::describe_state;
 use portolan_inspection::text::age::age;
 use portolan_inspection::text::{count, display_name, elapsed_since, is_forward_name};
+use portolan_inspection::{RecordProvenance, ServerStatus};
 use portolan_table::change_history::ChangeLogEntry;
 use portolan_table::{NameCounts, RecordSource, RecordSourceGroup};
 
@@ -33,7 +32,7 @@ const MAX_MARKERS: usize = 64;
 const MAX_SOURCE_LINES: usize = 12;
 
 pub(crate) async fn show_home(console: &Console, request: &AdminRequest) -> AdminResponse {
-    let (status, name_counts, upstreams) = status_with_details(&console, Some(request)).await;
+    let (status, name_counts, upstreams) = status_with_details(console, Some(request)).await;
     let frame = console.page_layout(request);
     let changes = console
         .view
@@ -117,7 +116,7 @@ pub(crate) async fn show_explain(console: &Console, request: &AdminRequest) -> A
     if names_client && request.identity.author().is_none() {
         return console.require_login("/explain", request).await;
     }
-    match explanation(&console, request).await {
+    match explanation(console, request).await {
         Ok(explanation) => {
             let plugins = console.plugins.controls.iter();
             let actions: Vec<_> = plugins

@@ -44,7 +44,7 @@ pub(crate) async fn set_password(
                 .to_owned(),
         });
     };
-    let (password, author) = (read_password(&request.body)?, author.to_string());
+    let (password, author) = (password::read_password(&request.body)?, author.to_string());
     let stored = store_password(console, password, &author, request, false);
     Ok(stored.await?.1)
 }
@@ -172,20 +172,4 @@ async fn check_sender(
         let (status, detail) = describe_rejection(rejection, &kind);
         failure(status, detail)
     })
-}
-
-/// The body of the request that sets the password.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct NewPassword {
-    /// The password, of 8 to 256 characters.
-    password: String,
-}
-
-fn read_password(body: &str) -> Result<String, UrlParameterError> {
-    // The parser's message could quote the password.
-    let NewPassword { password } = serde_json::from_str(body).map_err(|_| {
-        UrlParameterError::new("password", r#"send a body such as {"password":"..."}"#)
-    })?;
-    Ok(password)
 }

@@ -220,6 +220,7 @@ impl Device {
             .collect()
     }
 
+    /// Returns a phrase for the time since the last query.
     pub fn last_query(&self) -> String {
         self.idle.map_or_else(
             || "not seen".to_owned(),
@@ -227,6 +228,7 @@ impl Device {
         )
     }
 
+    /// Returns whether a name or an address contains `text`, which is in lower case.
     pub fn contains(&self, text: &str) -> bool {
         let addresses = self.addresses.iter().map(ToString::to_string);
         [self.label().to_lowercase(), self.identity.to_string()]

@@ -11,7 +11,9 @@ use crate::clients::selection::name_of_label;
 /// The parameters of an `explain` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExplainQueryParams {
+    /// The queried name.
     pub name: Name,
+    /// The queried type.
     pub rtype: Rtype,
     /// The client to simulate, or `None` for the requester.
     pub client: Option<ExplainClientParam>,
@@ -24,7 +26,9 @@ pub struct ExplainQueryParams {
 /// The `client` parameter of an `explain` request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExplainClientParam {
+    /// The client with this address.
     Address(IpAddr),
+    /// The client with this name.
     Name(ClientName),
 }
 

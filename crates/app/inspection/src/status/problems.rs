@@ -13,8 +13,10 @@ use crate::text::format_timestamp;
 /// A problem with the sentences that only authorized users see.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DetailedProblem {
+    /// The problem as anyone may see it.
     #[serde(flatten)]
     pub item: ServerProblemItem,
+    /// The text that only authorized readers get.
     #[serde(default)]
     pub private_text: String,
 }
@@ -28,6 +30,7 @@ pub fn own(redact: fn(&str) -> String) -> Vec<DetailedProblem> {
 }
 
 impl DetailedProblem {
+    /// Converts a problem of the registry, with `redact` applied to its texts.
     pub fn new(active: ActiveProblem, redact: fn(&str) -> String) -> Self {
         Self {
             private_text: redact(&active.problem.private_detail),
@@ -35,6 +38,7 @@ impl DetailedProblem {
         }
     }
 
+    /// Returns the problem, with its private text if the reader is authorized.
     pub fn into_item(mut self, is_authorized: bool) -> ServerProblemItem {
         if is_authorized && !self.private_text.is_empty() {
             self.item.text = format!("{} {}", self.item.text, self.private_text);
@@ -86,6 +90,7 @@ fn affects(problem: &portolan_problems::Problem, names: &[&Name], reached: &[&st
     is_within && (is_reached || !matches!(problem.plugin, Some("forward" | "cache")))
 }
 
+/// Converts a problem of the registry, without its private text.
 pub fn to_api_problem(
     ActiveProblem { problem, since }: ActiveProblem,
     redact: fn(&str) -> String,

@@ -133,11 +133,11 @@ pub struct ServerStatusOverview {
     /// Whether an engine has yet to list its containers.
     pub(crate) awaits_containers: bool,
     /// The problems of all members, worst first.
-    pub(crate) problems: Vec<ServerProblemItem>,
+    pub problems: Vec<ServerProblemItem>,
     /// The number of further problems that other members have.
     pub(crate) omitted_problems: usize,
     /// The number of local names.
-    pub(crate) names: usize,
+    pub names: usize,
     /// The number of files that supply names.
     pub(crate) files: usize,
     /// The number of hosts that supply names.
@@ -261,7 +261,7 @@ impl ServerStatus {
 
 impl ServerStatusOverview {
     /// Returns `status` with the state, the headline and the problems filled in.
-    pub(crate) fn describe(self, status: ServerStatus) -> ServerStatus {
+    pub fn describe(self, status: ServerStatus) -> ServerStatus {
         let malfunctions = self
             .problems
             .iter()

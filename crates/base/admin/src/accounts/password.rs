@@ -220,6 +220,23 @@ fn verify(password: &str, hash: &str) -> bool {
     })
 }
 
+/// The body of the request that sets the password.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewPassword {
+    /// The password, of 8 to 256 characters.
+    password: String,
+}
+
+/// Reads the new password from the JSON body of a request.
+pub fn read_password(body: &str) -> Result<String, UrlParameterError> {
+    // The parser's message could quote the password.
+    let NewPassword { password } = serde_json::from_str(body).map_err(|_| {
+        UrlParameterError::new("password", r#"send a body such as {"password":"..."}"#)
+    })?;
+    Ok(password)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

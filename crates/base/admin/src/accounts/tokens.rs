@@ -38,6 +38,7 @@ pub struct TokenChange {
     pub token: Option<String>,
 }
 
+/// The fields of a request for a new token.
 #[derive(Deserialize, JsonSchema)]
 pub struct NewTokenParameters {
     /// A name for the program that will use the token.
@@ -46,6 +47,7 @@ pub struct NewTokenParameters {
     read_only: Option<Switch>,
 }
 
+/// The field that selects a token.
 #[derive(Deserialize, JsonSchema)]
 pub struct TokenParameters {
     /// The name of the token.
@@ -96,6 +98,7 @@ impl Accounts {
         Ok(items.collect())
     }
 
+    /// Makes a token. Also returns the version of the settings before the change.
     pub async fn add_token(
         &self,
         parameters: NewTokenParameters,
@@ -134,6 +137,7 @@ impl Accounts {
         Ok((change, Some(before)))
     }
 
+    /// Removes a token. Also returns the version of the settings before the change, if there was one.
     pub async fn remove_token(
         &self,
         parameters: TokenParameters,

@@ -7,7 +7,9 @@ use serde_json::Value;
 /// The description of one field of a form or a query string.
 #[derive(Debug)]
 pub struct FieldSchema {
+    /// The name of the field.
     pub name: String,
+    /// Whether the field must be given.
     pub is_required: bool,
     /// The doc comment in one line, without its final period.
     pub description: String,

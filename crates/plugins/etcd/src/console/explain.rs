@@ -1,9 +1,10 @@
 //! Explains an answer from etcd by the keys that it comes from.
 
-use portolan_inspection::active::block::ActiveServerBlock;
 use portolan_inspection::explain::facts::collect::CollectedQueryFacts;
 use portolan_inspection::text::{count, format_timestamp, join_abridged};
-use portolan_inspection::{ExplainContext, QueryExplanation, SecondaryAnswerCause};
+use portolan_inspection::{
+    ActiveServerBlock, ExplainContext, QueryExplanation, SecondaryAnswerCause,
+};
 use portolan_proto::Rtype;
 use portolan_server::{QueryTrace, TraceStepOutcome};
 

@@ -194,7 +194,7 @@ impl QueryLogConsole {
         };
         let clients = devices.iter().map(|device| TopLine {
             text: device.distinct_label(&devices),
-            href: device_link(&device),
+            href: device_link(device),
             count: device.queries,
         });
         let end = Duration::from_hours(now_ms() / HOUR_MS + 1);
