@@ -207,8 +207,7 @@ impl ZoneServices {
                 .collect(),
         };
         if has_file_or_secondary {
-            let report = presigned::report_expiry(active.clone());
-            tasks.spawn(report);
+            tasks.spawn(presigned::report_expiry(active.clone()));
         }
         let names = LocalNameTracker::new(
             Arc::clone(&self.table),
@@ -259,19 +258,11 @@ impl ZoneServices {
         );
         let serving = updater::serve(assembly, secondaries.servers, &self.builder, tasks);
         active.other_sources = Some(serving.await);
-        let gateways = local
-            .layers
-            .iter()
-            .filter(|layer| layer.plugin == portolan_kubernetes::PLUGIN);
-        let implied = ImpliedNames {
-            table: self.table(),
-            layers: gateways.map(|gateway| gateway.layer).collect(),
-        };
         let stage = Arc::new(
             ZoneQueryStage::new(plugin, served.clone(), fallthrough)
                 .with_name_servers(has_file_or_secondary)
                 .with_selector(pools)
-                .with_implied_names(implied)
+                .with_implied_names(self.implied_names(local.layers))
                 .with_signing(signing),
         );
         let transfers =
@@ -283,6 +274,16 @@ impl ZoneServices {
             stage: LoadingFeedsStage::wrap(stage, served, local.feeds, zone::aliases(block.zone)),
             notified,
         }))
+    }
+
+    fn implied_names(&self, layers: &[LocalRecordLayer]) -> ImpliedNames {
+        let gateways = layers
+            .iter()
+            .filter(|layer| layer.plugin == portolan_kubernetes::PLUGIN);
+        ImpliedNames {
+            table: self.table(),
+            layers: gateways.map(|gateway| gateway.layer).collect(),
+        }
     }
 }
 

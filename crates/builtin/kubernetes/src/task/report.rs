@@ -44,7 +44,7 @@ impl KubernetesTask {
         };
         for entry in inventory.entries().iter().filter(is_published) {
             for annotation in &entry.outcome.ignored_annotations {
-                examples.entry(*annotation).or_insert(entry.key());
+                examples.entry(*annotation).or_insert_with(|| entry.key());
             }
         }
         let ignored = examples.into_iter().map(|(annotation, object)| {
