@@ -1,17 +1,6 @@
 //! The list of commands in `portolan --help`, which clap cannot divide into groups.
 
-use crate::plugin::PluginDefinition;
-
-/// A group of commands in the help.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CommandGroup {
-    /// Commands that show the state of a running server.
-    Inspect,
-    /// Commands that change a running server.
-    Change,
-    /// Commands for installing and configuring a server.
-    SetUp,
-}
+use crate::plugin::{CommandGroup, PluginDefinition};
 
 const HEADINGS: [(CommandGroup, &str); 3] = [
     (CommandGroup::Inspect, "See what the server does"),

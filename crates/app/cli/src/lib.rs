@@ -22,8 +22,9 @@ use std::process::ExitCode;
 use self::command::Cli;
 pub use self::command::completions::{Shell, script as completion_script};
 pub use self::command::definition;
-pub use self::help::CommandGroup;
-pub use self::plugin::{CommandDefinition, PluginCommand, PluginDefinition, register};
+pub use self::plugin::{
+    CommandDefinition, CommandGroup, PluginCommand, PluginDefinition, register,
+};
 use self::terminal::print_error;
 
 /// Runs the program with the process's arguments.

@@ -5,8 +5,6 @@ use portolan_config::DirectiveDefinition;
 use portolan_console::ConsolePlugin;
 use portolan_daemon::{Plugin, PluginFactory, ServerOptions};
 
-use crate::CommandGroup;
-
 /// Everything that a plugin adds to the program.
 pub struct PluginDefinition {
     pub(crate) directive: Option<DirectiveDefinition>,
@@ -97,4 +95,15 @@ impl CommandDefinition {
             .map_or(Some(root), |name| root.subcommand_matches(name))?;
         parent.subcommand_matches((self.define)().get_name())
     }
+}
+
+/// A group of commands in the help.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CommandGroup {
+    /// Commands that show the state of a running server.
+    Inspect,
+    /// Commands that change a running server.
+    Change,
+    /// Commands for installing and configuring a server.
+    SetUp,
 }

@@ -17,8 +17,8 @@ use portolan_corefile::diagnostic::{ConfigError, ConfigErrors, Diagnostics};
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::token::RawServerBlock;
 
-use crate::config::ValidatedConfig;
 use crate::convert::group::{DirectiveGroup, comparable};
+use crate::directive::config::ValidatedConfig;
 use crate::directive::{ServerBlock, console};
 use crate::load::{LoadOptions, LoadedConfig, load_corefile, load_toml};
 use crate::{lint, parser, proxy};

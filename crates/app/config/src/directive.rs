@@ -5,6 +5,7 @@
 //! `FORM` describes the syntax. If the directive affects queries, its `note` describes what it
 //! does.
 
+pub(crate) mod config;
 pub(crate) mod console;
 pub(crate) mod debug;
 pub(crate) mod docker_cluster;
@@ -13,6 +14,7 @@ pub(crate) mod health;
 pub(crate) mod log;
 pub(crate) mod loop_detection;
 pub(crate) mod metadata;
+pub(crate) mod plugin;
 pub(crate) mod prometheus;
 pub(crate) mod ready;
 pub(crate) mod reload;
@@ -73,7 +75,7 @@ use prometheus::PrometheusSettings;
 use ready::ReadinessSettings;
 use reload::ReloadSettings;
 
-use crate::plugin::{DirectiveDefinition, DirectivePlace, PluginDirectives};
+use self::plugin::{DirectiveDefinition, DirectivePlace, PluginDirectives};
 
 /// The part that a directive plays in handling queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -54,7 +54,6 @@
 
 mod build;
 mod catalog;
-mod config;
 mod convert;
 mod digest;
 mod directive;
@@ -64,7 +63,6 @@ mod load;
 mod misplaced;
 mod overlap;
 mod parser;
-mod plugin;
 mod precedence;
 mod proxy;
 mod reachability;
@@ -72,27 +70,27 @@ mod toml;
 mod validate;
 
 pub use catalog::{directive_forms, directive_names};
-pub use config::{ValidatedConfig, VersionEndpoint};
 pub use convert::{ConvertedConfig, corefile_to_toml, toml_to_corefile};
 pub use digest::hash_secret;
+pub use directive::config::{ValidatedConfig, VersionEndpoint};
 pub use directive::console::*;
 pub use directive::docker_cluster::*;
 pub use directive::errors::*;
 pub use directive::health::*;
 pub use directive::log::*;
+pub use directive::plugin::{
+    ArgumentListKind, Directive, DirectiveDefinition, DirectiveEffects, DirectivePlace,
+    PluginDirective, PluginDirectives,
+};
 pub use directive::prometheus::*;
 pub use directive::ready::*;
 pub use directive::reload::*;
 pub use directive::{ServerBlock, register_directives};
-pub use lint::ArgumentListKind;
 pub use load::{
-    BUILTIN_COREFILE, LoadOptions, LoadedConfig, builtin_corefile, decode_config_text,
-    load_builtin, load_corefile, load_toml,
+    BUILTIN_COREFILE, LoadOptions, LoadedConfig, builtin_corefile, load_builtin, load_corefile,
+    load_toml,
 };
-pub use plugin::{
-    Directive, DirectiveDefinition, DirectiveEffects, DirectivePlace, PluginDirective,
-    PluginDirectives,
-};
+pub use parser::decode_config_text;
 pub use portolan_corefile::address::{ListenAddress, ListenAddressParseError};
 pub use portolan_corefile::diagnostic::{
     ConfigError, ConfigErrors, ConfigWarning, IgnoredDirective, IgnoredDirectiveExtent,

@@ -11,24 +11,8 @@ use portolan_corefile::form::MISPLACED_PROPERTY_HINT;
 use portolan_corefile::normalize;
 use portolan_corefile::token::{RawDirective, RawServerBlock, Token};
 
+use crate::directive::plugin::ArgumentListKind;
 use crate::directive::{catalog, form_of};
-
-/// The type of the items in an argument list, which determines the checks that apply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ArgumentListKind {
-    /// Zone names.
-    Zones,
-    /// Zone names, where an empty list means all names.
-    AllOrZones,
-    /// Addresses with optional ports, possibly preceded by a zone.
-    Upstreams,
-    /// Addresses, networks or interfaces.
-    Addresses,
-    /// File paths, which may contain commas, and the arguments that follow them.
-    Files,
-    /// Any other arguments, with no particular syntax.
-    Words,
-}
 
 /// Splits comma-separated lists and warns about probable syntax slips in all server blocks.
 pub(crate) fn lint_blocks(blocks: &mut [RawServerBlock], sink: &mut Diagnostics) {

@@ -14,8 +14,8 @@ use portolan_corefile::secrets::{ConfigSecrets, SecretScanningEnv};
 use portolan_corefile::token::RawServerBlock;
 
 use crate::build::{build, report_unsupported};
-use crate::config::{ValidatedConfig, VersionEndpoint};
 use crate::digest::digest;
+use crate::directive::config::{ValidatedConfig, VersionEndpoint};
 use crate::directive::{ServerBlock, catalog};
 use crate::misplaced::ConfigFormat;
 use crate::parser::parse;
@@ -49,14 +49,6 @@ pub struct LoadedConfig {
 
 /// The built-in configuration, which is the text of `Corefile.example`.
 pub const BUILTIN_COREFILE: &str = include_str!("../../../../Corefile.example");
-
-/// Decodes a configuration file, detecting its encoding. Invalid bytes become U+FFFD rather than an
-/// error, because they may be in a comment.
-pub fn decode_config_text(octets: Vec<u8>) -> String {
-    let octets = portolan_text::decode(octets);
-    String::from_utf8(octets)
-        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
-}
 
 /// Loads a Corefile.
 ///

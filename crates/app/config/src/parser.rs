@@ -9,6 +9,15 @@
 mod body;
 mod import;
 mod stream;
+
+/// Decodes a configuration file, detecting its encoding. Invalid bytes become U+FFFD rather than an
+/// error, because they may be in a comment.
+pub fn decode_config_text(octets: Vec<u8>) -> String {
+    let octets = portolan_text::decode(octets);
+    String::from_utf8(octets)
+        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
+}
+
 #[cfg(test)]
 mod tests;
 

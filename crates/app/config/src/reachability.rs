@@ -21,8 +21,8 @@ use portolan_proto::Name;
 
 use self::reach::StageReachabilityModel;
 pub(crate) use self::shadow::find_shadowed;
+use crate::directive::plugin::{DirectiveEffects, DirectivePlace};
 use crate::directive::{DirectiveOccurrence, DirectiveRole, ServerBlock};
-use crate::plugin::{DirectiveEffects, DirectivePlace};
 
 /// A description of one stage (a directive that answers a query or passes it on), including whether
 /// queries can reach it.

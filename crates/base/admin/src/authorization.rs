@@ -9,10 +9,9 @@ use crate::identity::{ChangeAuthor, RequestIdentity};
 use crate::named_token::NamedTokenAccess;
 use crate::origin::is_cross_origin;
 use crate::peer::AdminConnectionInfo;
-use crate::route::{AdminRoute, RouteAccessLevel, RouteMethod};
-
-/// The headers that indicate a proxied request.
-pub(crate) const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "via"];
+use crate::route::{
+    AdminRequest, AdminResponse, AdminRoute, PROXY_HEADERS, RouteAccessLevel, RouteMethod,
+};
 
 /// Checks a request against the access level of its route, and returns the sender's identity.
 pub(crate) fn authorize(
@@ -61,10 +60,7 @@ pub(crate) fn authorize(
 
 /// Checks the sender of a request that one route passes on to another. Its network, host name and
 /// origin have been checked for the first route.
-pub(crate) fn authorize_call(
-    route: &AdminRoute,
-    identity: &RequestIdentity,
-) -> Result<(), AdminAccessDenied> {
+fn authorize_call(route: &AdminRoute, identity: &RequestIdentity) -> Result<(), AdminAccessDenied> {
     check_named_token(route, identity)?;
     match route.access {
         RouteAccessLevel::Owner | RouteAccessLevel::Local => Err(not_the_owner()),
@@ -133,4 +129,14 @@ fn missing_token() -> AdminAccessDenied {
                   the console's token_file, as 'Authorization: Bearer TOKEN', or run the command \
                   on the server's host";
     AdminAccessDenied::new(StatusCode::UNAUTHORIZED, detail)
+}
+
+impl AdminRoute {
+    /// Responds to a request that another route has accepted, with the rights of its sender.
+    pub async fn call(&self, request: AdminRequest) -> AdminResponse {
+        match authorize_call(self, &request.identity) {
+            Ok(()) => self.handler.respond(request).await,
+            Err(refusal) => refusal.into(),
+        }
+    }
 }

@@ -16,7 +16,6 @@ use axum::response::{AppendHeaders, IntoResponse};
 use tokio::sync::mpsc;
 
 use crate::EndpointKind;
-use crate::authorization::{PROXY_HEADERS, authorize_call};
 use crate::identity::RequestIdentity;
 use crate::named_token::NamedTokenAccess;
 use crate::upload::UploadError;
@@ -217,14 +216,6 @@ impl AdminRoute {
             ..self
         }
     }
-
-    /// Responds to a request that another route has accepted, with the rights of its sender.
-    pub async fn call(&self, request: AdminRequest) -> AdminResponse {
-        match authorize_call(self, &request.identity) {
-            Ok(()) => self.handler.respond(request).await,
-            Err(refusal) => refusal.into(),
-        }
-    }
 }
 
 impl RouteMethod {
@@ -419,6 +410,9 @@ pub(crate) fn problem(
 
 /// The header with which a client resumes an event stream.
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
+
+/// The headers that indicate a proxied request.
+pub(crate) const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "via"];
 
 #[cfg(test)]
 mod tests {

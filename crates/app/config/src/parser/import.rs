@@ -14,7 +14,7 @@ use portolan_corefile::position::SourcePosition;
 use portolan_corefile::token::Token;
 use portolan_text::file;
 
-use crate::load::decode_config_text;
+use super::decode_config_text;
 use crate::parser::CorefileParser;
 
 impl CorefileParser<'_> {

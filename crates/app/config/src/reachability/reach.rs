@@ -18,8 +18,8 @@ use portolan_forward::ForwardConfig;
 use portolan_proto::{Class, Name};
 
 use super::{StageReachability, has_traefik, reached};
+use crate::directive::plugin::{DirectivePlace, PluginDirective};
 use crate::directive::{DirectiveOccurrence, ServerBlock};
-use crate::plugin::{DirectivePlace, PluginDirective};
 
 /// The number of zones and directives above which a server block is too large to check reachability
 /// with sample query names.

@@ -13,9 +13,8 @@ use portolan_corefile::scope::{DirectiveParseContext, ServerBlockSetup};
 use portolan_corefile::token::RawDirective;
 use portolan_proto::Name;
 
-use crate::config::ValidatedConfig;
+use crate::directive::config::ValidatedConfig;
 use crate::directive::{ServerBlock, catalog};
-use crate::lint::ArgumentListKind;
 
 /// The settings of one occurrence of a plugin's directive.
 pub trait Directive: Clone + Debug + Eq + Send + Sync + 'static {
@@ -242,4 +241,21 @@ impl<D: Directive> AnyOccurrences for Vec<Located<D>> {
     fn equals(&self, other: &dyn Any) -> bool {
         other.downcast_ref() == Some(self)
     }
+}
+
+/// The type of the items in an argument list, which determines the checks that apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ArgumentListKind {
+    /// Zone names.
+    Zones,
+    /// Zone names, where an empty list means all names.
+    AllOrZones,
+    /// Addresses with optional ports, possibly preceded by a zone.
+    Upstreams,
+    /// Addresses, networks or interfaces.
+    Addresses,
+    /// File paths, which may contain commas, and the arguments that follow them.
+    Files,
+    /// Any other arguments, with no particular syntax.
+    Words,
 }

@@ -10,8 +10,8 @@ use portolan_wan::directive::WanAddressConfig;
 
 use crate::directive::ServerBlock;
 use crate::directive::console::ConsoleSettings;
+use crate::directive::plugin::DirectiveEffects;
 use crate::directive::reload::ReloadSettings;
-use crate::plugin::DirectiveEffects;
 
 /// A complete configuration that has passed validation.
 #[derive(Clone, Debug, PartialEq, Eq)]
