@@ -325,8 +325,15 @@ impl<'a> Record<'a> {
     /// Returns the name at the start of the RDATA, such as the target of a CNAME, NS or PTR.
     /// Returns `None` if the name does not end within the RDATA (RFC 9267 §5).
     pub fn rdata_name(&self) -> Option<Name> {
+        Name::from_wire(self.rdata_name_into(&mut [0; MAX_NAME])?).ok()
+    }
+
+    /// Writes [`Self::rdata_name`] to `buffer` in lower-case wire form, without an allocation.
+    pub fn rdata_name_into<'b>(&self, buffer: &'b mut [u8; MAX_NAME]) -> Option<&'b [u8]> {
         skip_name(self.message, self.rdata_at).filter(|&end| end <= self.end)?;
-        read_name(self.message, self.rdata_at)
+        let name = expand_name_into(self.message, self.rdata_at, buffer)?;
+        name.make_ascii_lowercase();
+        Some(name)
     }
 
     /// Returns the MINIMUM field of a SOA record, which is the negative caching TTL (RFC 2308 §4).
@@ -457,24 +464,27 @@ pub(crate) fn read_name(message: &[u8], at: usize) -> Option<Name> {
     Name::from_wire(&expand_name(message, at)?).ok()
 }
 
+/// Returns a name without its compression.
+pub(crate) fn expand_name(message: &[u8], at: usize) -> Option<Vec<u8>> {
+    expand_name_into(message, at, &mut [0; MAX_NAME]).map(Vec::from)
+}
+
 /// Decompresses a name. Each pointer must point before the labels that it terminates, which rules
 /// out loops. At most [`MAX_POINTERS`] are followed, enough for a name of 127 labels (RFC 9267 §2).
-pub(crate) fn expand_name(message: &[u8], at: usize) -> Option<Vec<u8>> {
-    let mut wire = Vec::with_capacity(64);
-    let mut next = at;
-    let mut limit = at;
-    let mut pointers = 0;
+fn expand_name_into<'b>(message: &[u8], at: usize, buffer: &'b mut [u8]) -> Option<&'b mut [u8]> {
+    let (mut next, mut limit, mut pointers, mut end) = (at, at, 0, 0);
     loop {
         let length = *message.get(next)?;
         match length {
-            0 => {
-                wire.push(0);
-                return Some(wire);
-            }
-            1..=63 => {
+            0..=63 => {
                 let label = message.get(next..=next + usize::from(length))?;
-                wire.extend_from_slice(label);
-                next += label.len();
+                buffer
+                    .get_mut(end..end + label.len())?
+                    .copy_from_slice(label);
+                (next, end) = (next + label.len(), end + label.len());
+                if length == 0 {
+                    return buffer.get_mut(..end);
+                }
             }
             0xc0.. => {
                 let low = *message.get(next + 1)?;
@@ -487,9 +497,6 @@ pub(crate) fn expand_name(message: &[u8], at: usize) -> Option<Vec<u8>> {
                 next = target;
             }
             64..=0xbf => return None,
-        }
-        if wire.len() >= MAX_NAME {
-            return None;
         }
     }
 }

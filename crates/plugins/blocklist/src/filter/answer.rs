@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use portolan_proto::{MAX_NAME, Message, Name, Record, Rtype, Section, is_private};
 
-use super::records::{addresses, read_target};
+use super::records::addresses;
 use super::{ClientFilter, FilterDirective, RuleVerdict, StrongestRules};
 use crate::subject::CheckedName;
 
@@ -34,7 +34,7 @@ impl<'a> ClientFilter<'a> {
         let (mut listed, mut private) = (None, None);
         for record in response.records().take_while(|it| it.section <= last) {
             if record.rtype == Rtype::CNAME && listed.is_none() {
-                listed = self.check_alias(name, response, &record);
+                listed = self.check_alias(name, &record);
             }
             for address in addresses(record.rtype, record.rdata()) {
                 if listed.is_none() && self.has_address_rules() {
@@ -68,11 +68,10 @@ impl<'a> ClientFilter<'a> {
     fn check_alias(
         &self,
         name: &CheckedName<'_>,
-        response: &Message,
         record: &Record<'_>,
     ) -> Option<AnswerFinding<'a>> {
         let mut buffer = [0; MAX_NAME];
-        let target = read_target(response.wire(), record.rdata(), &mut buffer)?;
+        let target = record.rdata_name_into(&mut buffer)?;
         let rule = self.blocking_in_answer(
             name,
             &self.check_target(&CheckedName::new(target, Rtype::CNAME)),

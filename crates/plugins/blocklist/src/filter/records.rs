@@ -1,46 +1,13 @@
-//! Reads the alias targets and addresses of a response without an allocation.
+//! Reads the addresses of a response without an allocation.
 
 use std::iter::from_fn;
 use std::net::IpAddr;
 
-use portolan_proto::{MAX_LABEL, MAX_NAME, Rtype, address_from_rdata};
+use portolan_proto::{Rtype, address_from_rdata};
 
 /// The keys of the SVCB parameters `ipv4hint` and `ipv6hint` (RFC 9460 §14.3.2).
 const IPV4_HINT: u16 = 4;
 const IPV6_HINT: u16 = 6;
-
-/// Copies the name at the start of `rdata` to `buffer` in lower case, following compression
-/// pointers into `message` (RFC 1035 §4.1.4). Returns `None` if the name is malformed.
-pub(super) fn read_target<'a>(
-    message: &[u8],
-    rdata: &[u8],
-    buffer: &'a mut [u8; MAX_NAME],
-) -> Option<&'a [u8]> {
-    let (mut rest, mut end) = (rdata, 0);
-    // A name has fewer labels and pointers than this, unless its pointers form a loop.
-    for _ in 0..2 * MAX_NAME {
-        match *rest {
-            [high @ 0xc0..=0xff, low, ..] => {
-                rest = message.get(usize::from(u16::from_be_bytes([high & 0x3f, low]))..)?;
-            }
-            [length, ..] if usize::from(length) <= MAX_LABEL => {
-                let label;
-                (label, rest) = rest.split_at_checked(1 + usize::from(length))?;
-                buffer
-                    .get_mut(end..end + label.len())?
-                    .copy_from_slice(label);
-                end += label.len();
-                if length == 0 {
-                    let name = buffer.get_mut(..end)?;
-                    name.make_ascii_lowercase();
-                    return Some(name);
-                }
-            }
-            _ => return None,
-        }
-    }
-    None
-}
 
 /// Iterates over the addresses that a client may connect to because of a record, in canonical form.
 #[inline]
@@ -85,23 +52,6 @@ fn address_hints(mut parameters: &[u8]) -> impl Iterator<Item = &[u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_target_is_expanded_and_a_loop_ends() {
-        let (message, mut buffer) = (b"\x03ORG\0\xc0\x05\x01a\xc0\x07", [0; MAX_NAME]);
-        let target = read_target(message, b"\x01T\xc0\0", &mut buffer);
-        assert_eq!(target, Some(&b"\x01t\x03org\0"[..]));
-        for rdata in [
-            &b"\xc0\x05"[..],
-            b"\xc0\x07",
-            b"\xc0\xff",
-            b"\x01",
-            b"\x40",
-            b"",
-        ] {
-            assert_eq!(read_target(message, rdata, &mut buffer), None, "{rdata:?}");
-        }
-    }
 
     #[test]
     fn the_hints_of_both_families_are_found() {
