@@ -127,11 +127,8 @@ impl ConnectionSettings {
     }
 
     /// Creates the settings for the given URLs, without credentials or certificate files.
-    ///
-    /// # Errors
-    ///
-    /// Returns a message if a URL is invalid.
-    pub fn from_urls(urls: &[impl AsRef<str>]) -> Result<Self, String> {
+    #[cfg(test)]
+    pub(crate) fn from_urls(urls: &[impl AsRef<str>]) -> Result<Self, String> {
         let endpoints = urls.iter().map(|url| parse_endpoint(url.as_ref()));
         Ok(Self {
             endpoints: endpoints.collect::<Result<_, _>>()?,

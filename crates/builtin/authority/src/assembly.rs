@@ -405,7 +405,7 @@ impl ZoneAssembler {
                 continue;
             };
             let before = zone.merged.zone().digest();
-            let (merged, hidden) = zone.merged.with_claims_from(&claims, &feeds);
+            let (merged, hidden) = zone.merged.with_claims(&claims, &feeds);
             zone.merged = merged;
             if zone.merged.zone().digest() != before {
                 zone.has_changed = true;

@@ -48,7 +48,7 @@ fn main() {
             let names: Vec<_> = names.collect();
             let start = now();
             for (name, claims) in names {
-                let (next, _) = merged.with_claims(&BTreeMap::from([(name, claims)]));
+                let (next, _) = merged.with_claims(&BTreeMap::from([(name, claims)]), &[]);
                 *merged = next;
             }
             *least = start.elapsed().min(*least);

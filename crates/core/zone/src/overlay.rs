@@ -64,15 +64,11 @@ impl MergedZone {
     ///
     /// `claims` must contain all current RRsets of other directives for each changed name. An empty
     /// entry restores the name to its records in the file.
-    #[must_use]
-    pub fn with_claims(&self, claims: &BTreeMap<Name, OverlayRrsets>) -> (Self, Vec<Name>) {
-        self.with_claims_from(claims, &[])
-    }
-
-    /// Merges like [`Self::with_claims`]. A name that is served exactly as one of `feeds` has it
+    ///
+    /// A name that is served exactly as one of `feeds` has it
     /// shares its memory with that tree.
     #[must_use]
-    pub fn with_claims_from(
+    pub fn with_claims(
         &self,
         claims: &BTreeMap<Name, OverlayRrsets>,
         feeds: &[&RecordTree],
@@ -350,13 +346,16 @@ mod tests {
                 .trim_start_matches("@.")
                 .parse()
                 .unwrap();
-            let (updated, hidden) = merged.with_claims(&BTreeMap::from([(name.clone(), claims)]));
+            let (updated, hidden) =
+                merged.with_claims(&BTreeMap::from([(name.clone(), claims)]), &[]);
             let case = format!("{name} {before} {after}");
             assert_eq!(types_and_ttls(updated.zone(), &name), expected, "{case}");
             let is_hidden = !expected.contains(":60");
             assert_eq!(hidden, vec![name.clone(); usize::from(is_hidden)], "{case}");
-            let (back, _) =
-                updated.with_claims(&BTreeMap::from([(name.clone(), OverlayRrsets::default())]));
+            let (back, _) = updated.with_claims(
+                &BTreeMap::from([(name.clone(), OverlayRrsets::default())]),
+                &[],
+            );
             assert_eq!(
                 types_and_ttls(back.zone(), &name),
                 types_and_ttls(merged.zone(), &name),
@@ -381,7 +380,7 @@ mod tests {
             dynamic: Vec::new(),
         };
         let claims = names.clone().map(|name| (name, claims.clone()));
-        let (after, mut hidden) = merged.with_claims(&BTreeMap::from(claims));
+        let (after, mut hidden) = merged.with_claims(&BTreeMap::from(claims), &[]);
         let mut expected = names.to_vec();
         expected.sort();
         hidden.sort();
@@ -399,7 +398,7 @@ mod tests {
                 dynamic: Vec::new(),
             };
             let claims = BTreeMap::from([(name.parse().unwrap(), claims)]);
-            let (after, hidden) = merged.with_claims(&claims);
+            let (after, hidden) = merged.with_claims(&claims, &[]);
             assert_eq!(
                 (after.zone().soa().serial, hidden),
                 (7, Vec::new()),
@@ -419,7 +418,7 @@ mod tests {
             dynamic: Vec::new(),
         };
         let name: Name = "new.example.org".parse().unwrap();
-        let (_, hidden) = merged.with_claims(&BTreeMap::from([(name.clone(), claims)]));
+        let (_, hidden) = merged.with_claims(&BTreeMap::from([(name.clone(), claims)]), &[]);
         assert_eq!(hidden, [name]);
     }
 }

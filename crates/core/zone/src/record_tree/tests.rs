@@ -43,7 +43,7 @@ fn merged(dynamic: &RecordTree) -> MergedZone {
         (name, claims)
     });
     let base = MergedZone::new(dynamic.apply_structure(&zone(FILE)));
-    base.with_claims(&claims.collect()).0
+    base.with_claims(&claims.collect(), &[]).0
 }
 
 #[test]
