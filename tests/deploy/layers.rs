@@ -1,7 +1,7 @@
 //! Checks the layers of ARCHITECTURE.md: a crate may depend only on crates of its own group and
 //! of the groups below it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
@@ -13,6 +13,16 @@ const BETWEEN_FEATURES: &[(&str, &str)] = &[
     ("authority", "cluster"),
     ("authority", "kubernetes"),
     ("import", "blocklist"),
+];
+
+/// The crates that a job must not know, directly or through others. `proto` stands for DNS, `admin`
+/// for HTTP, and `console` for HTML.
+const UNKNOWN_TO: &[(&str, &[&str])] = &[
+    ("telemetry", &["admin"]),
+    ("admin", &["proto"]),
+    ("inspection", &["admin", "members", "backup", "console"]),
+    ("members", &["admin", "backup", "console"]),
+    ("backup", &["console"]),
 ];
 
 /// A crate of the workspace.
@@ -75,6 +85,22 @@ fn violations(members: &[Member]) -> Vec<String> {
 #[test]
 fn no_crate_depends_on_a_higher_layer() -> anyhow::Result<()> {
     assert_eq!(violations(&members()?), [""; 0]);
+    Ok(())
+}
+
+#[test]
+fn each_job_behind_the_console_knows_only_what_it_needs() -> anyhow::Result<()> {
+    let members = members()?;
+    let by_name = BTreeMap::from_iter(members.iter().map(|member| (&*member.name, member)));
+    for (job, unknown) in UNKNOWN_TO {
+        let (mut pending, mut known) = (vec![*job], BTreeSet::new());
+        while let Some(name) = pending.pop() {
+            assert!(!unknown.contains(&name), "{job} depends on {name}");
+            if known.insert(name) {
+                pending.extend(by_name[name].dependencies.iter().map(String::as_str));
+            }
+        }
+    }
     Ok(())
 }
 

@@ -35,7 +35,7 @@ pub use self::active::inspector::{
 pub use self::active::states::PluginStates;
 pub use self::active::{ActiveConfig, ActiveConfigSnapshot};
 pub use self::clients::ClientItem;
-pub use self::explain::plugin::ExplainContext;
+pub use self::explain::plugin::{ExplainContext, ExplainPlugin};
 pub use self::items::problem::ServerProblemItem;
 pub use self::items::{
     BlockingDetails, ExplainedQuery, ExplanationStep, NameChangeItem, QueryExplanation, RecordItem,

@@ -164,7 +164,8 @@ pub fn compile(
 }
 
 /// Translates what Go accepts and the `regex` crate does not: `\Q...\E`, and a hyphen after a class
-/// as in `[\w-.]`.
+/// as in `[\w-.]`. The result is shown and stored as the key of a rule, so the translator for
+/// Corefiles, which rewrites much more, cannot take its place.
 fn from_go_syntax(text: &str) -> String {
     let (mut translated, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once('\\') {

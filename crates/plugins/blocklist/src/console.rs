@@ -33,9 +33,10 @@ use portolan_console::{
 };
 use portolan_household::catalog::CATALOG;
 use portolan_inspection::clients::devices::Device;
-use portolan_inspection::explain::plugin::ExplainPlugin;
 use portolan_inspection::status::StatusPlugin;
-use portolan_inspection::{ActiveConfigSnapshot, ExplainContext, QueryExplanation, ServerStatus};
+use portolan_inspection::{
+    ActiveConfigSnapshot, ExplainContext, ExplainPlugin, QueryExplanation, ServerStatus,
+};
 use portolan_members::{BlockingPlugin, BlockingReport};
 use portolan_runtime::BoxFuture;
 use portolan_runtime::clock::now;

@@ -18,12 +18,12 @@ use portolan_admin::{AdminRoute, RouteMethod};
 use portolan_backup::{BackupPart, BackupPlugin};
 use portolan_console::editor::{EditableZone, EditableZones};
 use portolan_console::{Console, ConsolePlugin, Operation, PluginRegistry, RoutePlugin};
-use portolan_inspection::explain::plugin::ExplainPlugin;
 use portolan_inspection::records::PluginRecords;
 use portolan_inspection::records::filter::RecordPageBuilder;
 use portolan_inspection::status::StatusPlugin;
 use portolan_inspection::{
-    ActiveConfigSnapshot, ActiveServerBlock, ExplainContext, QueryExplanation, ServerStatus,
+    ActiveConfigSnapshot, ActiveServerBlock, ExplainContext, ExplainPlugin, QueryExplanation,
+    ServerStatus,
 };
 use portolan_proto::{Name, Rtype};
 use portolan_runtime::BoxFuture;

@@ -7,14 +7,13 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use portolan_console::{ConsolePlugin, PluginRegistry};
-use portolan_inspection::explain::plugin::ExplainPlugin;
 use portolan_inspection::records::PluginRecords;
 use portolan_inspection::records::filter::RecordPageBuilder;
 use portolan_inspection::status::StatusPlugin;
 use portolan_inspection::text::format_timestamp;
 use portolan_inspection::{
-    ActiveConfigSnapshot, EtcdSourceItem, ExplainContext, QueryExplanation, RecordSourceItem,
-    ServerStatus,
+    ActiveConfigSnapshot, EtcdSourceItem, ExplainContext, ExplainPlugin, QueryExplanation,
+    RecordSourceItem, ServerStatus,
 };
 use portolan_runtime::BoxFuture;
 

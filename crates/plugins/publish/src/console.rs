@@ -12,11 +12,10 @@ use portolan_console::parameters::paginated;
 use portolan_console::{
     Console, ConsolePlugin, Operation, OverviewPlugin, PluginRegistry, RoutePlugin,
 };
-use portolan_inspection::explain::plugin::ExplainPlugin;
 use portolan_inspection::items::NamePublishExplanation;
 use portolan_inspection::status::StatusPlugin;
 use portolan_inspection::{
-    ActiveConfigSnapshot, ExplainContext, ListPage, QueryExplanation, ServerStatus,
+    ActiveConfigSnapshot, ExplainContext, ExplainPlugin, ListPage, QueryExplanation, ServerStatus,
 };
 use portolan_proto::Name;
 use portolan_runtime::BoxFuture;

@@ -32,9 +32,8 @@ use portolan_console::{
 };
 use portolan_inspection::clients::devices::{ActivityPlugin, ActivityReport, Device, RECENT_HOURS};
 use portolan_inspection::clients::selection::typed_label;
-use portolan_inspection::explain::plugin::ExplainPlugin;
 use portolan_inspection::text::age::age;
-use portolan_inspection::{ExplainContext, QueryExplanation};
+use portolan_inspection::{ExplainContext, ExplainPlugin, QueryExplanation};
 use portolan_runtime::BoxFuture;
 use tokio::sync::mpsc;
 

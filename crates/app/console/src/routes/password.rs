@@ -2,12 +2,11 @@
 
 use portolan_admin::accounts::password;
 use portolan_admin::accounts::password::PasswordChange;
-use portolan_admin::error::{RequestError, UrlParameterError, failure};
+use portolan_admin::error::{RequestError, failure};
 use portolan_admin::fields::read_or_default;
 use portolan_admin::{AdminRequest, AdminResponse, ChangeAuthor, TokenRejection};
 use portolan_inspection::text::capitalize;
 use portolan_members::ChangedSetting;
-use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::login::{describe_rejection, redirect};

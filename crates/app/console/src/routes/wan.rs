@@ -2,10 +2,8 @@
 
 use std::future::ready;
 
-use portolan_admin::{
-    AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteHandler,
-    RouteMethod,
-};
+use portolan_admin::handler::route;
+use portolan_admin::{AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler};
 use portolan_inspection::text::format_timestamp;
 use portolan_runtime::clock::wall_time;
 use portolan_wan::WanMonitor;
@@ -68,28 +66,22 @@ pub(crate) fn document(wan: &WanMonitor) -> WanReport {
 /// Returns the `/raw` route, which reports the public IP address in the format of the dynamic DNS
 /// tool esddns.
 pub fn wan_raw_route(wan: WanMonitor) -> AdminRoute {
+    let handler = RouteHandler::new(move |_| ready(AdminResponse::Json(raw(&wan).to_string())));
     AdminRoute {
         serves: EndpointKind::PublicAddress,
-        path: "/raw",
-        method: RouteMethod::Get,
         access: RouteAccessLevel::Anyone,
-        named_tokens: NamedTokenAccess::Full,
-        method_hint: None,
-        handler: RouteHandler::new(move |_| ready(AdminResponse::Json(raw(&wan).to_string()))),
+        ..route("/raw", handler)
     }
 }
 
 /// Returns the route for `/`, which liveness probes written for the dynamic DNS tool esddns
 /// request.
 pub fn wan_page_route(wan: WanMonitor) -> AdminRoute {
+    let handler = RouteHandler::new(move |_| ready(AdminResponse::Text(page(&wan))));
     AdminRoute {
         serves: EndpointKind::PublicAddressPage,
-        path: "/",
-        method: RouteMethod::Get,
         access: RouteAccessLevel::Anyone,
-        named_tokens: NamedTokenAccess::Full,
-        method_hint: None,
-        handler: RouteHandler::new(move |_| ready(AdminResponse::Text(page(&wan)))),
+        ..route("/", handler)
     }
 }
 
