@@ -223,11 +223,7 @@ impl Backups {
         plan: &mut RestorePlan,
         request: &AdminRequest,
     ) -> Result<(), RequestError> {
-        let author = request
-            .identity
-            .author()
-            .map(|it| it.to_string())
-            .unwrap_or_default();
+        let author = request.identity.author_name();
         for (index, step) in plan.steps.iter().enumerate() {
             if let Err(error) = step.apply().await {
                 // The failed step is included, because only its reply may have been lost.

@@ -112,6 +112,12 @@ impl RequestIdentity {
         self.author.clone()
     }
 
+    /// Returns [`Self::author`] as it is logged and stored, or an empty text.
+    pub fn author_name(&self) -> String {
+        self.author()
+            .map_or_else(String::new, |author| author.to_string())
+    }
+
     /// Returns whether the sender has a read-only token.
     pub fn is_read_only(&self) -> bool {
         self.is_read_only

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_admin::error::RequestError;
+use portolan_admin::error::{RequestError, failure};
 use portolan_admin::fields::{expect_none, form_of};
 use portolan_admin::handler::{get, handler, json, respond};
 use portolan_admin::{
@@ -167,10 +167,7 @@ impl EventPlugin for QueryHistoryService {
             if request.identity.author().is_none() {
                 let detail =
                     "query events need a token: make one with portolan token add NAME".to_owned();
-                return Err(RequestError::Server {
-                    status: 401,
-                    detail,
-                });
+                return Err(failure(401, detail));
             }
             Ok(Box::pin(send_entries(self.follow().await?, events.clone())) as _)
         });
@@ -343,11 +340,11 @@ impl QueryLogConsole {
             cleared
         });
         let cleared = task.await.unwrap_or_else(|error| Err(error.into()));
-        cleared.map_err(|error| RequestError::Server {
-            status: 507,
-            detail: format!(
-                "the entries were removed from memory, but not from the files: {error}"
-            ),
+        cleared.map_err(|error| {
+            failure(
+                507,
+                format!("the entries were removed from memory, but not from the files: {error}"),
+            )
         })
     }
 }

@@ -79,13 +79,12 @@ impl<'l> RrsetTarget<'l> {
         condition: VersionCondition,
         request: &AdminRequest,
     ) -> Result<RecordChangeReport, RequestError> {
-        let author = request.identity.author().map(|author| author.to_string());
         let edit = RecordEdit {
             name: self.name.clone(),
             rtype: self.rtype,
             action,
             condition,
-            author: author.unwrap_or_default(),
+            author: request.identity.author_name(),
             client: request.client,
         };
         match &self.store {

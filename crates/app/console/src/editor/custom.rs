@@ -47,10 +47,7 @@ impl<'l> CustomRecords<'l> {
             "{detail}: for {} records, add dynupdate for their zone{CorefileAdvice}",
             type_name(rtype)
         );
-        Err(RequestError::Server {
-            status: 404,
-            detail,
-        })
+        Err(failure(404, detail))
     }
 
     pub(super) fn rrset(&self, name: &Name, rtype: Rtype) -> Option<DynamicRrset> {

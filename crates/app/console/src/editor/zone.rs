@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_admin::error::RequestError;
+use portolan_admin::error::{RequestError, failure};
 use portolan_inspection::text::{display_name, join_abridged};
 use portolan_inspection::{ActiveConfigSnapshot, ServerView};
 use portolan_members::MemberReporter;
@@ -90,8 +90,5 @@ pub fn no_zone(zones: &[Name], name: &Name, relation: &str, remedy: &str) -> Req
         ),
     };
     let name = display_name(name);
-    RequestError::Server {
-        status: 404,
-        detail: format!("{name} {relation} a dynamic zone: {advice}"),
-    }
+    failure(404, format!("{name} {relation} a dynamic zone: {advice}"))
 }

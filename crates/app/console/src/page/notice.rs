@@ -19,3 +19,13 @@ pub struct UndoForm {
     /// The names and values of the fields.
     pub fields: Vec<(&'static str, String)>,
 }
+
+impl Notice {
+    /// Creates the notice of a change that has worked, and cannot be undone.
+    pub fn success(text: String) -> Self {
+        Self {
+            text,
+            ..Self::default()
+        }
+    }
+}

@@ -74,11 +74,7 @@ async fn dismiss(
     expect_none(&request.query)?;
     // A conflict may be only the first half of another member's changes.
     wait_for_settings(&console.view.settings).await?;
-    let author = request
-        .identity
-        .author()
-        .map(|author| author.to_string())
-        .unwrap_or_default();
+    let author = request.identity.author_name();
     let conflicts = match lost_changes(console, request).await.is_empty() {
         true => Vec::new(),
         false => {
@@ -118,14 +114,7 @@ async fn submit_dismissal(console: &Console, request: &AdminRequest) -> AdminRes
             if dismissed.len() != shown {
                 text = [vec![text], dismissed].concat().join(" ");
             }
-            console.redirect_with(
-                request,
-                "",
-                Notice {
-                    text,
-                    ..Notice::default()
-                },
-            )
+            console.redirect_with(request, "", Notice::success(text))
         }
         Err(error) => console.error_page(request, error),
     }

@@ -36,12 +36,11 @@ pub(crate) async fn set_password(
     let Some(author) =
         author.filter(|author| matches!(author, ChangeAuthor::Token | ChangeAuthor::User(_)))
     else {
-        return Err(RequestError::Server {
-            status: 403,
-            detail: "a login cannot change the password through the API: use the console's \
-                     form or token_file, or run portolan password on the server's host"
-                .to_owned(),
-        });
+        return Err(failure(
+            403,
+            "a login cannot change the password through the API: use the console's \
+                     form or token_file, or run portolan password on the server's host",
+        ));
     };
     let (password, author) = (password::read_password(&request.body)?, author.to_string());
     let stored = store_password(console, password, &author, request, false);
@@ -127,10 +126,7 @@ async fn apply_password_form(
         ),
         Some(_) => None,
     };
-    let notice = Notice {
-        text: change.text,
-        ..Notice::default()
-    };
+    let notice = Notice::success(change.text);
     console.leave_notice(request, &form.next, notice);
     Ok(cookie)
 }

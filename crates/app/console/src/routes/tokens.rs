@@ -148,10 +148,7 @@ async fn submit_token_form(
     let mut page = tokens_page(console, request).await?;
     Ok(match result.map_err(RequestError::into_sentence) {
         Ok(TokenChange { text, token, .. }) => {
-            let notice = Notice {
-                text,
-                ..Notice::default()
-            };
+            let notice = Notice::success(text);
             if token.is_none() {
                 return Ok(console.redirect_with(request, "tokens", notice));
             }

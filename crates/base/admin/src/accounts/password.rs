@@ -16,7 +16,7 @@ use tokio::sync::Semaphore;
 
 use super::Accounts;
 use crate::credentials::{AdminCredentials, LOGIN_LIFETIME, MAX_LOGINS};
-use crate::error::{RequestError, UrlParameterError};
+use crate::error::{RequestError, UrlParameterError, failure};
 use crate::identity::{ChangeAuthor, RequestIdentity};
 use crate::settings::wait_for_members;
 
@@ -92,10 +92,9 @@ impl Accounts {
     ) -> Result<StoredPassword, RequestError> {
         check_length(&password)?;
         let hash = with_hasher(move || hash(&password)).await;
-        let hash = hash.flatten().ok_or_else(|| RequestError::Server {
-            status: 500,
-            detail: "the password could not be hashed".to_owned(),
-        })?;
+        let hash = hash
+            .flatten()
+            .ok_or_else(|| failure(500, "the password could not be hashed"))?;
         let settings = &self.settings;
         settings.open().await;
         if is_first {
@@ -104,10 +103,7 @@ impl Accounts {
         let (version, stored) = (self.settings.snapshot().version(), hash.clone());
         let decide = move |current: &SettingsSnapshot, edits: &mut SettingEdits| {
             if is_first && current.get(PASSWORD_KEY, now()).is_some() {
-                return Err(RequestError::Server {
-                    status: 409,
-                    detail: ALREADY_SET.to_owned(),
-                });
+                return Err(failure(409, ALREADY_SET));
             }
             edits.set(PASSWORD_KEY.to_owned(), stored, None);
             for (_, login) in current.below(LOGIN_PREFIX, now()) {

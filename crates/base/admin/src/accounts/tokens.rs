@@ -179,11 +179,7 @@ impl Accounts {
     ) -> Result<u64, RequestError> {
         let settings = &self.settings;
         settings.open().await;
-        let author = identity.author().map(|author| author.to_string());
-        let (author, version) = (
-            author.unwrap_or_default(),
-            self.settings.snapshot().version(),
-        );
+        let (author, version) = (identity.author_name(), self.settings.snapshot().version());
         settings.update(&author, change).await?;
         self.apply_settings();
         let client = identity.client();

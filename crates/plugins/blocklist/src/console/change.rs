@@ -57,10 +57,7 @@ impl BlockingConsole {
         let request = ChangeRequest {
             console: self.console.clone(),
             service: self.service.clone(),
-            author: identity
-                .author()
-                .map(|author| author.to_string())
-                .unwrap_or_default(),
+            author: identity.author_name(),
             before: self.service.index(),
             member_timeout: sent.member_timeout.unwrap_or(Duration::MAX),
         };

@@ -1,6 +1,6 @@
 //! The result of a change, and its wording for the command line and for the console.
 
-use portolan_admin::error::{RequestError, UrlParameterError};
+use portolan_admin::error::{RequestError, UrlParameterError, failure};
 use portolan_household::{ChangeError, ChangeErrorKind, Remedy};
 use portolan_inspection::text::capitalize;
 use portolan_state::SettingsError;
@@ -145,10 +145,7 @@ impl ChangeFailure {
         };
         match kind {
             ChangeErrorKind::Invalid(parameter) => UrlParameterError::new(parameter, detail).into(),
-            ChangeErrorKind::Full => RequestError::Server {
-                status: 507,
-                detail,
-            },
+            ChangeErrorKind::Full => failure(507, detail),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The state of blocking, for `status`, for programs and for the other members.
 
-use portolan_admin::error::RequestError;
+use portolan_admin::error::{RequestError, failure};
 use portolan_household::group::default_name;
 use portolan_inspection::ServerStatus;
 use portolan_inspection::text::join_abridged;
@@ -60,10 +60,7 @@ impl BlocklistService {
             "nothing is filtered: add a blocklist directive to a server block that has forward";
         self.is_configured()
             .then_some(())
-            .ok_or_else(|| RequestError::Server {
-                status: 409,
-                detail: detail.to_owned(),
-            })
+            .ok_or_else(|| failure(409, detail))
     }
 
     pub(super) fn report(&self) -> BlockingReport {

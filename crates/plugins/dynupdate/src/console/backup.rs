@@ -7,7 +7,7 @@ mod steps;
 use std::sync::Arc;
 
 use portolan_admin::AdminRequest;
-use portolan_admin::error::RequestError;
+use portolan_admin::error::{RequestError, failure};
 use portolan_backup::{Backup, BackupPart, BackupZone, RestoreReport, RestoreStep, invalid_entry};
 use portolan_console::editor::domain_name;
 use portolan_inspection::ActiveConfigSnapshot;
@@ -93,10 +93,7 @@ impl ZonesPart {
             ),
         };
         let detail = format!("this server has no dynamic zone {wanted}: {advice}");
-        RequestError::Server {
-            status: 409,
-            detail,
-        }
+        failure(409, detail)
     }
 }
 
@@ -155,10 +152,7 @@ impl BackupPart for ZonesPart {
                 "the file lacks {label}, which shares a damaged database with a zone that it has: use a \
                  backup with both, or first run portolan record recover {apex} --accept-loss"
             );
-            return Err(RequestError::Server {
-                status: 409,
-                detail,
-            });
+            return Err(failure(409, detail));
         }
         if !others.is_empty() {
             let labels = Vec::from_iter(others.into_iter().map(StoredZone::label));
@@ -244,10 +238,7 @@ impl StoredZone {
             })
         {
             let detail = format!("cannot restore {label}: {error}. {}", error.remedy);
-            return Err(RequestError::Server {
-                status: 503,
-                detail,
-            });
+            return Err(failure(503, detail));
         }
         let mut names = parse::names(apex, &saved.records, origin, self.handle.settings.limits)?;
         let serial_step = serial::step(&self.handle, backup, saved, has_soa(&names, apex));

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use portolan_admin::error::RequestError;
+use portolan_admin::error::{RequestError, failure};
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::Console;
 use portolan_console::editor::exact_value;
@@ -28,10 +28,9 @@ pub(super) async fn export_zone(
     let served = served.ok_or_else(|| not_loaded(&apex))?;
     let handle = zone.handle.clone();
     let text = scan::run(move || zone_file(&served, &handle.snapshot()));
-    let text = text.await.map_err(|error| RequestError::Server {
-        status: 500,
-        detail: format!("the export was interrupted: {error}"),
-    })?;
+    let text = text
+        .await
+        .map_err(|error| failure(500, format!("the export was interrupted: {error}")))?;
     Ok(AdminResponse::Text(text))
 }
 

@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 
 use portolan_admin::AdminRequest;
-use portolan_admin::error::{RequestError, UrlParameterError};
+use portolan_admin::error::{RequestError, UrlParameterError, failure};
 use portolan_admin::fields::expect_none;
 use portolan_console::editor::{domain_name, no_zone, path_segment, value_texts};
 use portolan_inspection::active::block::format_location;
@@ -214,10 +214,10 @@ impl<'l> ListedDynamicZone<'l> {
 
 pub(super) fn not_loaded(apex: &Name) -> RequestError {
     let apex = display_name(apex);
-    RequestError::Server {
-        status: 503,
-        detail: format!("the zone {apex} is not loaded: run portolan status to see why"),
-    }
+    failure(
+        503,
+        format!("the zone {apex} is not loaded: run portolan status to see why"),
+    )
 }
 
 /// Returns the block's dynamic zone with this name.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_admin::error::RequestError;
+use portolan_admin::error::{RequestError, failure};
 use portolan_backup::invalid_entry;
 use portolan_console::editor::MAX_TTL;
 use portolan_proto::{Class, Name, ReplyRecord, Rrset, Rtype, Section};
@@ -27,11 +27,13 @@ pub(super) fn names(
     origin: &Arc<ChangeOrigin>,
     limits: ZoneLimits,
 ) -> Result<SavedNames, RequestError> {
-    let too_large = |property, limit| RequestError::Server {
-        status: 409,
-        detail: format!(
-            "the zone {apex} in the file exceeds {property}, which is {limit}: raise it in dynupdate"
-        ),
+    let too_large = |property, limit| {
+        failure(
+            409,
+            format!(
+                "the zone {apex} in the file exceeds {property}, which is {limit}: raise it in dynupdate"
+            ),
+        )
     };
     if lines.len() > limits.max_records {
         return Err(too_large("max_records", limits.max_records));
