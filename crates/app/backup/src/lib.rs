@@ -1,8 +1,8 @@
 //! Backups of the settings and the dynamic zones.
 //!
 //! `file` defines the format, `create` makes a file, and `restore` checks and applies one.
-//! The household crate checks the
-//! settings, and a feature contributes its zones through a [`BackupPart`].
+//! The household crate checks the settings, and a feature contributes its zones through a
+//! [`BackupPart`].
 
 #![forbid(unsafe_code)]
 

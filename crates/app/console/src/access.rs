@@ -1,4 +1,4 @@
-//! Access control for the console and the API.
+//! The networks and host names that the configuration admits to the console and the API.
 
 use std::net::IpAddr;
 use std::sync::Arc;

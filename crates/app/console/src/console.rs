@@ -26,11 +26,11 @@ use crate::editor::zone::RecordStores;
 use crate::flush::ActiveCaches;
 use crate::household;
 
-/// The request handler of the console and the API. Clones share their state.
+/// The context of every handler of a page or an API route. Clones share their state.
 #[derive(Clone)]
 pub struct Console(Arc<ConsoleHandles>);
 
-/// Handles to the server components that the console reports on.
+/// The jobs and the parts of the server that the handlers call.
 pub struct ConsoleHandles {
     /// The maker and restorer of backups.
     pub backups: Backups,

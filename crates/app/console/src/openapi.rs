@@ -161,7 +161,7 @@ impl Operation {
     }
 }
 
-/// Returns the document for the built-in operations and those of the plugins.
+/// Returns the document that describes `operations`.
 pub(crate) fn openapi_document(operations: &[Operation]) -> Value {
     let settings = SchemaSettings::draft2020_12()
         .with(|settings| settings.definitions_path = "/components/schemas".into());

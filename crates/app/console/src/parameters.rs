@@ -257,7 +257,7 @@ impl ClientListParams {
 mod tests {
     use portolan_admin::fields::expect_none;
 
-    use crate::*;
+    use super::*;
 
     #[test]
     fn a_name_may_be_an_address_or_a_url() {

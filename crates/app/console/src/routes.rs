@@ -22,7 +22,7 @@ use self::api::{api_routes, flush_route, serving_route};
 use self::api_page::api_page;
 use self::backup::backup_routes;
 use self::clients::{client_page, clients_page};
-use self::dismiss::household_routes;
+use self::dismiss::dismissal_routes;
 use self::editor::editor_routes;
 use self::login::login_routes;
 use self::members::members_page;
@@ -39,7 +39,7 @@ pub fn all_routes(console: &Console) -> Vec<AdminRoute> {
     routes.extend(login_routes(console));
     routes.extend(token_routes(console));
     routes.extend(backup_routes(console));
-    routes.extend(household_routes(console));
+    routes.extend(dismissal_routes(console));
     routes.extend(editor_routes(console));
     routes.extend(
         console

@@ -1,4 +1,4 @@
-//! The active configuration, in the form that the console and the API inspect.
+//! The active configuration, in the form in which it is inspected.
 
 pub mod block;
 pub(crate) mod inspector;
@@ -31,7 +31,7 @@ pub struct ActiveConfig {
     replaced: Arc<Notify>,
 }
 
-/// A snapshot of the active configuration's server blocks and sources, for the console and the API.
+/// A snapshot of the active configuration's server blocks and sources.
 #[derive(Default)]
 pub struct ActiveConfigSnapshot {
     /// The server blocks, in configuration order.

@@ -1,4 +1,4 @@
-//! The JSON types of the API. Fields are only ever added.
+//! The values that several jobs return. Programs read them as JSON, so fields are only ever added.
 
 mod phrases;
 pub mod problem;

@@ -112,7 +112,7 @@ fn build_page(
             let wanted = wanted.map(|(row, _)| {
                 let reason = reason(&name, row, &all);
                 let owner = owner(&row.source, host);
-                api_row(&name, row, layout.plugin(row.layer), reason, owner)
+                record_item(&name, row, layout.plugin(row.layer), reason, owner)
             });
             wanted.collect()
         });
@@ -131,8 +131,8 @@ fn build_page(
     records.finish()
 }
 
-/// Converts a table row to its API form.
-pub(crate) fn api_row(
+/// Converts a table row to a list item.
+pub(crate) fn record_item(
     name: &Name,
     row: &RecordServingStatus,
     stage: &str,

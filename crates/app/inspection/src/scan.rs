@@ -1,4 +1,4 @@
-//! Runs the work of requests that read all records.
+//! Runs work that reads all records.
 
 use tokio::sync::Semaphore;
 use tokio::task::JoinError;
@@ -12,8 +12,8 @@ static SCANS: Semaphore = Semaphore::const_new(MAX_CONCURRENT_SCANS);
 /// search of records.
 static FILE_SCANS: Semaphore = Semaphore::const_new(MAX_CONCURRENT_SCANS);
 
-/// Runs `work` on a thread of its own, because it takes too long for the thread that all endpoints
-/// share. The work never starts if the client disconnects while it waits for its turn.
+/// Runs `work` on a thread of its own, because it takes too long for the thread that all callers
+/// share. The work never starts if the future is dropped while it waits for its turn.
 pub async fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {

@@ -56,7 +56,7 @@ pub fn capitalize(text: &str) -> String {
     }
 }
 
-/// Formats a time for the API: RFC 3339 in UTC, in whole seconds.
+/// Formats a time as RFC 3339 in UTC, in whole seconds.
 pub fn format_timestamp(time: SystemTime) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }

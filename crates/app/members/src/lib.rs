@@ -1,9 +1,9 @@
 //! The reports that cluster members exchange, so that any member can show the state of all.
 //!
 //! `report` is the content, `own` collects this member's, `exchange` keeps the copies in `store`
-//! current, and `problems` merges their problems. `differences` compares two
-//! reports, `reachability` probes the DNS port of the others, `confirm` asks for the effect of a change,
-//! and `serving` decides whether this host should get the queries.
+//! current, and `problems` merges their problems. `differences` compares two reports,
+//! `reachability` probes the DNS port of the others, `confirm` asks for the effect of a change, and
+//! `serving` decides whether this host should get the queries.
 
 #![forbid(unsafe_code)]
 

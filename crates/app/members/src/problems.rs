@@ -1,6 +1,6 @@
 //! Merges the problems of all members into one list.
 
-use portolan_inspection::status::problems::{own, to_api_problem};
+use portolan_inspection::status::problems::{own, problem_item};
 use portolan_inspection::text::join_abridged;
 use portolan_inspection::{MAX_NAMED_MEMBERS, ServerProblemItem};
 
@@ -22,7 +22,7 @@ impl MemberReporter {
             .into_iter()
             .map(|active| ServerProblemItem {
                 remote: true,
-                ..to_api_problem(active, redact)
+                ..problem_item(active, redact)
             });
         let reports = Vec::from_iter(
             members

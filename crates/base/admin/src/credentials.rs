@@ -1,7 +1,7 @@
 //! The tokens and the password of the console and the API, and the logins that were made with them.
 //!
 //! A login is identified by a random number that has no relation to any of them, so trying cookies
-//! reveals nothing. Every secret is checked here, under one limit on failures. The console verifies
+//! reveals nothing. Every secret is checked here, under one limit on failures. `accounts` verifies
 //! the password's hash, and stores its logins and the named tokens, which start no login.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -21,6 +21,17 @@ pub enum RequestError {
     },
 }
 
+/// An invalid or missing parameter in a query string.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UrlParameterError {
+    /// The name of the offending parameter, or `None` if no given parameter is at fault.
+    pub parameter: Option<String>,
+    /// The error message for the client.
+    pub detail: String,
+    /// The error message for the user of a form, who does not know the names of its fields.
+    pub sentence: String,
+}
+
 impl RequestError {
     /// Converts the error to a response of the API.
     pub fn into_response(self) -> AdminResponse {
@@ -64,6 +75,12 @@ impl From<UrlParameterError> for RequestError {
     }
 }
 
+impl From<NotEnoughMemory> for RequestError {
+    fn from(error: NotEnoughMemory) -> Self {
+        failure(507, error)
+    }
+}
+
 impl From<SettingsError> for RequestError {
     fn from(error: SettingsError) -> Self {
         Self::Server {
@@ -71,17 +88,6 @@ impl From<SettingsError> for RequestError {
             detail: error.to_string(),
         }
     }
-}
-
-/// An invalid or missing parameter in a query string.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UrlParameterError {
-    /// The name of the offending parameter, or `None` if no given parameter is at fault.
-    pub parameter: Option<String>,
-    /// The error message for the client.
-    pub detail: String,
-    /// The error message for the user of a form, who does not know the names of its fields.
-    pub sentence: String,
 }
 
 impl UrlParameterError {
@@ -112,12 +118,6 @@ impl UrlParameterError {
             sentence: detail.clone(),
             detail,
         }
-    }
-}
-
-impl From<NotEnoughMemory> for RequestError {
-    fn from(error: NotEnoughMemory) -> Self {
-        failure(507, error)
     }
 }
 

@@ -258,7 +258,7 @@ impl AdminServer {
     /// only the first may be committed. Host names other than `localhost` are resolved, which may
     /// block. An optional address that cannot be bound is left out and listed by
     /// [`PreparedEndpoints::skipped`]. An address that is in use, or that the host does not have
-    /// yet, waits and is listed by [`PreparedEndpoints::taken`].
+    /// yet, waits and is listed by [`PreparedEndpoints::waiting_errors`].
     pub fn prepare(
         &self,
         endpoints: &[AdminEndpoint],

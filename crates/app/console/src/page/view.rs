@@ -85,6 +85,42 @@ pub(super) struct RecordLine {
     pub(super) state: String,
 }
 
+/// The HTML that makes the list of records editable.
+pub(crate) struct RecordControls {
+    /// The form above the list.
+    pub(crate) form: String,
+    /// The content of the last cell of each row.
+    pub(crate) cells: Vec<String>,
+}
+
+/// A link in the header of all pages.
+#[derive(Clone, Copy, Debug)]
+pub struct PageLink {
+    /// The path of the page, without the leading slash.
+    pub page: &'static str,
+    /// The text of the link.
+    pub label: &'static str,
+    /// The icon for phones, as the data of an SVG path in a square of 24 units.
+    pub icon: &'static str,
+}
+
+/// The part of the overview that shows past queries.
+pub struct OverviewSection {
+    /// The HTML.
+    pub html: String,
+    /// Whether it has a chart, which takes the place of the one of the last ten minutes.
+    pub has_chart: bool,
+}
+
+/// The start of the overview.
+#[derive(Debug)]
+pub struct OverviewLead {
+    /// The headline, which gives way to that of a problem.
+    pub title: String,
+    /// The HTML below it.
+    pub html: String,
+}
+
 impl PageHeadline {
     /// Creates a headline with an optional remedy.
     pub(super) fn new(title: &str, text: &str, remedy: Option<&str>) -> Self {
@@ -254,40 +290,4 @@ fn wrap_points(word: &str) -> Vec<String> {
 /// Returns the URL of the page of a device.
 pub fn device_link(device: &Device) -> String {
     link("client", &[("client", &device.key)])
-}
-
-/// The HTML that makes the list of records editable.
-pub(crate) struct RecordControls {
-    /// The form above the list.
-    pub(crate) form: String,
-    /// The content of the last cell of each row.
-    pub(crate) cells: Vec<String>,
-}
-
-/// A link in the header of all pages.
-#[derive(Clone, Copy, Debug)]
-pub struct PageLink {
-    /// The path of the page, without the leading slash.
-    pub page: &'static str,
-    /// The text of the link.
-    pub label: &'static str,
-    /// The icon for phones, as the data of an SVG path in a square of 24 units.
-    pub icon: &'static str,
-}
-
-/// The part of the overview that shows past queries.
-pub struct OverviewSection {
-    /// The HTML.
-    pub html: String,
-    /// Whether it has a chart, which takes the place of the one of the last ten minutes.
-    pub has_chart: bool,
-}
-
-/// The start of the overview.
-#[derive(Debug)]
-pub struct OverviewLead {
-    /// The headline, which gives way to that of a problem.
-    pub title: String,
-    /// The HTML below it.
-    pub html: String,
 }

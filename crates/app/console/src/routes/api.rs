@@ -1,4 +1,4 @@
-//! The routes of the API that read the state of the server.
+//! The routes of the API that read the state of the server, and those for flushing and failover.
 
 use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::fields::{Fields, expect_none};

@@ -36,7 +36,7 @@ struct DismissalForm {
 /// The number of lost changes that are shown and dismissed at once.
 const MAX_DESCRIPTIONS: usize = MAX_LOST_CHANGES;
 
-pub(crate) fn household_routes(console: &Console) -> [AdminRoute; 2] {
+pub(crate) fn dismissal_routes(console: &Console) -> [AdminRoute; 2] {
     let api = handler(console, async |console, request| {
         respond(dismiss(&console, &request).await)
     });

@@ -1,4 +1,4 @@
-//! The operations of the API .
+//! Describes the operations of the API for `openapi.json`.
 
 use portolan_admin::accounts::password::{NewPassword, PasswordChange};
 use portolan_admin::accounts::tokens::{

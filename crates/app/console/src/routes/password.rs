@@ -1,4 +1,4 @@
-//! The form that sets the first password with the code from the log, or changes the password.
+//! The API and the form that set the password. The first one needs the code from the log.
 
 use portolan_admin::accounts::password;
 use portolan_admin::accounts::password::PasswordChange;

@@ -1,4 +1,4 @@
-//! Gives the console access to details about a source's names that the record table does not store.
+//! Gives access to details about a source's names that the record table does not store.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -47,7 +47,7 @@ pub enum RecordSourceInspector {
     Traefik(Arc<files::traefik::TraefikExternals>, files::FileTaskHandle),
 }
 
-/// The console's handle to one watched container engine.
+/// The handle to one watched container engine.
 #[derive(Clone)]
 pub struct ContainerEngineHandle {
     /// The engine's URL.

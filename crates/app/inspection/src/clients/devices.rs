@@ -33,7 +33,7 @@ pub struct Device {
     pub blocked: u64,
     /// The time since its last query.
     pub idle: Option<Duration>,
-    /// Its name as a person has typed it, once [`Console::with_labels`] has looked that up.
+    /// Its name as a person has typed it, once [`DeviceList::with_labels`] has looked that up.
     typed_label: Option<String>,
 }
 

@@ -12,7 +12,7 @@ use super::facts::rows::RecordWithProvenance;
 use crate::active::block::ActiveServerBlock;
 use crate::items::{ExplanationStep, RecordItem};
 use crate::records::hidden::EARLIER_STAGE;
-use crate::records::{api_row, type_and_value};
+use crate::records::{record_item, type_and_value};
 use crate::status::upstreams::describe_state;
 
 /// The result code of an explanation step and its description.
@@ -349,7 +349,7 @@ fn rows(
         let reason = entry
             .reason
             .or_else(|| (!is_served).then_some(EARLIER_STAGE));
-        api_row(&entry.name, &entry.row, name, reason, entry.owner.clone())
+        record_item(&entry.name, &entry.row, name, reason, entry.owner.clone())
     };
     rows.map(to_api_row).collect()
 }

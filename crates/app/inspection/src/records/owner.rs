@@ -6,7 +6,7 @@ use portolan_table::change_history::ChangeLogEntry;
 use crate::items::{NameChangeItem, RecordProvenance};
 use crate::text::format_timestamp;
 
-/// Converts the source of a table record to its API description. `host` is the name of this host.
+/// Converts the source of a table record to a description of its owner. `host` is the name of this host.
 pub fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
     let here = RecordProvenance {
         host: host.to_owned(),
@@ -97,7 +97,7 @@ fn remote_owner(member: &str, caption: &str) -> RecordProvenance {
     }
 }
 
-/// Converts a change log entry to its API form. `host` is the name of this host.
+/// Converts a change log entry to a list item. `host` is the name of this host.
 pub fn change_item(entry: &ChangeLogEntry, host: &str) -> NameChangeItem {
     NameChangeItem {
         id: entry.id,

@@ -1,4 +1,4 @@
-//! Pools and health checks in the API.
+//! The state of pools and health checks.
 
 pub mod item;
 
@@ -25,7 +25,7 @@ pub fn pool_items(
         .chain(containers)
 }
 
-/// Converts a pool's status to its API form.
+/// Converts a pool's status to a list item.
 pub(crate) fn pool_item(pool: PoolStatus) -> AddressPoolItem {
     let targets = pool
         .targets
@@ -62,7 +62,7 @@ pub(crate) fn failing_checks(layout: &ActiveConfigSnapshot) -> Vec<FailingContai
         .collect()
 }
 
-/// Converts the failing checks of one container to a pool entry of the API. Returns `None` if
+/// Converts the failing checks of one container to an item of the list of pools. Returns `None` if
 /// `checks` is empty.
 fn container_item(checks: &[FailingContainerCheck]) -> Option<AddressPoolItem> {
     let targets = checks.iter().map(|check| PoolTargetItem {

@@ -34,7 +34,7 @@ impl DetailedProblem {
     pub fn new(active: ActiveProblem, redact: fn(&str) -> String) -> Self {
         Self {
             private_text: redact(&active.problem.private_detail),
-            item: to_api_problem(active, redact),
+            item: problem_item(active, redact),
         }
     }
 
@@ -73,7 +73,7 @@ pub(crate) fn affecting(
     }
     let active = portolan_problems::active().into_iter();
     let related = active.filter(|active| affects(&active.problem, &names, &reached));
-    ServerProblemItem::abridged(related.map(|it| to_api_problem(it, redact)).collect())
+    ServerProblemItem::abridged(related.map(|it| problem_item(it, redact)).collect())
 }
 
 /// Returns whether a problem can affect a query that involves `names` and the `reached` directives.
@@ -91,7 +91,7 @@ fn affects(problem: &portolan_problems::Problem, names: &[&Name], reached: &[&st
 }
 
 /// Converts a problem of the registry, without its private text.
-pub fn to_api_problem(
+pub fn problem_item(
     ActiveProblem { problem, since }: ActiveProblem,
     redact: fn(&str) -> String,
 ) -> ServerProblemItem {

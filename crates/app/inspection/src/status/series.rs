@@ -1,4 +1,4 @@
-//! Reads values from the metrics registry for display in the console.
+//! Reads values from the metrics registry for the status.
 
 use portolan_telemetry::metrics::MetricsRegistry;
 use prometheus::proto::MetricType;

@@ -1,4 +1,4 @@
-//! The API's list of name sources: Docker engines, files and the configuration. Cluster members
+//! The list of name sources: Docker engines, files and the configuration. Cluster members
 //! have their own list.
 
 use std::collections::BTreeMap;

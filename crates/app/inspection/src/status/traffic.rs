@@ -19,6 +19,9 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(5_357);
 /// The time span that the chart covers.
 pub const CHART_SPAN: Duration = Duration::from_secs(600);
 
+/// The number of points on the time axis, which spans ten minutes.
+pub const CHART_POINTS: usize = 113;
+
 /// The number of samples that cover about one minute.
 const SAMPLES_PER_MINUTE: usize = 11;
 
@@ -31,6 +34,21 @@ pub struct TrafficHistory {
     unexported: ServerMetrics,
     /// The most recent counter snapshots, oldest first.
     snapshots: Arc<Mutex<VecDeque<(Instant, QueryTotals)>>>,
+}
+
+/// The query rate and the share of each outcome in one sampling interval of the chart.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct ChartSample {
+    /// The share of queries that were answered locally, from 0 to 1.
+    pub known: f64,
+    /// The share of queries that were answered from the cache.
+    pub cached: f64,
+    /// The share of queries that were blocked.
+    pub blocked: f64,
+    /// The share of queries that failed.
+    pub failed: f64,
+    /// Queries per second, or in the whole interval for a chart of past queries.
+    pub rate: f64,
 }
 
 /// Takes a snapshot every `SAMPLE_INTERVAL`, and reports the failures of the last minute. Never returns.
@@ -145,21 +163,3 @@ fn sample(totals: &QueryTotals, span: Duration) -> ChartSample {
         rate: all / span.as_secs_f64().max(0.001),
     }
 }
-
-/// The query rate and the share of each outcome in one sampling interval of the chart.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct ChartSample {
-    /// The share of queries that were answered locally, from 0 to 1.
-    pub known: f64,
-    /// The share of queries that were answered from the cache.
-    pub cached: f64,
-    /// The share of queries that were blocked.
-    pub blocked: f64,
-    /// The share of queries that failed.
-    pub failed: f64,
-    /// Queries per second, or in the whole interval for a [`history_chart`].
-    pub rate: f64,
-}
-
-/// The number of points on the time axis, which spans ten minutes.
-pub const CHART_POINTS: usize = 113;

@@ -1,4 +1,4 @@
-//! The API's list of upstreams and their health.
+//! The list of upstreams and their health.
 
 use portolan_forward::UpstreamStatus;
 

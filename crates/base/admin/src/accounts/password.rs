@@ -20,6 +20,14 @@ use crate::error::{RequestError, UrlParameterError, failure};
 use crate::identity::{ChangeAuthor, RequestIdentity};
 use crate::settings::wait_for_members;
 
+/// The body of the request that sets the password.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewPassword {
+    /// The password, of 8 to 256 characters.
+    password: String,
+}
+
 /// The result of setting the password.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PasswordChange {
@@ -61,6 +69,15 @@ const MAX_COST: (u32, u32) = (64 << 10, 16);
 
 /// The permit to compute a hash, which bounds the memory and the processor time.
 static HASHING: Semaphore = Semaphore::const_new(1);
+
+/// Reads the new password from the JSON body of a request.
+pub fn read_password(body: &str) -> Result<String, UrlParameterError> {
+    // The parser's message could quote the password.
+    let NewPassword { password } = serde_json::from_str(body).map_err(|_| {
+        UrlParameterError::new("password", r#"send a body such as {"password":"..."}"#)
+    })?;
+    Ok(password)
+}
 
 /// Returns whether the settings contain a password.
 pub fn is_set(settings: &SharedSettings) -> bool {
@@ -214,23 +231,6 @@ fn verify(password: &str, hash: &str) -> bool {
         Params::try_from(&hash).is_ok_and(is_affordable)
             && (Argon2::default().verify_password(password.as_bytes(), &hash)).is_ok()
     })
-}
-
-/// The body of the request that sets the password.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct NewPassword {
-    /// The password, of 8 to 256 characters.
-    password: String,
-}
-
-/// Reads the new password from the JSON body of a request.
-pub fn read_password(body: &str) -> Result<String, UrlParameterError> {
-    // The parser's message could quote the password.
-    let NewPassword { password } = serde_json::from_str(body).map_err(|_| {
-        UrlParameterError::new("password", r#"send a body such as {"password":"..."}"#)
-    })?;
-    Ok(password)
 }
 
 #[cfg(test)]

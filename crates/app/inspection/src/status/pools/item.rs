@@ -1,4 +1,4 @@
-//! The API types for pools, and their descriptions.
+//! The items of the list of pools, and their descriptions.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
