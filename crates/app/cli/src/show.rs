@@ -167,7 +167,7 @@ pub fn show_status(status: &ServerStatus) -> Vec<String> {
 mod tests {
     use portolan_inspection::ServerProblemItem;
 
-    use crate::*;
+    use super::*;
 
     #[test]
     fn a_problem_of_another_member_is_shown_at_every_severity() {
