@@ -159,9 +159,10 @@ impl From<TokenRejection> for AdminAccessDenied {
                 retry_after: Some(seconds),
                 ..Self::new(StatusCode::TOO_MANY_REQUESTS, detail)
             },
-            TokenRejection::NotConfigured | TokenRejection::Wrong | TokenRejection::Removed => {
-                Self::new(StatusCode::UNAUTHORIZED, detail)
-            }
+            TokenRejection::NotConfigured
+            | TokenRejection::Wrong
+            | TokenRejection::Removed
+            | TokenRejection::Repeated => Self::new(StatusCode::UNAUTHORIZED, detail),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The tokens and the password of the console and the API, and the logins that were made with them.
 //!
 //! A login is identified by a random number that has no relation to any of them, so trying cookies
-//! reveals nothing. Every secret is checked here, under one limit on failures. `accounts` verifies
+//! reveals nothing. Secrets that can be guessed share one limit on failures. `accounts` verifies
 //! the password's hash, and stores its logins and the named tokens, which start no login.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -33,6 +33,8 @@ pub const MAX_LOGINS: usize = 64;
 
 const MAX_REMOVED_TOKENS: usize = 32;
 
+const MAX_WRONG_PASSWORDS: usize = 32;
+
 /// The tokens, the current logins and the recent failed attempts. Clones share their state.
 #[derive(Clone, Default)]
 pub struct AdminCredentials(Arc<Mutex<CredentialState>>);
@@ -52,6 +54,9 @@ pub enum TokenRejection {
     /// The token has been removed. That is no guess, so it does not count as a failure.
     #[error("this token was removed: make a new one with 'portolan token add NAME'")]
     Removed,
+    /// A program has sent this wrong password before, so it is no further guess.
+    #[error("the password is neither a token nor the console's password")]
+    Repeated,
     /// The client has presented too many wrong tokens, so this one is refused in any case.
     #[error("too many wrong tokens came from this client: try again in {seconds} s")]
     TooManyAttempts {
@@ -90,6 +95,8 @@ struct CredentialState {
     /// The [digest](login_digest) of the password once a program has sent it, which is much cheaper
     /// to compare than the hash.
     known_password: Option<String>,
+    /// The [digests](login_digest) of the wrong passwords that programs have sent, newest first.
+    wrong_passwords: VecDeque<String>,
     /// The logins with the password, by their [digests](login_digest).
     password_logins: BTreeMap<String, AccessPeriod>,
     /// The code for the first password, once it has been logged.
@@ -231,7 +238,7 @@ impl AdminCredentials {
         self.has_token() || given.starts_with(SECRET_PREFIX.as_bytes())
     }
 
-    /// Compares `given` with all tokens, unless the client has failed too often. With
+    /// Compares `given` with all tokens. After too many failures, only a named one passes. With
     /// `accepts_password`, it is also compared with a [remembered](Self::remember_password) password.
     pub(crate) fn check_secret(
         &self,
@@ -252,13 +259,34 @@ impl AdminCredentials {
         if found.is_none() && state.removed_tokens.contains(&digest) {
             return Err(TokenRejection::Removed);
         }
-        state.attempt(found.is_some(), client, now)?;
+        match found {
+            // It has 256 random bits, so no number of attempts finds it.
+            Some((AcceptedSecret::Named(_), _)) => {}
+            None if accepts_password && state.is_wrong_password(given) => {
+                return Err(TokenRejection::Repeated);
+            }
+            _ => state.attempt(found.is_some(), client, now)?,
+        }
         found.ok_or(TokenRejection::Wrong)
     }
 
     /// Notes that `password` has been verified against `hash`. That holds until the hash changes.
     pub(crate) fn remember_password(&self, password: &str, hash: &str) {
         self.0.lock().known_password = Some(login_digest(password, hash));
+    }
+
+    /// Notes that `password` does not match `hash`, which is empty if there is no password.
+    pub(crate) fn remember_wrong_password(&self, password: &str, hash: &str) {
+        let mut state = self.0.lock();
+        state
+            .wrong_passwords
+            .push_front(login_digest(password, hash));
+        state.wrong_passwords.truncate(MAX_WRONG_PASSWORDS);
+    }
+
+    pub(crate) fn is_named_token(&self, given: &str) -> bool {
+        let digest = named_token::digest(given.as_bytes());
+        self.0.lock().named_tokens.contains_key(&digest)
     }
 
     /// Starts a login that ends with `token_period` at the latest, and returns its ID.
@@ -308,6 +336,12 @@ impl CredentialState {
             return false;
         };
         self.known_password == Some(login_digest(given, hash))
+    }
+
+    fn is_wrong_password(&self, given: &[u8]) -> bool {
+        let hash = self.password_hash.as_deref().unwrap_or_default();
+        str::from_utf8(given)
+            .is_ok_and(|given| self.wrong_passwords.contains(&login_digest(given, hash)))
     }
 
     /// Accepts a right secret unless the client has failed too often, and counts a wrong one.
@@ -377,6 +411,43 @@ impl AccessPeriod {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn guesses_lock_out_the_token_of_the_file_but_no_named_token() {
+        let (credentials, now) = (credentials(), Instant::now());
+        let (token, secret) = NamedToken::generate("dashboard", false);
+        credentials.set_named_tokens([token].into_iter());
+        let check = |given: &str| {
+            credentials
+                .check_secret(given.as_bytes(), true, AdminConnectionInfo::default(), now)
+                .err()
+        };
+        for number in 0..MAX_FAILURES {
+            assert_eq!(check(&number.to_string()), Some(TokenRejection::Wrong));
+        }
+        assert!(matches!(
+            check("secret"),
+            Some(TokenRejection::TooManyAttempts { .. })
+        ));
+        assert_eq!(check(&secret), None);
+    }
+
+    #[test]
+    fn a_wrong_password_counts_again_only_after_the_password_has_changed() {
+        let (credentials, now) = (credentials(), Instant::now());
+        let check = |given: &[u8]| {
+            credentials
+                .check_secret(given, true, AdminConnectionInfo::default(), now)
+                .err()
+        };
+        credentials.remember_wrong_password("old", "");
+        for _ in 0..=MAX_FAILURES {
+            assert_eq!(check(b"old"), Some(TokenRejection::Repeated));
+        }
+        assert_eq!(check(b"secret"), None);
+        credentials.set_password(Some("hash"), std::iter::empty());
+        assert_eq!(check(b"old"), Some(TokenRejection::Wrong));
+    }
 
     #[test]
     fn a_login_expires_after_its_lifetime() {

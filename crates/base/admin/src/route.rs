@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use axum::http::header::{
     CONTENT_DISPOSITION, CONTENT_TYPE, ETAG, HeaderName, IF_MATCH, IF_NONE_MATCH, LOCATION,
-    SET_COOKIE,
+    RETRY_AFTER, SET_COOKIE,
 };
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{AppendHeaders, IntoResponse};
@@ -169,6 +169,13 @@ pub enum AdminResponse {
     ErrorText {
         /// The HTTP status.
         status: u16,
+        /// The error message, without a newline.
+        detail: String,
+    },
+    /// Status 429 with a line of text.
+    TooManyRequests {
+        /// The value of `Retry-After`.
+        seconds: u64,
         /// The error message, without a newline.
         detail: String,
     },
@@ -353,6 +360,10 @@ impl IntoResponse for AdminResponse {
             Self::Problem { status, detail } => problem(status_code(status), &detail, None),
             Self::ErrorText { status, detail } => {
                 (status_code(status), format!("{detail}\n")).into_response()
+            }
+            Self::TooManyRequests { seconds, detail } => {
+                let fields = [(RETRY_AFTER, seconds.to_string())];
+                (StatusCode::TOO_MANY_REQUESTS, fields, format!("{detail}\n")).into_response()
             }
             Self::Redirect { location, cookie } => {
                 let cookie = AppendHeaders(cookie.map(|cookie| (SET_COOKIE, cookie)));

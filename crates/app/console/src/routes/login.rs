@@ -82,9 +82,10 @@ async fn log_in(console: &Console, mut request: AdminRequest) -> AdminResponse {
 /// Returns the status and the message for a secret of this `kind` that was not accepted.
 pub(super) fn describe_rejection(rejection: TokenRejection, kind: &str) -> (u16, String) {
     match rejection {
-        TokenRejection::NotConfigured | TokenRejection::Wrong | TokenRejection::Removed => {
-            (401, format!("The {kind} is wrong."))
-        }
+        TokenRejection::NotConfigured
+        | TokenRejection::Wrong
+        | TokenRejection::Removed
+        | TokenRejection::Repeated => (401, format!("The {kind} is wrong.")),
         TokenRejection::TooManyAttempts { seconds } => (
             429,
             format!("Too many wrong {kind}s were entered. Try again in {seconds} s."),

@@ -158,9 +158,13 @@ impl Accounts {
 
     /// Returns the hash of the password, if `given` is the password.
     pub async fn verify_password(&self, given: String) -> Option<String> {
-        let snapshot = self.settings.snapshot();
-        let hash = snapshot.get(PASSWORD_KEY, now())?.value.to_owned();
+        let hash = self.password_hash()?;
         with_hasher(move || verify(&given, &hash).then_some(hash)).await?
+    }
+
+    pub(super) fn password_hash(&self) -> Option<String> {
+        let snapshot = self.settings.snapshot();
+        Some(snapshot.get(PASSWORD_KEY, now())?.value.to_owned())
     }
 
     /// Stores a new login with the password that has this hash, and returns the value for
