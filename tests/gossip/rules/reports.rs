@@ -234,6 +234,9 @@ fn a_member_whose_firewall_drops_queries_is_reported_by_the_other() -> anyhow::R
     set_firewall(&mut site, 1, "-A INPUT -p udp --dport 53 -j DROP\n")?;
     site.await_problem(0, "member_dns_unreachable")?;
     site.await_reported(1, "member_dns_unreachable")?;
+    let (status, reason) = site.node(1).get("/serving")?;
+    ensure!(status == 503 && reason.contains("cannot query"), "{reason}");
+    ensure!(site.node(0).get("/serving")?.0 == 200);
     set_firewall(&mut site, 1, "")?;
     site.node(0)
         .await_line(&["problem cleared", "member_dns_unreachable"])

@@ -10,6 +10,7 @@ use portolan_inspection::ActiveConfigSnapshot;
 use portolan_runtime::clock::now;
 use portolan_runtime::readiness::ReadinessStatus;
 
+use crate::reachability::DNS_UNREACHABLE;
 use crate::report::{MemberFacts, ServiceLevel};
 use crate::reporter::MemberReporter;
 
@@ -44,10 +45,23 @@ impl MemberReporter {
             return Some("the server is starting, and has not heard from the other members yet");
         }
         let reporting = members.iter().filter(|member| member.is_reporting());
-        reason_to_yield(
-            &own,
-            &Vec::from_iter(reporting.filter_map(|member| Some(&member.report()?.facts))),
-        )
+        let reports =
+            Vec::from_iter(reporting.filter_map(|member| Some((&member.name, member.report()?))));
+        let found = self.reports.differences().active();
+        let is_unreachable = |name: &str| {
+            found.iter().any(|active| {
+                active.problem.kind == DNS_UNREACHABLE && active.problem.subject == name
+            })
+        };
+        let host = self.view.host();
+        let is_own_unreachable = reports.iter().all(|(_, report)| {
+            let mut problems = report.problems.iter().map(|problem| &problem.item);
+            problems.any(|problem| problem.code == DNS_UNREACHABLE.code && problem.subject == host)
+        });
+        let others = reports
+            .iter()
+            .map(|(name, report)| (&report.facts, is_unreachable(name)));
+        decide((&own, is_own_unreachable), &Vec::from_iter(others))
     }
 
     /// Probes the upstreams now and then. On a standby, clients would otherwise be the first to find them gone.
@@ -62,6 +76,30 @@ impl MemberReporter {
                 .for_each(Resolver::request_probes);
         }
     }
+}
+
+/// Returns why the queries should go to another member, given the facts of each and whether the
+/// others cannot query it.
+fn decide(
+    (own, is_unreachable): (&MemberFacts, bool),
+    others: &[(&MemberFacts, bool)],
+) -> Option<&'static str> {
+    let can_take_over = |&(other, is_other_unreachable): &(&MemberFacts, bool)| {
+        !is_other_unreachable
+            && other.is_resolver
+            && other.service
+                >= own
+                    .service
+                    .clamp(ServiceLevel::NoUpstream, ServiceLevel::SomeUpstreams)
+    };
+    if is_unreachable && others.iter().any(can_take_over) {
+        return Some("the other members cannot query this host, and one of them can take over");
+    }
+    // If neither of two hosts can query the other, only the path between them may be closed.
+    let candidates = others
+        .iter()
+        .filter(|(_, is_other_unreachable)| is_unreachable || !is_other_unreachable);
+    reason_to_yield(own, &Vec::from_iter(candidates.map(|(other, _)| *other)))
 }
 
 /// Returns why the queries should go to one of the `others`, if they should.
@@ -123,6 +161,30 @@ mod tests {
             json!({"is_resolver": true, "service": service, "blocking": blocking}),
         )
         .unwrap()
+    }
+
+    #[test]
+    fn a_host_that_cannot_be_queried_yields_unless_it_is_the_last() {
+        let members = ["no_upstream", "some_upstreams", "starting", "full"]
+            .map(|service| member(service, &[]));
+        let [broken, .., full] = &members;
+        assert!(decide((full, true), &[(full, false)]).is_some());
+        assert_eq!(decide((full, true), &[(broken, false)]), None);
+        let states = Vec::from_iter(
+            members
+                .iter()
+                .flat_map(|facts| [(facts, false), (facts, true)]),
+        );
+        for &first in &states {
+            assert_eq!(decide(first, &[]), None);
+            for &second in &states {
+                assert_eq!(
+                    decide(first, &[second]).and(decide(second, &[first])),
+                    None,
+                    "{first:?} {second:?}"
+                );
+            }
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ pub(crate) mod tls;
 pub(crate) mod transports;
 pub(crate) mod udp;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -43,6 +43,9 @@ use crate::{ForwardContext, Question, Transport};
 /// be able to answer.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The time after which a requested probe for the root is followed by one for an ordinary name.
+const ORDINARY_PROBE_DELAY: Duration = Duration::from_millis(300);
+
 /// An upstream server: its transports, health and failure history.
 #[derive(Debug)]
 pub(crate) struct Upstream {
@@ -61,6 +64,8 @@ pub(crate) struct Upstream {
     probe_failure: Notify,
     /// The number of datagrams that the upstream has refused (ICMP unreachable).
     refusals: AtomicU64,
+    /// Whether probes have been requested without a failed query, as `/serving` does.
+    has_requested_probes: AtomicBool,
     /// The number of queries that got an error response or none.
     failed_queries: AtomicU64,
     /// The failures that health checks do not detect, such as error responses and loops.
@@ -90,6 +95,7 @@ impl Upstream {
             refusal: Notify::new(),
             probe_failure: Notify::new(),
             refusals: AtomicU64::new(0),
+            has_requested_probes: AtomicBool::new(false),
             failed_queries: AtomicU64::new(0),
             evidence: SharedUpstreamFailures::default(),
             denials: DenialStreak::default(),
@@ -346,6 +352,7 @@ impl Upstream {
     /// Makes the upstream suspect until a probe has decided, unless probes are turned off.
     pub(crate) fn request_probe(self: &Arc<Self>) {
         if self.settings.max_fails > 0 {
+            self.has_requested_probes.store(true, Ordering::Relaxed);
             self.failed();
         }
     }
@@ -403,11 +410,27 @@ impl Upstream {
         self.health.answered();
     }
 
+    /// Follows an unanswered probe for the root with one for an ordinary name. Some routers ignore
+    /// the root, and on a standby no client's query shows that they work.
+    async fn probe_ordinary_name(&self) -> Option<Rcode> {
+        let is_for_root = self.settings.probe.octets().first() == Some(&0);
+        if !is_for_root || !self.has_requested_probes.load(Ordering::Relaxed) {
+            return None;
+        }
+        tokio::time::sleep(ORDINARY_PROBE_DELAY).await;
+        let question = self.settings.probe.with_name(&"example.com.".parse().ok()?);
+        let rcode = Box::pin(self.transports.probe(&question)).await.ok()?;
+        is_usable_rcode(rcode).then_some(rcode)
+    }
+
     /// Sends a health probe and records its result.
     async fn probe(&self) {
         let question = &self.settings.probe;
         let signs_of_life = self.signs_of_life();
-        let result = self.transports.probe(question).await;
+        let result = tokio::select! {
+            result = self.transports.probe(question) => result,
+            Some(rcode) = self.probe_ordinary_name() => Ok(rcode),
+        };
         let result = match result {
             Ok(Rcode::SERVFAIL) if self.settings.is_strict => Err(ExchangeError {
                 step: UpstreamExchangeStep::Read,
