@@ -4,6 +4,7 @@
 pub(crate) mod clock;
 mod containers;
 mod disk;
+mod guards;
 mod host;
 mod memory;
 mod recovery;

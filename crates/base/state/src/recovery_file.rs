@@ -18,7 +18,7 @@ use crate::{FileReplacement, StateDirectory, set_aside};
 #[derive(Debug)]
 pub struct RecoveryFile<T> {
     directory: StateDirectory,
-    name: &'static str,
+    name: String,
     value: PhantomData<fn(T) -> T>,
 }
 
@@ -31,10 +31,10 @@ const MAX_FILE_BYTES: u64 = 16 << 20;
 
 impl<T: Serialize + DeserializeOwned> RecoveryFile<T> {
     /// Creates the handle, without accessing the file.
-    pub fn new(directory: &StateDirectory, name: &'static str) -> Self {
+    pub fn new(directory: &StateDirectory, name: &str) -> Self {
         Self {
             directory: directory.clone(),
-            name,
+            name: name.to_owned(),
             value: PhantomData,
         }
     }
@@ -45,7 +45,7 @@ impl<T: Serialize + DeserializeOwned> RecoveryFile<T> {
             self.directory
                 .path()?
                 .join(RECOVERY_DIRECTORY)
-                .join(self.name),
+                .join(&self.name),
         )
     }
 

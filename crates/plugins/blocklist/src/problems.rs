@@ -129,7 +129,9 @@ pub(crate) fn blocks_suffix(location: &ListLocation, list: &ParsedList) -> Optio
     let (detail, remedy) = match location {
         ListLocation::Url(_) => (
             "is skipped, because it is almost certainly a mistake",
-            format!("Tell the publisher. If you do want that, run portolan block deny {suffix}."),
+            format!(
+                "Tell the publisher. If you do want that, run portolan block deny {suffix}, or allow for an exception."
+            ),
         ),
         ListLocation::File(_) => (
             "applies, because the list is a local file",

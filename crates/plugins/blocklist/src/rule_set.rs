@@ -162,10 +162,10 @@ impl RuleSetBuilder {
     pub(crate) fn add(&mut self, rule: ListRule) -> Result<(), SkipReason> {
         let (set, id) = (&mut self.set, RuleId::of(&rule));
         let may_be_broad = self.may_be_broad || !rule.conditions.is_empty();
-        let blocks_all = rule.conditions.is_empty() && !rule.rank.is_exception();
+        let is_unconditional = rule.conditions.is_empty();
         let of_name_or_glob = common_suffix(&rule);
         let mut check_suffix = |suffix: Option<&'static str>| {
-            if let Some(suffix) = suffix.filter(|_| blocks_all) {
+            if let Some(suffix) = suffix.filter(|_| is_unconditional) {
                 self.matched_suffix = Some(suffix);
                 set.held_back.extend((!may_be_broad).then_some(id));
             }

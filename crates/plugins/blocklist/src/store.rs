@@ -183,6 +183,15 @@ impl CopyWriter {
         }
     }
 
+    /// Returns the CRC-32 of the body so far, if it is kept.
+    pub(crate) fn checksum(&self) -> Option<u32> {
+        match self {
+            Self::File(copy) => Some(copy.checksum.clone().finalize()),
+            Self::Memory(bytes) => Some(crc32fast::hash(bytes)),
+            Self::Discarded | Self::Failed(_) => None,
+        }
+    }
+
     /// Returns where the text is until it is committed, if it was kept. Blocks.
     pub(crate) fn preview(&self) -> Option<ListText> {
         match self {
@@ -259,8 +268,7 @@ impl PartialCopy {
     }
 }
 
-/// Returns the time to record for a check. After a clock that was behind, a list would seem so old that
-/// it may shrink.
+/// Returns the time to record for a check. After a clock that was behind, a list would seem old.
 pub(crate) fn check_time() -> SystemTime {
     SystemTime::UNIX_EPOCH + time_of_day().latest()
 }

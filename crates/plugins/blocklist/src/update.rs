@@ -3,6 +3,7 @@
 mod download;
 mod file;
 pub(crate) mod impact;
+mod refusal;
 mod url;
 
 use std::path::PathBuf;
@@ -54,6 +55,9 @@ pub(crate) const DEFAULT_STORE: &str = "lists";
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 const MAX_RETRY_DELAY: Duration = Duration::from_hours(1);
+
+/// The limit for a list that did not arrive, so that its warning ends soon after an outage.
+const MAX_DOWNLOAD_RETRY_DELAY: Duration = Duration::from_mins(5);
 
 /// Loads a list and updates it until the future is dropped. `store` is the configured directory in
 /// which an earlier run may have left a copy.
@@ -151,6 +155,7 @@ impl ListUpdater {
         let delay = self.backoff.next(rand::random());
         match error {
             ListLoadError::RetryLater(_, asked) => delay.max(*asked),
+            ListLoadError::Download(_) => delay.min(MAX_DOWNLOAD_RETRY_DELAY),
             _ => delay,
         }
     }

@@ -285,7 +285,7 @@ fn rules_for_a_whole_common_suffix_are_recognized_in_every_spelling() {
         ("||*.org^", Some("org")),
         (r"/\.de$/", Some("de")),
         ("||zip^", None),
-        ("@@||com^", None),
+        ("@@||com^", Some("com")),
         ("||com^$dnstype=AAAA", None),
         (r"/^[a-z]{12}\.com$/", None),
     ] {

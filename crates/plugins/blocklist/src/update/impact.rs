@@ -1,6 +1,6 @@
 //! Tries a new version of a block list on the names that clients use, before it applies to them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_proto::{Name, Rtype};
 
@@ -42,13 +42,9 @@ pub(super) fn excessive(names: &[Name], old: &RuleSet, new: &RuleSet) -> Option<
         .iter()
         .filter(|name| blocking_rule(old, name).is_none())
     {
-        let domain = name
-            .ancestors()
-            .find(|ancestor| ancestor.label_count() == 2)
-            .unwrap_or_else(|| name.clone());
         let rule = blocking_rule(new, name);
         domains
-            .entry(domain)
+            .entry(domain_of(name))
             .and_modify(|known| *known = known.and(rule))
             .or_insert(rule);
     }
@@ -69,6 +65,19 @@ pub(super) fn excessive(names: &[Name], old: &RuleSet, new: &RuleSet) -> Option<
         asked,
         rule,
     })
+}
+
+/// Returns whether there are enough names for [`excessive`] to find anything.
+pub(super) fn are_conclusive(names: &[Name], old: &RuleSet) -> bool {
+    let allowed = names
+        .iter()
+        .filter(|name| blocking_rule(old, name).is_none());
+    BTreeSet::from_iter(allowed.map(domain_of)).len() >= MIN_DOMAINS
+}
+
+fn domain_of(name: &Name) -> Name {
+    let domain = name.ancestors().find(|above| above.label_count() == 2);
+    domain.unwrap_or_else(|| name.clone())
 }
 
 fn blocking_rule(rules: &RuleSet, name: &Name) -> Option<RuleId> {

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use portolan_household::ListUrl;
 use portolan_household::catalog::mirrors;
@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::download::{DownloadedList, ListDownload};
 use super::impact::{self, ExcessiveImpact};
+use super::refusal::{ExcessiveVersion, RefusalStore, Refusals};
 use super::{DEFAULT_STORE, ListUpdateContext, ListUpdater};
 use crate::list::DownloadSettings;
 use crate::load::{ListFormat, ListLoadError, find_line};
@@ -31,6 +32,7 @@ struct UrlFollower {
     validators: HttpValidators,
     /// The file that holds the copy in use.
     stored_at: Option<PathBuf>,
+    refusals: RefusalStore,
 }
 
 /// A new version with fewer than one in this many of the rules is taken for an error page.
@@ -51,6 +53,7 @@ pub(super) async fn follow(updater: ListUpdater, url: ListUrl, store: Option<Pat
     let list = Arc::clone(&updater.list);
     let store = updater.context.store_or_default(store);
     let mut follower = UrlFollower {
+        refusals: RefusalStore::new(&updater.context.state_directory, &url),
         updater,
         url,
         validators: HttpValidators::default(),
@@ -60,6 +63,7 @@ pub(super) async fn follow(updater: ListUpdater, url: ListUrl, store: Option<Pat
         follower.load_stored_copy(&directory).await;
     }
     list.local_read_done.cancel();
+    follower.refusals.load().await;
     let mut settings = list.download_settings.subscribe();
     let mut attempted: Option<Instant> = None;
     // Set if the last attempt failed.
@@ -167,6 +171,7 @@ impl UrlFollower {
                 }
             }
         }
+        self.refusals.set(Refusals::default()).await;
         self.updater.succeed(check_time());
         Ok(())
     }
@@ -219,7 +224,7 @@ impl UrlFollower {
 
     /// Returns a new version, unless it blocks nothing or most of what clients use.
     async fn check_impact(
-        &self,
+        &mut self,
         downloaded: DownloadedList,
         settings: &DownloadSettings,
     ) -> Result<DownloadedList, ListLoadError> {
@@ -237,8 +242,20 @@ impl UrlFollower {
         }
         // A standby has no clients, but must come to the same result.
         let mut names = names_of_members(&self.updater.context.member_requests).await;
+        let (checksum, mut refusals) = (downloaded.copy.checksum(), self.refusals.current);
         let check = spawn_blocking(move || {
             names.extend(resolver.cached_names(impact::MAX_NAMES));
+            // After a restart, the cache is too empty to judge the same version again.
+            if let Some(earlier) = refusals.excessive
+                && checksum == Some(earlier.checksum)
+                && !impact::are_conclusive(&names, &old)
+            {
+                return Err(ListLoadError::BlocksMost {
+                    blocked: earlier.blocked,
+                    asked: earlier.asked,
+                    line: None,
+                });
+            }
             let Some(ExcessiveImpact {
                 blocked,
                 asked,
@@ -255,7 +272,18 @@ impl UrlFollower {
                 line,
             })
         });
-        check.await.map_err(io::Error::from)?
+        let result = check.await.map_err(io::Error::from)?;
+        if let (&Err(ListLoadError::BlocksMost { blocked, asked, .. }), Some(checksum)) =
+            (&result, checksum)
+        {
+            refusals.excessive = Some(ExcessiveVersion {
+                checksum,
+                blocked,
+                asked,
+            });
+            self.refusals.set(refusals).await;
+        }
+        result
     }
 
     /// Stores a new version at `path` and starts to use it.
@@ -271,11 +299,18 @@ impl UrlFollower {
         } = downloaded;
         let updater = &mut self.updater;
         let (before, now) = (updater.list.rules.load().len(), list.rules.len());
-        let last_success = updater.list.progress().last_success;
-        let earliest = SystemTime::UNIX_EPOCH + time_of_day().earliest();
-        let is_recent = last_success.is_some_and(|time| earliest < time + SHRINK_PATIENCE);
-        if before >= MIN_GUARDED_RULES && now * SHRINK_FACTOR < before && is_recent {
-            return Err(ListLoadError::Shrunk { before, now });
+        if before >= MIN_GUARDED_RULES && now * SHRINK_FACTOR < before {
+            let (time, mut refusals) = (time_of_day(), self.refusals.current);
+            // The clock may have been ahead at the first refusal.
+            let since = refusals
+                .shrunk_since
+                .unwrap_or(u64::MAX)
+                .min(time.latest().as_secs());
+            if time.earliest() < Duration::from_secs(since) + SHRINK_PATIENCE {
+                refusals.shrunk_since = Some(since);
+                self.refusals.set(refusals).await;
+                return Err(ListLoadError::Shrunk { before, now });
+            }
         }
         updater.share.resize(list.rules.size())?;
         let committed = spawn_blocking(|| copy.commit()).await;
