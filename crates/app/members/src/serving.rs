@@ -179,7 +179,7 @@ mod tests {
             assert_eq!(decide(first, &[]), None);
             for &second in &states {
                 assert_eq!(
-                    decide(first, &[second]).and(decide(second, &[first])),
+                    decide(first, &[second]).and_then(|_| decide(second, &[first])),
                     None,
                     "{first:?} {second:?}"
                 );
