@@ -9,6 +9,7 @@ use portolan_testkit::wait::pause;
 use tempfile::TempDir;
 
 use crate::blocklist::nginx::ListServer;
+use crate::cli::fixture::run;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
 use crate::problems::{await_cleared, await_raised};
@@ -32,7 +33,8 @@ fn a_refused_version_of_a_list_stays_refused_after_a_restart() -> anyhow::Result
         server.ports.address(name)?;
     }
     lists.put("ads.txt", names)?;
-    server.await_output("block refresh", &[])?;
+    let socket = format!("portolan/{}", server.ports.dns);
+    run(&["block", "refresh", "--at", &socket], &[])?;
     await_raised(&server, "list_stale", "would block 50")?;
     drop(server);
 
