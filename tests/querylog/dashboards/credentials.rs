@@ -54,8 +54,9 @@ fn wrong_credentials_get_no_challenge_and_count_towards_the_limit() -> anyhow::R
     let anonymous = HttpRequest::get("/control/status").send(site.server.ports.health)?;
     ensure!(anonymous.field("www-authenticate").is_none());
     ensure_error(anonymous, 401, "any user name")?;
-    for _ in 0..10 {
-        let response = site.control("wrong", "POST protection", PAUSE)?;
+    // A dashboard that repeats an old password counts once.
+    for guess in [0; 20].into_iter().chain(1..10) {
+        let response = site.control(&format!("wrong{guess}"), "POST protection", PAUSE)?;
         ensure!(response.field("www-authenticate").is_none());
         ensure_error(response, 401, "neither a token nor")?;
     }
