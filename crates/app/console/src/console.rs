@@ -1,4 +1,4 @@
-//! What every page and route is given: the jobs to call, the frame of a page, and the check for a login.
+//! The state that pages and routes share: the structs that they call, the page layout and the login check.
 
 mod frame;
 pub(crate) mod guard;

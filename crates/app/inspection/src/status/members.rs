@@ -1,4 +1,4 @@
-//! What has become of the names of other members.
+//! The status of the names that come from other cluster members.
 
 use std::time::SystemTime;
 

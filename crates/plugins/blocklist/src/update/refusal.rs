@@ -14,7 +14,7 @@ pub(super) struct RefusalStore {
     file: Arc<RecoveryFile<Refusals>>,
 }
 
-/// What the guards have refused since a version was last accepted.
+/// The reasons why new versions of a list were refused. An accepted version clears them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Refusals {
     /// The Unix time at which the list was first found to have shrunk.
