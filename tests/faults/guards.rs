@@ -32,12 +32,13 @@ fn a_refused_version_of_a_list_stays_refused_after_a_restart() -> anyhow::Result
     for name in names.lines() {
         server.ports.address(name)?;
     }
-    lists.put("ads.txt", names)?;
+    lists.put("ads.txt", &names)?;
     let socket = format!("portolan/{}", server.ports.dns);
     run(&["block", "refresh", "--at", &socket], &[])?;
     await_raised(&server, "list_stale", "would block 50")?;
     drop(server);
 
+    lists.put("ads.txt", format!("# Generated again\n{names}"))?;
     let server = start(&state, &upstream, &directives)?;
     await_raised(&server, "list_stale", "would block 50")?;
     lists.put("ads.txt", sites(2))?;
@@ -59,12 +60,12 @@ fn a_holiday_does_not_use_up_the_time_for_which_a_shrunken_list_is_refused() -> 
         File::open(copy?.path())?.set_modified(UNIX_EPOCH)?;
     }
     lists.put("ads.txt", sites(1))?;
-    await_raised(
-        &start(&state, &upstream, &directive)?,
-        "list_stale",
-        "shrunk",
-    )
-    .map(drop)
+    // The second start happens during the refusal.
+    for _ in 0..2 {
+        let server = start(&state, &upstream, &directive)?;
+        await_raised(&server, "list_stale", "shrunk")?;
+    }
+    Ok(())
 }
 
 #[test]

@@ -183,15 +183,6 @@ impl CopyWriter {
         }
     }
 
-    /// Returns the CRC-32 of the body so far, if it is kept.
-    pub(crate) fn checksum(&self) -> Option<u32> {
-        match self {
-            Self::File(copy) => Some(copy.checksum.clone().finalize()),
-            Self::Memory(bytes) => Some(crc32fast::hash(bytes)),
-            Self::Discarded | Self::Failed(_) => None,
-        }
-    }
-
     /// Returns where the text is until it is committed, if it was kept. Blocks.
     pub(crate) fn preview(&self) -> Option<ListText> {
         match self {

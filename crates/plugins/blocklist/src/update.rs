@@ -3,7 +3,7 @@
 mod download;
 mod file;
 pub(crate) mod impact;
-mod refusal;
+pub(crate) mod refusal;
 mod url;
 
 use std::path::PathBuf;

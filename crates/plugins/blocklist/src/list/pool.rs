@@ -10,6 +10,7 @@ use tokio_util::sync::DropGuard;
 use super::SharedList;
 use crate::load::ListFormat;
 use crate::metrics::BlocklistMetrics;
+use crate::update::refusal::forget_refusals;
 use crate::update::{ListUpdateContext, keep_updated};
 
 /// The lists that are in use, by their location.
@@ -64,6 +65,7 @@ impl ListPool {
         {
             // A copy that stays only takes up space.
             drop(std::fs::remove_file(url.copy_in(&directory)));
+            forget_refusals(&self.context.state_directory, url);
         }
     }
 }

@@ -25,8 +25,8 @@ pub(super) struct Refusals {
 /// A version that would have blocked `blocked` of the `asked` domains that clients used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ExcessiveVersion {
-    /// The CRC-32 of its text.
-    pub(super) checksum: u32,
+    /// The number of its rules. Unlike a checksum, that survives a new date in its header.
+    pub(super) rules: usize,
     pub(super) blocked: usize,
     pub(super) asked: usize,
 }
@@ -34,11 +34,9 @@ pub(super) struct ExcessiveVersion {
 impl RefusalStore {
     /// Creates the store, without reading its file.
     pub(super) fn new(directory: &StateDirectory, url: &ListUrl) -> Self {
-        let digest = url.copy_in(Path::new("")).with_extension("");
-        let name = format!("refused-{}", digest.display());
         Self {
             current: Refusals::default(),
-            file: Arc::new(RecoveryFile::new(directory, &name)),
+            file: Arc::new(file_of(directory, url)),
         }
     }
 
@@ -62,6 +60,16 @@ impl RefusalStore {
     }
 }
 
+/// Deletes the refusals of a list that has been removed. This blocks.
+pub(crate) fn forget_refusals(directory: &StateDirectory, url: &ListUrl) {
+    file_of(directory, url).remove();
+}
+
+fn file_of(directory: &StateDirectory, url: &ListUrl) -> RecoveryFile<Refusals> {
+    let digest = url.copy_in(Path::new("")).with_extension("");
+    RecoveryFile::new(directory, &format!("refused-{}", digest.display()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -71,7 +79,7 @@ mod tests {
         let samples =
             StateDirectory::new(Some(Path::new(env!("CARGO_MANIFEST_DIR")).join("samples")));
         let excessive = ExcessiveVersion {
-            checksum: 0x1234_5678,
+            rules: 501,
             blocked: 50,
             asked: 51,
         };

@@ -242,12 +242,12 @@ impl UrlFollower {
         }
         // A standby has no clients, but must come to the same result.
         let mut names = names_of_members(&self.updater.context.member_requests).await;
-        let (checksum, mut refusals) = (downloaded.copy.checksum(), self.refusals.current);
+        let (rules, mut refusals) = (downloaded.list.rules.len(), self.refusals.current);
         let check = spawn_blocking(move || {
             names.extend(resolver.cached_names(impact::MAX_NAMES));
             // After a restart, the cache is too empty to judge the same version again.
             if let Some(earlier) = refusals.excessive
-                && checksum == Some(earlier.checksum)
+                && rules == earlier.rules
                 && !impact::are_conclusive(&names, &old)
             {
                 return Err(ListLoadError::BlocksMost {
@@ -273,11 +273,9 @@ impl UrlFollower {
             })
         });
         let result = check.await.map_err(io::Error::from)?;
-        if let (&Err(ListLoadError::BlocksMost { blocked, asked, .. }), Some(checksum)) =
-            (&result, checksum)
-        {
+        if let Err(ListLoadError::BlocksMost { blocked, asked, .. }) = result {
             refusals.excessive = Some(ExcessiveVersion {
-                checksum,
+                rules,
                 blocked,
                 asked,
             });
