@@ -58,6 +58,15 @@ pub(crate) fn merge(search: &HistorySearch, pages: Vec<MemberPage>) -> HistorySe
         && let Some(item) = member.items.pop_front()
     {
         cursor.set_position(&member.key, item.id);
+        // Members whose state directory was copied have the same earlier entries.
+        let is_copy = |other: &mut LoggedQuery| {
+            (other.id, &other.time, &other.name) == (item.id, &item.time, &item.name)
+        };
+        for member in &mut members {
+            if member.items.pop_front_if(is_copy).is_some() {
+                cursor.set_position(&member.key, item.id);
+            }
+        }
         merged.items.push(item);
     }
     let has_more = members.iter().any(|it| it.has_more || !it.items.is_empty());

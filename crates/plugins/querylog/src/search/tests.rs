@@ -192,3 +192,25 @@ fn the_most_frequent_values_survive_any_number_of_rare_ones() {
     let top: Vec<_> = top.map(|it| format!("{} {}", it.value, it.count)).collect();
     assert_eq!(top, ["late 4", "early 3"]);
 }
+
+#[test]
+fn the_entries_of_a_copied_state_directory_are_shown_once() {
+    let mut history = history(1 << 20);
+    for number in 0..3 {
+        record(&mut history, number, 1, &format!("n{number}.example"));
+    }
+    let search = HistorySearch {
+        limit: 10,
+        ..HistorySearch::default()
+    };
+    let bounds = ScanBounds {
+        ids: 0..u64::MAX,
+        ..ScanBounds::default()
+    };
+    let pages = ["", "attic"].map(|key| MemberPage {
+        key: key.to_owned(),
+        name: None,
+        result: scan(&history.snapshot(), &search, &bounds),
+    });
+    assert_eq!(merge(&search, pages.into()).items.len(), 3);
+}
