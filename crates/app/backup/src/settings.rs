@@ -46,7 +46,13 @@ pub(crate) fn for_backup(
     settings: &SettingsSnapshot,
 ) -> Result<Vec<BackupSetting>, NotEnoughMemory> {
     let (now, mut memory) = (now(), MemoryBudget::default());
-    let time = UNIX_EPOCH + time_of_day().presumed();
+    let time = time_of_day();
+    // A doubt about the clock puts temporary allow rules out of effect, but must not lose them.
+    let undoubted = time
+        .remembered
+        .map(|time| settings.assuming_time(time, now));
+    let settings = undoubted.as_ref().unwrap_or(settings);
+    let time = UNIX_EPOCH + time.presumed();
     let corrections = Corrections::new(Household::of(settings, now).corrections(now));
     let stored = public(settings, now).map(|setting| SavedSetting {
         key: setting.key,

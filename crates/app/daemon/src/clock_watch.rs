@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use portolan_inspection::text::format_timestamp;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_runtime::Tasks;
-use portolan_runtime::clock::{TimeOfDay, now, remember, time_of_day, trusted_time};
+use portolan_runtime::clock::{TimeOfDay, now, remember, tick, time_of_day, trusted_time};
 use portolan_state::{RecoveryFile, StateDirectory};
 use tokio::sync::watch;
 
@@ -23,7 +23,8 @@ const CLOCK_BEHIND: ProblemKind = ProblemKind::warning("clock_behind");
 /// This is also what a long stop looks like, so it is no alarm.
 const CLOCK_AHEAD: ProblemKind = ProblemKind::info("clock_ahead");
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// The longest time for which a suspend or a jump of the clock goes unnoticed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const SAVE_INTERVAL: Duration = Duration::from_mins(15);
 
@@ -62,29 +63,30 @@ impl ClockWatch {
 async fn run(
     file: Arc<RecoveryFile<u64>>,
     directory: StateDirectory,
-    mut is_needed: watch::Receiver<bool>,
+    mut need: watch::Receiver<bool>,
 ) {
     directory.wait_for_final_user().await;
     let (mut next_save, mut was_in_doubt) = (now(), false);
-    while is_needed.wait_for(|is_needed| *is_needed).await.is_ok() {
-        // Dropping the reporter clears its problems.
-        let problems = ProblemReporter::new();
-        while *is_needed.borrow() {
-            let time = time_of_day();
-            let problem = in_doubt(time);
-            for kind in [CLOCK_BEHIND, CLOCK_AHEAD] {
-                problems.replace(kind, problem.clone().filter(|problem| problem.kind == kind));
-            }
-            let has_doubt_ended =
-                std::mem::replace(&mut was_in_doubt, problem.is_some()) && problem.is_none();
-            if let Some(trusted) = trusted_time().filter(|_| has_doubt_ended || next_save <= now())
-            {
-                next_save = now() + SAVE_INTERVAL;
-                let file = Arc::clone(&file);
-                // The stores report a disk that cannot be written, and an older time is still a lower bound.
-                drop(tokio::task::spawn_blocking(move || file.write(&trusted.as_secs())).await);
-            }
-            tokio::time::sleep(CHECK_INTERVAL).await;
+    let problems = ProblemReporter::new();
+    loop {
+        // The cache must learn of a suspend even if nothing is stored.
+        let (time, is_needed) = (time_of_day(), *need.borrow());
+        let problem = in_doubt(time).filter(|_| is_needed);
+        for kind in [CLOCK_BEHIND, CLOCK_AHEAD] {
+            problems.replace(kind, problem.clone().filter(|problem| problem.kind == kind));
+        }
+        let has_doubt_ended =
+            std::mem::replace(&mut was_in_doubt, problem.is_some()) && problem.is_none();
+        let is_due = is_needed && (has_doubt_ended || next_save <= now());
+        if let Some(trusted) = trusted_time().filter(|_| is_due) {
+            next_save = now() + SAVE_INTERVAL;
+            let file = Arc::clone(&file);
+            // The stores report a disk that cannot be written, and an older time is still a lower bound.
+            drop(tokio::task::spawn_blocking(move || file.write(&trusted.as_secs())).await);
+        }
+        tokio::select! {
+            () = tick(CHECK_INTERVAL) => {}
+            Ok(()) = need.changed() => {}
         }
     }
 }
@@ -96,7 +98,7 @@ fn in_doubt(time: TimeOfDay) -> Option<Problem> {
         true => Problem::new(CLOCK_BEHIND, "", "The clock of this host is behind.")
             .with_remedy("Set the clock, or check that the host reaches a time server."),
         false => Problem::new(CLOCK_AHEAD, "", "The clock of this host has skipped more than a day.")
-            .with_remedy("If it is right, as after a long stop, do nothing: it is believed after an hour. Otherwise set it."),
+            .with_remedy("If it is right, as after a long stop, do nothing: it is believed once a time server or another member confirms it, or after an hour. Otherwise set it."),
     };
     Some(problem.with_detail(format!(
         "It shows {clock}, and the latest time that the server trusts is {known}. Until they agree, a group \

@@ -221,6 +221,11 @@ fn obstacle(
             lacks_directive("custom-records")
         }
         _ if lacks_change => Some(format!("The change has not arrived on {name} yet.")),
+        (ChangedSetting::Blocking, Some(blocking)) if blocking.is_restricted_by_doubt => {
+            Some(format!(
+                "The clock of {name} is in doubt, so restrictions that may have ended still apply there."
+            ))
+        }
         (ChangedSetting::List(list), Some(blocking)) => {
             let copy = blocking
                 .lists

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use portolan_runtime::clock::now;
+use portolan_runtime::clock::{now, tick};
 use portolan_state::{MemberFailureReason, MemberRequest};
 
 use crate::differences::{self, ComparedMember};
@@ -51,7 +51,7 @@ pub(crate) async fn run(reporter: Arc<MemberReporter>) {
     let mut attempts: BTreeMap<String, Attempt> = BTreeMap::new();
     let (mut revision, mut revised) = (0, (MemberReport::default(), now()));
     loop {
-        tokio::time::sleep(ROUND_INTERVAL).await;
+        tick(ROUND_INTERVAL).await;
         let ids = reporter.follow_members();
         attempts.retain(|id, _| ids.contains(id));
         if ids.is_empty() {

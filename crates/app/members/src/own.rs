@@ -8,7 +8,7 @@ use portolan_household::SettingKind;
 use portolan_inspection::ActiveConfigSnapshot;
 use portolan_inspection::status::problems;
 use portolan_inspection::status::problems::DetailedProblem;
-use portolan_runtime::clock::{now, unix_time};
+use portolan_runtime::clock::{now, time_of_day};
 
 use crate::reachability::DNS_UNREACHABLE;
 use crate::report::{BlockingReport, DNS_PORT, MemberFacts, MemberReport, ZoneReport};
@@ -36,9 +36,11 @@ impl MemberReporter {
             .filter(|active| active.problem.kind == DNS_UNREACHABLE);
         problems.extend(unreachable.map(|active| DetailedProblem::new(active, self.view.redact)));
         problems.sort_by_key(|problem| problem.item.rank());
+        let time = time_of_day();
         MemberReport {
             number,
-            clock: unix_time().as_secs(),
+            clock: time.clock.as_secs(),
+            is_clock_trusted: time.remembered.is_none(),
             facts: self.own_facts(),
             ..MemberReport::of_problems(problems)
         }

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_problems::{Problem, ProblemKind};
+use portolan_runtime::clock::tick;
 use tokio::net::UdpSocket;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::report::{DNS_PORT, MemberFacts};
 use crate::reporter::MemberReporter;
@@ -31,7 +32,7 @@ const PROBE: [u8; 12] = [0, 0, 0x10, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 pub(crate) async fn run(reporter: Arc<MemberReporter>) {
     let (reports, mut failures) = (&reporter.reports, BTreeMap::<IpAddr, u32>::new());
     for turn in (0..usize::MAX).cycle() {
-        sleep(INTERVAL).await;
+        tick(INTERVAL).await;
         let members = reports.members();
         let reporting = members.iter().filter(|member| member.is_reporting());
         let servers = Vec::from_iter(

@@ -28,6 +28,8 @@ pub(crate) struct MemberReport {
     pub(crate) number: u64,
     /// The member's clock, in seconds since 1970.
     pub(crate) clock: u64,
+    /// Whether the member has no doubt about that clock.
+    pub(crate) is_clock_trusted: bool,
     /// The worst problems.
     pub(crate) problems: Vec<DetailedProblem>,
     /// The number of its other problems.
@@ -64,6 +66,8 @@ pub(crate) struct MemberFacts {
 pub struct BlockingReport {
     /// Whether any list, rule or group is set up.
     pub is_in_use: bool,
+    /// Whether a doubt about the clock keeps a restriction in effect.
+    pub is_restricted_by_doubt: bool,
     /// The lists that are switched on.
     pub lists: Vec<ListReport>,
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
-use portolan_runtime::clock::now;
+use portolan_runtime::clock::{self, now};
 use portolan_state::{MemberFailureReason, MemberIdentity};
 
 use crate::report::MemberReport;
@@ -48,6 +48,9 @@ impl Default for MemberReports {
 impl MemberReports {
     /// Stores the report of a member, unless a later one has overtaken it.
     pub(crate) fn store(&self, from: &MemberIdentity, report: MemberReport) {
+        if report.is_clock_trusted {
+            clock::confirm(Duration::from_secs(report.clock));
+        }
         let mut members = self.members.lock();
         let member = members
             .entry(from.id.clone())

@@ -1,14 +1,18 @@
 //! The clocks that tasks read. Decisions take the time as an argument instead.
 
+mod kernel;
 mod plausibility;
 
+use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 pub use self::plausibility::{
-    MAX_AHEAD, TimeOfDay, corrections, remember, time_of_day, trusted_time,
+    MAX_AHEAD, TimeOfDay, confirm, corrections, remember, suspended_seconds, time_of_day,
+    trusted_time,
 };
 
-/// Returns the monotonic time from tokio's clock, which tests can pause.
+/// Returns the monotonic time from tokio's clock, which tests can pause. It stands still while the
+/// host is [suspended](suspended_seconds).
 #[inline]
 pub fn now() -> Instant {
     tokio::time::Instant::now().into_std()
@@ -56,4 +60,18 @@ pub async fn sleep_until(deadline: Option<Instant>) {
         Some(deadline) => tokio::time::sleep_until(deadline.into()).await,
         None => std::future::pending().await,
     }
+}
+
+/// Returns the next multiple of `period` on a scale that the whole process shares. Periodic checks
+/// that use it wake an idle server together, instead of one after the other.
+pub fn next_tick(now: Instant, period: Duration) -> Instant {
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(self::now);
+    let passed = now.saturating_duration_since(*ORIGIN).as_nanos();
+    let passed = Duration::from_nanos_u128(passed % period.as_nanos().max(1));
+    now + period.saturating_sub(passed)
+}
+
+/// Sleeps until the [next tick](next_tick), which is at most `period` away. Cancel safe.
+pub async fn tick(period: Duration) {
+    sleep_until(Some(next_tick(now(), period))).await;
 }

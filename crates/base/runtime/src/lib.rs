@@ -1,8 +1,6 @@
 //! The parts that every long-running component needs: background tasks, clocks, the delay between
 //! retries, readiness, and state that outlives a reload.
 
-#![forbid(unsafe_code)]
-
 mod backoff;
 pub mod clock;
 mod pool;

@@ -93,6 +93,8 @@ pub(crate) struct SettingWriter {
 struct EntryDetails {
     lifetime_ms: Option<u64>,
     expires: Option<Instant>,
+    /// The end in milliseconds since 1970, if the entry was read from a file.
+    stored_end_ms: Option<u64>,
     is_estimate: bool,
     history_start: Option<u64>,
     first_version: Option<u64>,
@@ -136,6 +138,7 @@ impl SettingEntry {
         let details = EntryDetails {
             lifetime_ms: record.lifetime_ms,
             expires: remaining.map(|remaining| now + Duration::from_millis(remaining)),
+            stored_end_ms: None,
             is_estimate: record.is_estimate,
             history_start: record.history_start,
             first_version: record.first_version,
@@ -204,6 +207,18 @@ impl SettingEntry {
             details: Some(Box::new(details)),
             ..self.clone()
         }
+    }
+
+    /// Notes the time of day at which the entry ends according to its file.
+    pub(crate) fn set_stored_end(&mut self, end_ms: u64) {
+        self.details.get_or_insert_default().stored_end_ms = Some(end_ms);
+    }
+
+    /// Returns the time that is left at a time of day, if the entry was read from a file.
+    pub(crate) fn remaining_at(&self, time: Duration) -> Option<Duration> {
+        let details = self.details.as_ref()?;
+        let remaining = details.stored_end_ms?.saturating_sub(milliseconds(time));
+        Some(Duration::from_millis(remaining.min(details.lifetime_ms?)))
     }
 
     fn details(&self) -> EntryDetails {

@@ -45,7 +45,7 @@ impl Estimates {
             is_estimate: record.lifetime_ms.is_some(),
             ..record
         };
-        let entry = SettingEntry::new(record, false, now);
+        let mut entry = SettingEntry::new(record, false, now);
         let Some(end) = entry.expires() else {
             return entry;
         };
@@ -57,6 +57,9 @@ impl Estimates {
             read_at: now,
             stays_in_doubt: stays.is_some_and(|(stays, setting)| stays(&setting)),
         };
+        if lifetime.remaining_ms > 0 {
+            entry.set_stored_end(written_at_ms.saturating_add(lifetime.remaining_ms));
+        }
         self.0.insert(Arc::clone(&entry.key), lifetime);
         entry.ending_at(lifetime.end(time, now))
     }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use portolan_runtime::clock::{corrections, now};
+use portolan_runtime::clock::{corrections, now, tick};
 use tokio::sync::{Mutex, watch};
 
 use crate::backups;
@@ -211,7 +211,7 @@ impl SharedSettings {
         };
         let file = async {
             while opened.wait_for(|is_open| *is_open).await.is_ok() {
-                tokio::time::sleep(FILE_CHECK_INTERVAL).await;
+                tick(FILE_CHECK_INTERVAL).await;
                 drop(self.with_store(SettingsStore::check_file).await);
             }
         };
@@ -285,7 +285,10 @@ impl SharedSettings {
         let updated = tokio::task::spawn_blocking(move || {
             match store.as_mut() {
                 // A file that was restored may add entries, which the decision must see.
-                Some(store) => durability.check(store.connect())?,
+                Some(store) => {
+                    store.follow_suspend();
+                    durability.check(store.connect())?;
+                }
                 None if settings.is_on_standby() && !settings.0.directory.is_held() => {}
                 None => return Err(SettingsError::NotOpen.into()),
             }
@@ -378,7 +381,11 @@ impl SharedSettings {
         work: impl FnOnce(&mut SettingsStore) -> T + Send + 'static,
     ) -> Result<T, SettingsError> {
         let mut store = Arc::clone(&self.0.store).lock_owned().await;
-        let done = tokio::task::spawn_blocking(move || store.as_mut().map(work));
+        let done = tokio::task::spawn_blocking(move || {
+            let store = store.as_mut()?;
+            store.follow_suspend();
+            Some(work(store))
+        });
         done.await.ok().flatten().ok_or(SettingsError::NotOpen)
     }
 }

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -216,6 +216,32 @@ impl SettingsSnapshot {
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = &SettingEntry> {
         self.entries.values().map(|entry| &**entry)
+    }
+
+    /// Returns the settings as they would be if the time of day were certainly `time`.
+    #[must_use]
+    pub fn assuming_time(&self, time: Duration, now: Instant) -> Self {
+        self.with_ends(|entry| Some(now + entry.remaining_at(time)?))
+    }
+
+    /// Iterates over the keys of the settings that [assuming](Self::assuming_time) `time` would end
+    /// or bring back.
+    pub fn keys_in_doubt(&self, time: Duration, now: Instant) -> impl Iterator<Item = &str> {
+        self.entries().filter_map(move |entry| {
+            let would_end = entry.remaining_at(time)?.is_zero();
+            (entry.is_active(now) == would_end).then_some(&*entry.key)
+        })
+    }
+
+    /// Returns a copy with the new ends that `end_of` gives to some entries.
+    pub(crate) fn with_ends(&self, end_of: impl Fn(&SettingEntry) -> Option<Instant>) -> Self {
+        let mut copy = self.clone();
+        for entry in self.entries() {
+            if let Some(end) = end_of(entry) {
+                copy.replace(entry.ending_at(end));
+            }
+        }
+        copy
     }
 
     /// Returns a number that changes with any entry.

@@ -4,9 +4,10 @@ mod loading;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
-use portolan_runtime::clock::{now, time_of_day};
+use portolan_runtime::clock::{now, suspended_seconds, time_of_day};
 use tokio::sync::watch;
 
 pub(crate) use self::loading::recovery_notice;
@@ -37,6 +38,8 @@ pub(crate) struct SettingsStore {
     /// Whether the file may differ from the map, so that the next write must replace everything.
     needs_full_write: bool,
     estimates: Estimates,
+    /// The suspended time of the host that the ends of the settings account for.
+    suspended_seconds: u32,
     problems: ProblemReporter,
 }
 
@@ -73,6 +76,7 @@ impl SettingsStore {
             is_damaged: false,
             needs_full_write: has_earlier_entries,
             estimates: Estimates::default(),
+            suspended_seconds: suspended_seconds(),
             problems: ProblemReporter::new(),
         };
         // A failure has raised a problem, and queries must be answered regardless.
@@ -183,6 +187,19 @@ impl SettingsStore {
             );
         }
         changed.len()
+    }
+
+    /// Takes the time of a suspend off the temporary settings. This must precede any change, which
+    /// would otherwise lose that time too.
+    pub(crate) fn follow_suspend(&mut self) {
+        time_of_day();
+        let known = std::mem::replace(&mut self.suspended_seconds, suspended_seconds());
+        let suspend = Duration::from_secs((self.suspended_seconds - known).into());
+        if !suspend.is_zero() {
+            let earlier = |entry: &SettingEntry| entry.expires()?.checked_sub(suspend);
+            let next = self.shared.published.borrow().with_ends(earlier);
+            self.shared.published.send_replace(Arc::new(next));
+        }
     }
 
     /// Reconsiders the temporary settings, because the clock has been corrected.

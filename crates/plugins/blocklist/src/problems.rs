@@ -31,6 +31,19 @@ pub(crate) const LIST_NOT_STORED: ProblemKind = ProblemKind::warning("list_not_s
 
 pub(crate) const SERVICE_UNKNOWN: ProblemKind = ProblemKind::warning("service_unknown");
 
+pub(crate) const CLOCK_RESTRICTS: ProblemKind = ProblemKind::warning("clock_restricts");
+
+/// The sentence for a doubt about the clock that decides answers.
+pub(crate) const CLOCK_IN_DOUBT: &str =
+    "The clock of this host is in doubt, so restrictions that may have ended still apply.";
+
+pub(crate) fn clock_restricts() -> Problem {
+    Problem::new(CLOCK_RESTRICTS, "", CLOCK_IN_DOUBT)
+        .with_plugin(BlockedResponse::PLUGIN)
+        .with_detail("By the clock alone, an offline time, a timed rule or a pause would be different now.")
+        .with_remedy("Check that the host reaches a time server. Until then, portolan group online GROUP lets a group online.")
+}
+
 /// Describes the services that rules name and the catalog does not have, if there are any.
 pub(crate) fn unknown_services(ids: &[String]) -> Option<Problem> {
     let title = "Rules name services that the catalog does not have.";
@@ -130,7 +143,7 @@ pub(crate) fn blocks_suffix(location: &ListLocation, list: &ParsedList) -> Optio
         ListLocation::Url(_) => (
             "is skipped, because it is almost certainly a mistake",
             format!(
-                "Tell the publisher. If you do want that, run portolan block deny {suffix}, or allow for an exception."
+                "Tell the publisher. If you do want that, add your own rule for {suffix} with portolan block deny or portolan block allow."
             ),
         ),
         ListLocation::File(_) => (

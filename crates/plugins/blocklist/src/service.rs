@@ -5,6 +5,7 @@ pub(crate) mod members;
 mod plan;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -155,6 +156,11 @@ impl BlocklistService {
     /// Returns the settings that queries use.
     pub(crate) fn index(&self) -> Arc<HouseholdIndex> {
         self.0.store.current.load_full()
+    }
+
+    /// Returns whether a doubt about the clock keeps a restriction in effect.
+    pub(crate) fn is_restricted_by_doubt(&self) -> bool {
+        self.0.store.is_restricted_by_doubt.load(Ordering::Relaxed)
     }
 
     /// Returns the state of each list: those of the configuration, then those of the settings.

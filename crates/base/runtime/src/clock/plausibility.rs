@@ -2,15 +2,17 @@
 //!
 //! A board without a battery starts with an old date, and a broken clock or time server can give
 //! any. The monotonic clock carries the trusted time forward, so that time is a lower bound: it
-//! lacks only the periods in which the server was stopped.
+//! lacks only the periods in which the server was stopped. A doubt ends as soon as the kernel or
+//! another member vouches for the clock.
 
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::{now, unix_time};
+use super::{kernel, now, unix_time};
 
 /// The time since 1970, by the clock and, if that is in doubt, by the server's own account.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,6 +37,7 @@ struct ClockJudge {
 #[derive(Clone, Copy, Debug)]
 struct Reading {
     unix: Duration,
+    /// The monotonic time, plus the time for which the host has been suspended.
     instant: Instant,
 }
 
@@ -52,6 +55,8 @@ const MIN_JUMP: Duration = Duration::from_secs(2);
 
 static JUDGE: Mutex<Option<ClockJudge>> = Mutex::new(None);
 
+static SUSPENDED_SECONDS: AtomicU32 = AtomicU32::new(0);
+
 static CORRECTIONS: LazyLock<watch::Sender<()>> = LazyLock::new(watch::Sender::default);
 
 /// Starts to judge the clock. `stored` is the [trusted time](trusted_time) of an earlier run, and
@@ -62,12 +67,28 @@ pub fn remember(stored: Option<Duration>, floor: Duration) {
 
 /// Returns the time of day with any doubt about it. This takes a lock, so queries must not call it.
 pub fn time_of_day() -> TimeOfDay {
+    judge_clock(kernel::is_synchronized)
+}
+
+/// Ends any doubt if the clock agrees with `other`, the time of a member that has no doubt.
+pub fn confirm(other: Duration) {
+    judge_clock(|| unix_time().abs_diff(other) < MAX_BEHIND || kernel::is_synchronized());
+}
+
+/// Returns the time for which the host had been suspended at the last call of [`time_of_day`].
+#[inline]
+pub fn suspended_seconds() -> u32 {
+    SUSPENDED_SECONDS.load(Ordering::Relaxed)
+}
+
+fn judge_clock(is_confirmed: impl FnOnce() -> bool) -> TimeOfDay {
     let mut judge = JUDGE.lock();
     let Some(judge) = judge.as_mut() else {
         return TimeOfDay::from(unix_time());
     };
-    let (time, is_corrected) = judge.observe(Reading::now());
-    if is_corrected {
+    let suspended = suspended_seconds();
+    let (time, is_corrected) = judge.observe(Reading::now(), is_confirmed);
+    if is_corrected || suspended != suspended_seconds() {
         CORRECTIONS.send_replace(());
     }
     time
@@ -75,11 +96,14 @@ pub fn time_of_day() -> TimeOfDay {
 
 /// Returns the time that has certainly passed, which the next run should [remember].
 pub fn trusted_time() -> Option<Duration> {
-    JUDGE.lock().as_ref().map(|judge| judge.trusted.at(now()))
+    JUDGE
+        .lock()
+        .as_ref()
+        .map(|judge| judge.trusted.at(judge.last.instant))
 }
 
-/// Returns a receiver that is marked when [`time_of_day`] finds that the clock has jumped, or that
-/// a doubt has begun or ended.
+/// Returns a receiver that is marked when [`time_of_day`] finds that the clock has jumped, that the
+/// host was suspended, or that a doubt has begun or ended.
 pub fn corrections() -> watch::Receiver<()> {
     CORRECTIONS.subscribe()
 }
@@ -123,7 +147,11 @@ impl ClockJudge {
     }
 
     /// Returns the time of day, and whether decisions that relied on the last one must be made again.
-    fn observe(&mut self, reading: Reading) -> (TimeOfDay, bool) {
+    fn observe(
+        &mut self,
+        reading: Reading,
+        is_confirmed: impl FnOnce() -> bool,
+    ) -> (TimeOfDay, bool) {
         let Reading {
             unix: clock,
             instant,
@@ -136,7 +164,10 @@ impl ClockJudge {
             self.trusted = reading;
         }
         let trusted = self.trusted.at(instant);
-        let is_in_doubt = clock + MAX_BEHIND < trusted || clock > trusted + MAX_AHEAD;
+        let mut is_in_doubt = clock + MAX_BEHIND < trusted || clock > trusted + MAX_AHEAD;
+        if is_in_doubt && clock >= self.floor && is_confirmed() {
+            (self.trusted, is_in_doubt) = (reading, false);
+        }
         let was_in_doubt = std::mem::replace(&mut self.is_in_doubt, is_in_doubt);
         let remembered = is_in_doubt.then_some(trusted);
         (
@@ -148,9 +179,11 @@ impl ClockJudge {
 
 impl Reading {
     fn now() -> Self {
+        let suspended = kernel::suspended_time().and_then(|time| time.as_secs().try_into().ok());
+        SUSPENDED_SECONDS.fetch_max(suspended.unwrap_or(0), Ordering::Relaxed);
         Self {
             unix: unix_time(),
-            instant: now(),
+            instant: now() + Duration::from_secs(suspended_seconds().into()),
         }
     }
 
@@ -180,7 +213,7 @@ mod tests {
         let mut judge = ClockJudge::new(readings[0], stored.map(seconds), seconds(FLOOR));
         readings.map(|reading| {
             judge
-                .observe(reading)
+                .observe(reading, || false)
                 .0
                 .remembered
                 .map(|time| time.as_secs())
@@ -224,5 +257,25 @@ mod tests {
     fn the_correction_of_a_clock_that_was_hours_ahead_raises_no_doubt() {
         let readings = [(0, STORED + 2 * HOUR), (30, STORED + 90)];
         assert_eq!(doubts(Some(STORED), readings), [None, None]);
+    }
+
+    #[test]
+    fn evidence_ends_a_doubt_for_good_unless_the_date_is_before_the_floor() {
+        let seconds = Duration::from_secs;
+        for (clock, stays) in [(2 * STORED, false), (FLOOR, false), (FLOOR - 1, true)] {
+            let reading = Reading {
+                unix: seconds(clock),
+                instant: now(),
+            };
+            let mut judge = ClockJudge::new(reading, Some(seconds(STORED)), seconds(FLOOR));
+            let is_in_doubt = [false, true, false].map(|is_confirmed| {
+                judge
+                    .observe(reading, || is_confirmed)
+                    .0
+                    .remembered
+                    .is_some()
+            });
+            assert_eq!(is_in_doubt, [true, stays, stays]);
+        }
     }
 }

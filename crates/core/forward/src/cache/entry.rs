@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use portolan_proto::Message;
+use portolan_runtime::clock::suspended_seconds;
 
 use super::key::CacheKey;
 use super::memory::CacheMemoryGuard;
@@ -18,6 +19,8 @@ pub(crate) struct CacheEntry {
     kind: CachedResponseKind,
     /// The time at which the response was received.
     stored: Instant,
+    /// The time for which the host had been suspended by then.
+    suspended_seconds: u32,
     /// The time for which the response is fresh, counted from `stored`.
     lifetime: Duration,
     usage: Mutex<CacheEntryUsage>,
@@ -55,6 +58,7 @@ impl CacheEntry {
             message,
             kind,
             stored,
+            suspended_seconds: suspended_seconds(),
             lifetime,
             usage: Mutex::default(),
             memory: None,
@@ -180,7 +184,8 @@ impl CacheEntry {
     }
 
     fn since_stored(&self, now: Instant) -> Duration {
-        now.saturating_duration_since(self.stored)
+        let suspended = suspended_seconds().saturating_sub(self.suspended_seconds);
+        now.saturating_duration_since(self.stored) + Duration::from_secs(suspended.into())
     }
 }
 

@@ -28,6 +28,7 @@ use super::actions::{ActionRoute, BlockAction};
 use super::report::{ChangeFailure, ChangeReport, Warning};
 use crate::BlocklistService;
 use crate::index::HouseholdIndex;
+use crate::problems::CLOCK_IN_DOUBT;
 
 /// One request for a change.
 struct ChangeRequest {
@@ -84,11 +85,11 @@ impl BlockingConsole {
                     .confirm_on_members(version, &changed);
                 let elsewhere = timeout(request.member_timeout, elsewhere).await;
                 for sentence in elsewhere.unwrap_or_default() {
-                    match &mut report.warning {
-                        Some(warning) => warning.cause = format!("{} {sentence}", warning.cause),
-                        None => report.warning = Some(Warning::new(sentence)),
-                    }
+                    report.warn(Warning::new(sentence));
                 }
+            }
+            if request.service.is_restricted_by_doubt() {
+                report.warn(Warning::new(CLOCK_IN_DOUBT.to_owned()));
             }
             // Freeing the previous index would hold up all other requests.
             tokio::task::spawn_blocking(move || drop(request));

@@ -20,6 +20,7 @@ use portolan_server::BlockedResponse;
 use crate::BlocklistService;
 use crate::console::text::block_command;
 use crate::explanation::{BlockExplainQuery, BlockExplanation, MatchedRule};
+use crate::problems::CLOCK_IN_DOUBT;
 
 /// The verdict of the `blocklist` directives on a query, described for the user.
 pub(super) struct BlockingFinding {
@@ -104,6 +105,9 @@ pub(super) async fn explain(
             };
             set_step(explanation, "passes", text);
         }
+    }
+    if is_blocked && service.is_restricted_by_doubt() {
+        explanation.text = format!("{} {CLOCK_IN_DOUBT}", explanation.text);
     }
 }
 

@@ -44,6 +44,11 @@ pub(super) enum Reader {
 }
 
 impl ChangeReport {
+    /// Adds a warning after those that the report has.
+    pub(super) fn warn(&mut self, warning: Warning) {
+        self.warning = Warning::join(self.warning.take(), Some(warning));
+    }
+
     pub(super) fn changed(text: String, warning: Option<Warning>) -> Self {
         Self {
             changed: true,

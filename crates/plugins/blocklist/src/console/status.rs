@@ -82,6 +82,7 @@ impl BlocklistService {
                 || !index.household.rules().is_empty()
                 || !index.household.exceptions().is_empty()
                 || has_groups,
+            is_restricted_by_doubt: self.is_restricted_by_doubt(),
             lists: lists.into_iter().map(report).collect(),
         }
     }

@@ -7,21 +7,21 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use portolan_admin::accounts::password::PRIVATE_PREFIX;
 use portolan_clients::{ClientDirectory, ClientName, ClientNameRule, ClientPattern};
 use portolan_console::this_moment;
 use portolan_household::group::default_name;
 use portolan_household::rule::RuleAction;
-use portolan_household::{Household, ListLocation};
+use portolan_household::{Household, ListLocation, Moment};
 use portolan_problems::ProblemReporter;
-use portolan_runtime::clock::now;
+use portolan_runtime::clock::{corrections, now, sleep_until, tick};
 use portolan_state::SharedSettings;
 use tokio::runtime::Handle;
-use tokio::time::timeout_at;
 
 use super::HouseholdIndex;
 use crate::list::{DownloadSettings, ListPool, SharedList};
 use crate::load::ListFormat;
-use crate::problems::{SERVICE_UNKNOWN, unknown_services};
+use crate::problems::{CLOCK_RESTRICTS, SERVICE_UNKNOWN, clock_restricts, unknown_services};
 
 /// The shared settings, and the [`HouseholdIndex`] that queries read.
 #[derive(Debug)]
@@ -37,6 +37,8 @@ pub(crate) struct IndexStore {
     active: Mutex<Option<IndexInputs>>,
     /// Whether someone has asked for the catalog of services, so that it runs even without a rule.
     is_catalog_wanted: AtomicBool,
+    /// Whether a doubt about the clock keeps a restriction in effect.
+    pub(crate) is_restricted_by_doubt: AtomicBool,
 }
 
 /// The parts of a configuration that the index needs.
@@ -53,9 +55,8 @@ pub(crate) struct IndexInputs {
 /// The name under which the members compare their catalogs of services.
 pub(crate) const CATALOG_NAME: &str = "services.json";
 
-/// The interval at which the time of day is compared with the monotonic clock, and the rules with
-/// the catalog of services.
-const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// The interval at which the problems are checked, which also depend on the time and on the catalog.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The difference between the two clocks at which the schedules are computed again.
 const MAX_CLOCK_DRIFT: Duration = Duration::from_secs(1);
@@ -73,6 +74,7 @@ impl IndexStore {
             runtime: Handle::current(),
             active: Mutex::default(),
             is_catalog_wanted: AtomicBool::new(false),
+            is_restricted_by_doubt: AtomicBool::new(false),
         }
     }
 
@@ -104,6 +106,7 @@ impl IndexStore {
     pub(crate) fn deactivate(&self) {
         let mut active = self.active.lock();
         *active = None;
+        self.is_restricted_by_doubt.store(false, Ordering::Relaxed);
         self.publish(Arc::default());
     }
 
@@ -124,23 +127,53 @@ impl IndexStore {
     /// Follows the changes of other members and of the clock, and the ends of settings. Never returns.
     pub(crate) async fn follow(self: Arc<Self>) {
         let (mut changes, problems) = (self.settings.subscribe(), ProblemReporter::new());
+        let (mut corrections, mut is_outdated) = (corrections(), true);
         loop {
-            self.refresh().await;
-            let deadline = {
+            if is_outdated {
+                self.refresh().await;
+            }
+            let is_restricted = self.is_restricted_by_doubt.load(Ordering::Relaxed);
+            problems.replace(CLOCK_RESTRICTS, is_restricted.then(clock_restricts));
+            let (deadline, needs_checks) = {
                 let index = self.current.load();
                 problems.replace(SERVICE_UNKNOWN, unknown_services(&index.unknown_services()));
-                let check = (index.is_timed || index.catalog.is_some())
-                    .then(|| now() + CLOCK_CHECK_INTERVAL);
-                [check, index.household.next_end(), index.rules_change]
-                    .into_iter()
-                    .flatten()
-                    .min()
+                let ends = [index.household.next_end(), index.rules_change];
+                let is_old = index.is_timed && index.built.instant + MAX_AGE <= now();
+                let is_in_doubt = index.built.time.remembered.is_some();
+                (ends.into_iter().flatten().min(), is_old || is_in_doubt)
             };
-            match deadline {
-                Some(deadline) => drop(timeout_at(deadline.into(), changes.changed()).await),
-                None => drop(changes.changed().await),
-            }
+            is_outdated = tokio::select! {
+                Ok(()) = changes.changed() => true,
+                Ok(()) = corrections.changed() => true,
+                () = sleep_until(deadline) => true,
+                () = tick(CHECK_INTERVAL) => needs_checks,
+            };
         }
+    }
+
+    /// Returns whether other restrictions would be in effect if the clock were believed. Blocks.
+    fn depends_on_doubt(&self, household: &Household) -> bool {
+        let doubted = this_moment();
+        if doubted.time.remembered.is_none() {
+            return false;
+        }
+        let (clock, instant) = (doubted.time.clock, doubted.instant);
+        let believed = Moment {
+            instant,
+            time: clock.into(),
+        };
+        let restrictions = |moment| {
+            let periods = household
+                .groups()
+                .map(|group| household.offline_periods(group, moment));
+            let offline = Vec::from_iter(periods.map(|periods| periods.state(instant).is_offline));
+            (offline, household.rules_in_effect(moment).rules)
+        };
+        let settings = self.settings.snapshot();
+        settings
+            .keys_in_doubt(clock, instant)
+            .any(|key| !key.starts_with(PRIVATE_PREFIX))
+            || restrictions(doubted) != restrictions(believed)
     }
 
     /// Replaces the index if it is out of date, and returns whether the settings are in use. Blocks.
@@ -151,6 +184,8 @@ impl IndexStore {
         };
         let (previous, directory) = (self.current.load_full(), inputs.download.store.as_ref());
         let index = self.build(inputs);
+        self.is_restricted_by_doubt
+            .store(self.depends_on_doubt(&index.household), Ordering::Relaxed);
         if Arc::ptr_eq(&index, &previous) {
             return true;
         }
