@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::program::faketime_library;
+use portolan_testkit::program::{KERNEL_CLOCK_LIBRARY, faketime_library};
 use tempfile::TempDir;
 
 pub(crate) const DAY: i64 = 86_400;
@@ -19,9 +19,13 @@ impl ShiftedClock {
     }
 
     /// Returns the environment of a program that goes by this clock.
-    pub(crate) fn variables(&self) -> anyhow::Result<[(&'static str, String); 6]> {
+    pub(crate) fn variables(&self) -> anyhow::Result<[(&'static str, String); 7]> {
         Ok([
-            ("LD_PRELOAD", faketime_library()?.display().to_string()),
+            (
+                "LD_PRELOAD",
+                format!("{KERNEL_CLOCK_LIBRARY}:{}", faketime_library()?.display()),
+            ),
+            ("KERNEL_CLOCK", self.0.path().display().to_string()),
             ("FAKETIME_TIMESTAMP_FILE", self.file().display().to_string()),
             ("FAKETIME_NO_CACHE", "1".to_owned()),
             ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
@@ -40,10 +44,25 @@ impl ShiftedClock {
 
     /// Sets the clock to this many seconds ahead of the right time.
     pub(crate) fn shift(&self, seconds: i64) -> anyhow::Result<()> {
+        self.write("offset", seconds)
+    }
+
+    /// Makes the kernel call the clock synchronized.
+    pub(crate) fn synchronize(&self) -> anyhow::Result<()> {
+        self.write("synchronized", 1)
+    }
+
+    /// Lets a clock that has not been shifted show that the host was suspended for this many seconds.
+    pub(crate) fn suspend(&self, seconds: i64) -> anyhow::Result<()> {
+        self.shift(seconds)?;
+        self.write("suspended", seconds)
+    }
+
+    fn write(&self, name: &str, value: i64) -> anyhow::Result<()> {
         // A server must never read half of the file.
         let new = self.file().with_extension("new");
-        fs::write(&new, format!("{seconds:+}\n"))?;
-        Ok(fs::rename(&new, self.file())?)
+        fs::write(&new, format!("{value:+}\n"))?;
+        Ok(fs::rename(&new, self.0.path().join(name))?)
     }
 
     fn file(&self) -> PathBuf {

@@ -29,6 +29,7 @@ const WRITE_TIME: Duration = Duration::from_secs(3);
 
 impl Store for ContainerNames {
     const FILES: &str = "/containers";
+    const EXPIRES: bool = true;
 
     fn fill() -> anyhow::Result<(Self, Host)> {
         let mut store = Self(EngineFixture::start()?, 0);
@@ -190,7 +191,7 @@ fn stored_text(host: &Host) -> anyhow::Result<String> {
 }
 
 /// Returns the codes of the current problems.
-fn problems(server: &TestServer) -> anyhow::Result<Vec<String>> {
+pub(super) fn problems(server: &TestServer) -> anyhow::Result<Vec<String>> {
     let status = api_get(server, "status")?;
     let problems = status["problems"].as_array().context("no problems")?.iter();
     Ok(problems

@@ -1,10 +1,13 @@
-//! The faults that every store goes through.
+//! The faults that every store goes through, and the ordinary events that must not look like one.
 
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::wait::pause;
 
 use super::clock::DAY;
+use super::containers::problems;
 use super::host::Host;
 use super::stores::Store;
 use crate::problems::{await_cleared, await_raised};
@@ -111,4 +114,49 @@ fn outlives_clock<S: Store>(shift: i64, problem: &str) -> anyhow::Result<()> {
     S::ensure_served(&host)?;
     host.restart()?;
     host.until(S::ensure_served)
+}
+
+pub(super) fn three_weeks_switched_off_are_no_fault<S: Store>() -> anyhow::Result<()> {
+    let (mut store, mut host) = stopped::<S>()?;
+    host.clock.shift(21 * DAY)?;
+    host.clock.synchronize()?;
+    host.start_again()?;
+    if S::EXPIRES {
+        store.write(&host)?;
+    }
+    ensure_healthy::<S>(&host)
+}
+
+pub(super) fn a_suspend_overnight_is_no_fault<S: Store>() -> anyhow::Result<()> {
+    let (_store, host) = S::fill()?;
+    host.until(S::ensure_served)?;
+    host.clock.suspend(DAY / 2)?;
+    ensure_healthy::<S>(&host)
+}
+
+/// The guards of lists have tests of this kind in `guards`.
+pub(super) fn a_restart_during_a_doubt_changes_nothing<S: Store>() -> anyhow::Result<()> {
+    let (_store, mut host) = stopped::<S>()?;
+    host.clock.shift(-DAY)?;
+    for _ in 0..2 {
+        host.start_again()?;
+        await_raised(&host.server, "clock_behind", "")?;
+        host.server.end()?;
+    }
+    host.clock.shift(0)?;
+    host.start_again()?;
+    ensure_healthy::<S>(&host)
+}
+
+/// Checks that the data is served, and that nothing is reported but the peers that are away.
+fn ensure_healthy<S: Store>(host: &Host) -> anyhow::Result<()> {
+    // The server looks at the clock once a second.
+    pause(Duration::from_secs(2));
+    host.until(S::ensure_served)?;
+    let mut codes = problems(&host.server)?;
+    // Queries for an expired secondary zone fail until its primary is back.
+    let of_peers = ["list_stale", "docker_unreachable", "zone_stale", "failures"];
+    codes.retain(|code| !of_peers.contains(&code.as_str()));
+    ensure!(codes.is_empty(), "{codes:?}");
+    Ok(())
 }

@@ -27,6 +27,9 @@ macro_rules! stores {
                 it_recovers_from_deletion
                 it_outlives_a_clock_that_is_behind
                 it_outlives_a_clock_that_is_ahead
+                three_weeks_switched_off_are_no_fault
+                a_suspend_overnight_is_no_fault
+                a_restart_during_a_doubt_changes_nothing
             );
         })*
     };
@@ -56,6 +59,9 @@ pub(super) trait Store: Sized {
 
     /// A text that a backup has of its data, if it has any.
     const IN_BACKUP: Option<&str> = None;
+
+    /// Whether its data is meant to expire within three weeks.
+    const EXPIRES: bool = false;
 
     /// Starts a server and gives it data. Any peer that could supply the data again is then away.
     fn fill() -> anyhow::Result<(Self, Host)>;
@@ -208,6 +214,7 @@ struct QueryLog;
 
 impl Store for QueryLog {
     const FILES: &str = ".segment";
+    const EXPIRES: bool = true;
 
     fn fill() -> anyhow::Result<(Self, Host)> {
         let host = Host::start("querylog")?;
@@ -340,6 +347,7 @@ fn start_primary(ports: ServerPorts, later: u8) -> anyhow::Result<TestServer> {
 
 impl Store for SecondaryZones {
     const FILES: &str = ".zone";
+    const EXPIRES: bool = true;
 
     fn fill() -> anyhow::Result<(Self, Host)> {
         let mut primary = start_primary(ServerPorts::choose(), 1)?;

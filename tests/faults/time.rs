@@ -1,6 +1,7 @@
 //! Tests of what a wrong clock does to pauses, offline times, guards and the way to a time server.
 
 use anyhow::ensure;
+use hickory_proto::rr::RecordType;
 use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
 use tokio::runtime::Runtime;
 
@@ -115,6 +116,77 @@ fn a_schedule_keeps_a_group_offline_while_a_wrong_clock_shows_another_time() -> 
         );
     }
     Ok(())
+}
+
+#[test]
+#[ignore = "needs mounts, faketime"]
+fn a_doubt_that_decides_answers_is_named_until_the_kernel_ends_it() -> anyhow::Result<()> {
+    let hour = std::time::UNIX_EPOCH.elapsed()?.as_secs() / 3_600;
+    let [start, end] = [hour - 1, hour + 2].map(|hour| hour % 24);
+    for restriction in [
+        &format!("group set default --offline {start:02}:00-{end:02}:00 --time-zone UTC"),
+        "group offline default 4h",
+    ] {
+        let mut host = Host::start("blocklist")?;
+        host.output(restriction)?;
+        reboot(&mut host, 21 * DAY + DAY / 2)?;
+        await_raised(&host.server, "clock_restricts", "")?;
+        for line in [
+            "status",
+            &format!("explain {WWW}"),
+            &format!("block deny {ADS}"),
+        ] {
+            let ended = host.run(line, "")?;
+            ensure!(format!("{ended:?}").contains("doubt"), "{ended:?}");
+        }
+        host.clock.synchronize()?;
+        host.await_answers(ADS, WWW)?;
+        await_cleared(&host.server, "clock_restricts")?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs mounts, faketime"]
+fn a_backup_during_a_doubt_has_the_temporary_allow_rules() -> anyhow::Result<()> {
+    let mut host = Host::start("blocklist")?;
+    host.output("block deny example.net")?;
+    host.output(&format!("block allow {WWW} --for 4h"))?;
+    reboot(&mut host, -DAY)?;
+    host.await_answers(WWW, "")?;
+    let other = Host::start("blocklist")?;
+    other.restore(&host.output("backup -")?)?;
+    other.await_answers(ADS, WWW)
+}
+
+#[test]
+#[ignore = "needs mounts, faketime"]
+fn a_suspend_counts_for_pauses_timed_rules_and_offline_times() -> anyhow::Result<()> {
+    let host = Host::start("blocklist")?;
+    host.output(&format!("block deny {ADS} --for 12h"))?;
+    host.output(&format!("block deny {WWW} --for 2h"))?;
+    host.output("block pause 1h")?;
+    host.output("group offline default 4h")?;
+    host.clock.suspend(10 * 3_600)?;
+    // This rule may arrive before the server has noticed the suspend.
+    host.output("block deny later.example.net --for 1h")?;
+    host.await_answers(&format!("{ADS} later.example.net"), WWW)
+}
+
+#[test]
+#[ignore = "needs mounts, faketime"]
+fn a_suspend_counts_for_the_cache() -> anyhow::Result<()> {
+    let host = Host::start("cache {;success 1024 3600 3600;}")?;
+    host.address(WWW)?;
+    host.clock.suspend(1_800)?;
+    host.until(|host| {
+        let answers = host.server.udp().query(WWW, RecordType::A)?.answers;
+        ensure!(
+            answers.first().is_some_and(|record| record.ttl < 1_900),
+            "{answers:?}"
+        );
+        Ok(())
+    })
 }
 
 #[test]

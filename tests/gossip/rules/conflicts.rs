@@ -146,3 +146,26 @@ fn a_change_under_a_clock_that_is_far_ahead_does_not_beat_later_ones() -> anyhow
     site.await_rules(0, &[SHOP], &[], TEST_TIMEOUT)?;
     site.await_rules(1, &[SHOP], &[], TEST_TIMEOUT)
 }
+
+#[test]
+#[ignore = "needs faketime"]
+fn a_member_without_a_doubt_confirms_the_clock_of_another() -> anyhow::Result<()> {
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    let clocks = [ShiftedClock::new()?, ShiftedClock::new()?];
+    for (index, clock) in clocks.iter().enumerate() {
+        for (name, value) in clock.variables()? {
+            site.node(index).settings.set(name, &value);
+        }
+    }
+    site.cluster.start()?;
+    for (index, clock) in clocks.iter().enumerate() {
+        clock.shift(21 * DAY)?;
+        site.await_problem(index, "clock_ahead")?;
+    }
+    clocks[1].synchronize()?;
+    eventually(|| {
+        let status = site.command(0, "status --json")?;
+        ensure!(!status.contains("clock_ahead"), "{status}");
+        Ok(())
+    })
+}

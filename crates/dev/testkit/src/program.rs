@@ -63,6 +63,9 @@ pub fn python_modules(module: &str) -> anyhow::Result<PathBuf> {
     Ok(directory)
 }
 
+/// The path of the compiled `kernel_clock.c`, which precedes libfaketime in `LD_PRELOAD`.
+pub const KERNEL_CLOCK_LIBRARY: &str = concat!(env!("OUT_DIR"), "/kernel_clock.so");
+
 /// Returns the path of libfaketime's variant for programs with threads, for `LD_PRELOAD`.
 ///
 /// # Errors
