@@ -9,14 +9,14 @@ use std::fs;
 use std::io::ErrorKind;
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use portolan_config::{Located, ServerBlock, SourcePosition, ValidatedConfig};
 use portolan_forward::HostInterfaceAddress;
 use portolan_problems::{Problem, ProblemReporter};
+use portolan_runtime::clock::{next_tick, now, sleep_until};
 use portolan_server::bind::{BindDirective, BindTarget};
 use portolan_server::{Server, bind};
-use tokio::time::{Instant, sleep_until};
 
 /// The interval at which the host's addresses are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Watches the host's addresses for the `bind` directives of the active configuration, and reports
 /// missing ones.
 pub(crate) struct BindAddressWatcher {
-    /// The active configuration; `None` if it has no `bind`.
+    /// The active configuration; `None` if no `bind` names a particular address or interface.
     config: Option<Arc<ValidatedConfig>>,
     due: Instant,
     reporter: ProblemReporter,
@@ -38,7 +38,7 @@ impl BindAddressWatcher {
     pub(crate) fn new() -> Self {
         Self {
             config: None,
-            due: Instant::now(),
+            due: now(),
             reporter: ProblemReporter::new(),
         }
     }
@@ -46,9 +46,12 @@ impl BindAddressWatcher {
     /// Starts watching the host's addresses for the `bind` directives of `config`, which has just
     /// been applied.
     pub(crate) fn follow(&mut self, config: &ValidatedConfig) {
-        let has_bind = config.blocks.iter().any(|block| !block.bind.is_empty());
-        self.config = has_bind.then(|| Arc::new(config.clone()));
-        self.due = Instant::now() + CHECK_INTERVAL;
+        let binds = config.blocks.iter().flat_map(|block| &block.bind);
+        let can_change = binds.flat_map(|bind| &bind.addresses).any(|target| {
+            !matches!(target, BindTarget::Address { address, scope: None } if address.is_unspecified())
+        });
+        self.config = can_change.then(|| Arc::new(config.clone()));
+        self.due = next_tick(now(), CHECK_INTERVAL);
         self.reporter.clear(problems::BIND_FAILED, "");
         if let Ok(interfaces) = bind::interfaces() {
             self.report(config, &interfaces);
@@ -63,8 +66,8 @@ impl BindAddressWatcher {
             return std::future::pending().await;
         };
         loop {
-            sleep_until(self.due).await;
-            self.due = Instant::now() + CHECK_INTERVAL;
+            sleep_until(Some(self.due)).await;
+            self.due = next_tick(now(), CHECK_INTERVAL);
             let Ok(interfaces) = bind::interfaces() else {
                 continue;
             };
@@ -79,7 +82,7 @@ impl BindAddressWatcher {
     /// Reports that reapplying the configuration to listen on an interface's new address has
     /// failed.
     pub(crate) fn failed(&mut self, error: &anyhow::Error) {
-        self.due = Instant::now() + RETRY_DELAY;
+        self.due = now() + RETRY_DELAY;
         self.reporter.raise(problems::bind_failed(error));
     }
 

@@ -13,11 +13,10 @@ use portolan_config::ValidatedConfig;
 use portolan_docker::{HostIps, LostAddressTracker};
 use portolan_forward::{HostInterfaceAddress, NeighborNetworks};
 use portolan_runtime::Tasks;
-use portolan_runtime::clock::now;
+use portolan_runtime::clock::{now, tick};
 use portolan_server::bind::BindTarget;
 use portolan_server::{HostNetworks, bind};
 use tokio::sync::watch;
-use tokio::time::MissedTickBehavior;
 
 /// A handle to the current addresses and networks of this host. Clones share their state.
 #[derive(Clone, Debug)]
@@ -61,10 +60,8 @@ impl NetworkMonitor {
             bound,
         };
         tasks.spawn(async move {
-            let mut ticks = tokio::time::interval(POLL_INTERVAL);
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
-                ticks.tick().await;
+                tick(POLL_INTERVAL).await;
                 if host_ips.refresh(now()) {
                     sender.send_replace(host_ips.addresses());
                 }

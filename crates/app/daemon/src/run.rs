@@ -20,6 +20,7 @@ use anyhow::Context as _;
 use portolan_admin::{AdminServer, AdminServices};
 use portolan_config::{LoadedConfig, ValidatedConfig};
 use portolan_problems::ProblemReporter;
+use portolan_runtime::clock::tick;
 use portolan_runtime::readiness::Readiness;
 use portolan_state::StateDirectory;
 use portolan_telemetry::errors::GoDuration;
@@ -432,7 +433,7 @@ impl Supervisor {
         retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // The reload timer keeps running while admin ports are retried.
         let mut due = pin!(self.reload_timer());
-        let mut inspection = pin!(tokio::time::sleep(inspect::MIN_INTERVAL));
+        let mut inspection = pin!(tick(inspect::MIN_INTERVAL));
         let code = loop {
             let request = match waiting.take() {
                 Some(request) => Some(request),
@@ -459,7 +460,7 @@ impl Supervisor {
                     () = &mut inspection => {
                         let mut interval = inspect::MIN_INTERVAL;
                         waiting = signals.until_stop(async { interval = self.inspect().await }).await;
-                        inspection.set(tokio::time::sleep(interval));
+                        inspection.set(tick(interval));
                         continue;
                     }
                     () = self.services.sources.builder.ended() => {

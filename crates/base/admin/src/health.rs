@@ -60,13 +60,14 @@ impl HealthSelfCheck {
     }
 
     /// Probes the `/health` endpoints at regular intervals until `stop` is cancelled.
-    pub(crate) async fn run(self, stop: CancellationToken) {
+    pub(crate) async fn run(mut self, stop: CancellationToken) {
         let mut ticks = time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
                 _ = ticks.tick() => {}
+                Ok(()) = self.targets.changed() => {}
             }
             let targets = self.targets.borrow().clone();
             let is_served = |subject: &str| {
@@ -164,8 +165,8 @@ fn reachable(local: SocketAddr) -> SocketAddr {
     target
 }
 
-/// The time between two probes.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two probes. CoreDNS probes every second, which keeps an idle host awake.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 

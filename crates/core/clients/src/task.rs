@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
-use portolan_runtime::clock::now;
+use portolan_runtime::clock::{now, sleep_until};
 use portolan_server::ClientLookup;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, watch};
@@ -74,12 +74,13 @@ impl ClientDirectoryState {
             };
             let elapsed = now().saturating_duration_since(start);
             let pause = (elapsed * IDLE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
-            self.pause(pause).await;
             let finished = tokio::select! {
-                () = sleep(delay.saturating_sub(pause)) => None,
+                () = sleep_until(Some(start + delay)) => None,
                 () = self.wake.notified() => None,
                 Some(finished) = lookups.join_next() => Some(finished),
             };
+            self.pause((start + elapsed + pause).saturating_duration_since(now()))
+                .await;
             let others = std::iter::from_fn(|| lookups.try_join_next());
             for (address, result) in finished.into_iter().chain(others).flatten() {
                 self.tracker().table.finish_lookup(address, result, now());
@@ -89,10 +90,10 @@ impl ClientDirectoryState {
 
     /// Pauses between two updates, but not for so long that a held query would miss its lookup.
     async fn pause(&self, mut rest: Duration) {
-        loop {
+        while !rest.is_zero() {
             sleep(rest.min(MAX_PAUSE_WHILE_HELD)).await;
             rest = rest.saturating_sub(MAX_PAUSE_WHILE_HELD);
-            if rest.is_zero() || !self.held.is_idle() {
+            if !self.held.is_idle() {
                 return;
             }
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_problems::ProblemReporter;
+use portolan_runtime::clock::next_tick;
 use portolan_server::{bind, host_name};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -220,7 +221,7 @@ fn is_router_alone(table: &ClientTable, activity: &ClientActivity) -> bool {
 fn take_if_due(deadline: &mut Option<Instant>, interval: Duration, now: Instant) -> bool {
     let is_due = deadline.is_none_or(|deadline| deadline <= now);
     if is_due {
-        *deadline = Some(now + interval);
+        *deadline = Some(next_tick(now, interval));
     }
     is_due
 }

@@ -133,6 +133,11 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         self.pending.is_empty()
     }
 
+    /// Returns whether it holds anything that [`Self::sweep_idle`] has yet to release.
+    pub fn needs_sweep(&self) -> bool {
+        !self.upstreams.is_empty()
+    }
+
     /// Returns the number of queries that are waiting for a response.
     pub fn waiting(&self) -> usize {
         self.pending.len()

@@ -8,6 +8,7 @@ use std::time::Duration;
 use std::{fmt, thread};
 
 use arc_swap::ArcSwap;
+use nix::sys::eventfd::{EfdFlags, EventFd};
 use parking_lot::Mutex;
 use portolan_corefile::key::ServerBlockScheme;
 use portolan_problems::{ProblemReporter, RepeatedFailures};
@@ -73,6 +74,8 @@ struct ActiveListener {
     routing: Arc<ArcSwap<ListenerRouting>>,
     /// Cancelled to stop the listener.
     stop: CancellationToken,
+    /// Wakes the sleeping UDP workers, so that they see the stop.
+    stop_event: Option<Arc<EventFd>>,
     /// The options with which the sockets were opened.
     options: SocketOptions,
     sockets: Vec<Arc<UdpSocket>>,
@@ -310,6 +313,9 @@ impl Server {
         let is_udp_inherited = sockets.is_udp_inherited;
         let routing = Arc::new(ArcSwap::from_pointee(routing));
         let stop = CancellationToken::new();
+        let stop_event = EventFd::from_flags(EfdFlags::EFD_CLOEXEC)
+            .ok()
+            .map(Arc::new);
         let reporter = ProblemReporter::new();
         let context = Arc::new(ListenerContext {
             addr,
@@ -330,7 +336,13 @@ impl Server {
             (udp, Vec::new())
         } else {
             let start = |(index, socket)| {
-                let started = self.start_worker(&context, index, socket, is_udp_inherited);
+                let started = self.start_worker(
+                    &context,
+                    index,
+                    socket,
+                    is_udp_inherited,
+                    stop_event.clone(),
+                );
                 let report = |error: &std::io::Error| {
                     let problem = problems::listener_failed(addr, "a UDP worker", error);
                     reporter.raise_with(problem, |problem| {
@@ -348,6 +360,7 @@ impl Server {
         ActiveListener {
             routing,
             stop,
+            stop_event,
             options,
             sockets: udp,
             is_udp_inherited,
@@ -364,6 +377,7 @@ impl Server {
         index: usize,
         socket: UdpSocket,
         is_inherited: bool,
+        stop_event: Option<Arc<EventFd>>,
     ) -> std::io::Result<(Arc<UdpSocket>, JoinHandle<()>)> {
         let ListenerContext {
             addr,
@@ -381,6 +395,7 @@ impl Server {
             shared: Arc::clone(&self.shared),
             queries: Arc::clone(&self.queries),
             is_inherited,
+            stop_event,
             stop: stop.clone(),
         };
         let thread = thread::Builder::new().name(format!("udp{addr}/{index}"));
@@ -427,14 +442,15 @@ impl ActiveListener {
     /// in an inherited socket are left to its next listener.
     fn shut_down(&self) {
         self.stop.cancel();
-        if self.is_udp_inherited {
-            // Duplicates share their mode, and the workers of the next listener must block.
-            return;
-        }
-        for socket in &self.sockets {
+        // Duplicates share their mode, and the workers of the next listener must block.
+        for socket in self.sockets.iter().filter(|_| !self.is_udp_inherited) {
             // A worker checks for the stop when it finds nothing to read. With a blocking socket
             // and constant traffic, that would never happen.
             drop(socket.set_nonblocking(true));
+        }
+        if let Some(event) = &self.stop_event {
+            // This fails only if the counter overflows.
+            let _: Result<_, _> = event.write(1);
         }
     }
 }

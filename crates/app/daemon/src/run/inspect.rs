@@ -12,7 +12,7 @@ use super::{Supervisor, problems};
 
 /// The time between two periodic checks of the process and its configuration file, unless the
 /// configuration is slow to read.
-pub(super) const MIN_INTERVAL: Duration = Duration::from_secs(2);
+pub(super) const MIN_INTERVAL: Duration = Duration::from_secs(5);
 
 const MAX_INTERVAL: Duration = Duration::from_secs(30);
 

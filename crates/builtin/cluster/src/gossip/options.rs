@@ -87,7 +87,7 @@ pub(super) fn timing() -> Options {
         .with_timeout(STREAM_TIMEOUT)
         .with_suspicion_mult(SUSPICION_MULTIPLIER)
         .with_suspicion_max_timeout_mult(UNCONFIRMED_MULTIPLIER)
-        .with_gossip_interval(Duration::from_millis(100))
+        .with_gossip_interval(Duration::from_millis(200))
         .with_push_pull_interval(Duration::from_secs(15))
         .with_dead_node_reclaim_time(Duration::from_secs(1))
         // memberlist must never remove a dead member itself: see `renewal`.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Qname, Rtype};
+use portolan_runtime::clock::{next_tick, now};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -146,7 +147,7 @@ impl UpstreamRefreshTask {
             }
             drop(upstreams);
             let due = self.origins.iter().filter_map(UpstreamAddressSource::due);
-            sleep_until(due.fold(Instant::now() + CHECK_INTERVAL, Instant::min)).await;
+            sleep_until(due.fold(next_tick(now(), CHECK_INTERVAL).into(), Instant::min)).await;
         }
     }
 

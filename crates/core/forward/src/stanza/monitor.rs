@@ -10,8 +10,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
+use portolan_runtime::clock::{next_tick, now};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::ForwardStanza;
 use super::quality::UpstreamQuality;
@@ -66,10 +67,10 @@ pub(super) async fn run(
         let upstreams = Arc::clone(stanza.upstreams.load().all());
         let is_unsettled = monitor.inspect(&stanza, &upstreams, Instant::now());
         drop(stanza);
-        if !is_unsettled {
-            drop(timeout(CHECK_INTERVAL, wakeup.notified()).await);
+        let next_check = next_tick(now(), CHECK_INTERVAL).into();
+        if is_unsettled || timeout_at(next_check, wakeup.notified()).await.is_ok() {
+            sleep(INTERVAL).await;
         }
-        sleep(INTERVAL).await;
         join_all(upstreams.iter().map(|upstream| upstream.control())).await;
         if next_denial_test <= Instant::now() {
             join_all(upstreams.iter().map(|upstream| upstream.test_denials())).await;

@@ -54,8 +54,8 @@ pub(crate) struct ListenerSockets {
 /// The maximum number of connections waiting to be accepted.
 const BACKLOG: i32 = 512;
 
-/// The read timeout of a UDP worker's socket, which lets the worker wake up periodically.
-const UDP_WAKE_INTERVAL: Duration = Duration::from_millis(100);
+/// The read timeout of a UDP worker's socket, after which the worker cleans up and goes to sleep.
+const UDP_READ_TIMEOUT: Duration = Duration::from_millis(100);
 
 impl ListenAddr {
     /// Returns the transport that the listener's connections use.
@@ -235,7 +235,7 @@ impl fmt::Display for ListenAddr {
 
 /// Sets the socket options that a UDP worker needs.
 pub(super) fn prepare_udp(socket: &Socket, ip: IpAddr) -> io::Result<()> {
-    socket.set_read_timeout(Some(UDP_WAKE_INTERVAL))?;
+    socket.set_read_timeout(Some(UDP_READ_TIMEOUT))?;
     // A response must leave from the address that its query was sent to (RFC 5625 §5), even on a
     // multihomed host. A socket bound to one address needs no packet info for that, which saves
     // work in the kernel and here.

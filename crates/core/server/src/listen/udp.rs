@@ -18,6 +18,8 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use inbox::{QueryDatagram, UdpReceiveBatch};
 use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::eventfd::EventFd;
 use nix::sys::socket::{SockaddrIn, SockaddrIn6, setsockopt, sockopt};
 use outbox::UdpSendBatch;
 use peer::PeerAddr;
@@ -58,6 +60,8 @@ pub(crate) struct UdpWorker {
     pub(crate) is_inherited: bool,
     /// Cancelled to stop the worker, which first drains a socket that is not inherited.
     pub(crate) stop: CancellationToken,
+    /// Becomes readable after `stop` is cancelled. Without it, the worker wakes at each read timeout.
+    pub(crate) stop_event: Option<Arc<EventFd>>,
 }
 
 /// The sending side of a UDP worker: responses to clients, and the queries that it forwards to
@@ -135,6 +139,9 @@ impl UdpWorker {
             match received {
                 Ok(()) => self.answer_all(&inbox, &mut outgoing, &mut scratch),
                 Err(Errno::EAGAIN) if may_block && self.stop.is_cancelled() => return,
+                Err(Errno::EAGAIN) if may_block && !outgoing.forwarder.needs_sweep() => {
+                    self.sleep()
+                }
                 // A timeout, a signal, or an ICMP error for an earlier response. The socket is
                 // still usable.
                 Err(_) => {}
@@ -146,6 +153,18 @@ impl UdpWorker {
             if received.is_err() || turn == 0 {
                 outgoing.forwarder.sweep_idle();
             }
+        }
+    }
+
+    /// Waits without a timeout for a datagram or the stop. That costs a system call, so a busy worker
+    /// waits in its read instead.
+    #[cold]
+    fn sleep(&self) {
+        if let Some(stop) = &self.stop_event {
+            let sources = [self.socket.as_fd(), stop.as_fd()];
+            let mut sources = sources.map(|source| PollFd::new(source, PollFlags::POLLIN));
+            // After an error, the next read waits for its timeout.
+            let _: Result<_, _> = poll(&mut sources, PollTimeout::NONE);
         }
     }
 
