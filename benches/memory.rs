@@ -7,9 +7,12 @@
 mod client;
 mod connections;
 mod datagrams;
+mod home;
+mod idle;
 mod phase;
 mod question;
 mod resident;
+mod soak;
 mod tally;
 mod upstream;
 
@@ -23,22 +26,32 @@ use crate::servers::ServerCommand;
 use crate::statistics::megabytes;
 use crate::table::Table;
 
-/// The name of the part that measures servers at rest.
-const RESIDENT: &str = "resident";
+type Part = fn(&PortolanBuild, &Options) -> anyhow::Result<()>;
+
+/// The parts that start servers of their own.
+const SEPARATE_PARTS: [(&str, Part); 3] = [
+    ("resident", resident::measure),
+    ("idle", idle::measure),
+    ("soak", soak::measure),
+];
 
 /// The target for peak resident memory.
 const MAX_MEGABYTES: f64 = 50.0;
 
 pub(crate) fn parts() -> Vec<&'static str> {
-    [&[RESIDENT][..], &PHASES.map(|(name, _)| name)].concat()
+    [
+        &SEPARATE_PARTS.map(|(name, _)| name)[..],
+        &PHASES.map(|(name, _)| name),
+    ]
+    .concat()
 }
 
 pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
-    let at_rest = options.run_parts([(RESIDENT, ())], |_, ()| resident::measure(build, options));
+    let separate = options.run_parts(SEPARATE_PARTS, |_, measure| measure(build, options));
     if PHASES.iter().any(|(name, _)| options.has_part(name)) {
         measure_under_load(build, options)?;
     }
-    at_rest
+    separate
 }
 
 /// Applies the selected loads to one server, and fails if it misses the target under one of them.

@@ -43,12 +43,16 @@ impl ContainerEngine {
         self.engine.control()
     }
 
+    pub(crate) fn url(&self) -> String {
+        format!("unix://{}", self.engine.path().display())
+    }
+
     /// Returns the directive that serves this engine's containers, with further `properties`.
     pub(crate) fn directive(&self, properties: &str) -> String {
         format!(
-            "docker-cluster {{\n docker_socket unix://{}\n host_ip {HOST_ADDRESS}\n \
+            "docker-cluster {{\n docker_socket {}\n host_ip {HOST_ADDRESS}\n \
              {properties}\n}}",
-            self.engine.path().display()
+            self.url()
         )
     }
 }

@@ -286,14 +286,28 @@ impl TestProcess {
     ///
     /// If the process is gone.
     pub fn processor_time(&self) -> anyhow::Result<Duration> {
-        let mut nanoseconds = 0;
+        self.scheduler_total(0).map(Duration::from_nanos)
+    }
+
+    /// Returns how often the threads of the process have been given a processor.
+    ///
+    /// # Errors
+    ///
+    /// If the process is gone.
+    pub fn wake_ups(&self) -> anyhow::Result<u64> {
+        self.scheduler_total(2)
+    }
+
+    /// Adds up one column of the threads' `schedstat` files.
+    fn scheduler_total(&self, column: usize) -> anyhow::Result<u64> {
+        let mut total = 0;
         for thread in fs::read_dir(format!("/proc/{}/task", self.pid()))? {
             // The thread may be gone by now.
             let text = fs::read_to_string(thread?.path().join("schedstat")).unwrap_or_default();
-            let first = text.split_whitespace().next().unwrap_or("0");
-            nanoseconds += first.parse::<u64>().context("schedstat is no number")?;
+            let value = text.split_whitespace().nth(column).unwrap_or("0");
+            total += value.parse::<u64>().context("schedstat is no number")?;
         }
-        Ok(Duration::from_nanos(nanoseconds))
+        Ok(total)
     }
 
     /// Reads a field of `/proc/PID/status` in KiB.
