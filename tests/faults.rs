@@ -9,6 +9,7 @@ mod host;
 mod memory;
 mod recovery;
 mod rows;
+mod sightings;
 mod stores;
 mod time;
 mod wear;

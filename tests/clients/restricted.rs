@@ -199,7 +199,10 @@ fn a_router_that_hides_the_restricted_devices_is_a_problem() -> anyhow::Result<(
     }
     home.await_problem("router_only")?;
     home.ask(Phone, PHONE)?;
-    home.await_no_problem("router_only")
+    home.await_no_problem("router_only")?;
+    home.await_problem("router_relays")?;
+    home.change(&format!("client set guests {ROUTER}"))?;
+    home.await_no_problem("router_relays")
 }
 
 #[test]

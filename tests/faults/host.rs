@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use anyhow::{Context as _, ensure};
+use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::process::{ProcessBuilder, Signal};
 use portolan_testkit::wait::eventually;
 
@@ -84,7 +85,13 @@ impl Host {
     }
 
     pub(super) fn address(&self, name: &str) -> anyhow::Result<Option<Ipv4Addr>> {
-        self.server.ports.address(name)
+        // The server's own address is exempt from offline times.
+        let device = self.server.udp().source([127, 0, 0, 7].into());
+        let answers = device.query(name, RecordType::A)?.answers;
+        Ok(answers.iter().find_map(|record| match record.data {
+            RData::A(address) => Some(address.0),
+            _ => None,
+        }))
     }
 
     /// Waits until `check` succeeds.

@@ -9,6 +9,7 @@ use portolan_testkit::wait::eventually;
 
 use super::containers::ContainerNames;
 use super::host::Host;
+use super::sightings::Sightings;
 use crate::blocklist::nginx::ListServer;
 use crate::console::lists::api_get;
 use crate::problems::{await_cleared, await_raised};
@@ -47,6 +48,7 @@ stores! {
     lists => Lists "needs mounts, faketime, nginx",
     query_log => QueryLog "needs mounts, faketime",
     statistics => Statistics "needs mounts, faketime",
+    sightings => Sightings "needs mounts, faketime",
     dynamic_zones => DynamicZones "needs mounts, faketime",
     secondary_zones => SecondaryZones "needs mounts, faketime",
     container_names => ContainerNames "needs mounts, faketime",

@@ -133,7 +133,7 @@ fn a_doubt_that_decides_answers_is_named_until_the_kernel_ends_it() -> anyhow::R
         await_raised(&host.server, "clock_restricts", "")?;
         for line in [
             "status",
-            &format!("explain {WWW}"),
+            &format!("explain {WWW} --client 127.0.0.7"),
             &format!("block deny {ADS}"),
         ] {
             let ended = host.run(line, "")?;

@@ -3,7 +3,7 @@
 //! `report` is the content, `own` collects this member's, `exchange` keeps the copies in `store`
 //! current, and `problems` merges their problems. `differences` compares two reports,
 //! `reachability` probes the DNS port of the others, `confirm` asks for the effect of a change, and
-//! `serving` decides whether this host should get the queries.
+//! `serving` decides whether this host should get the queries. `sightings` shares what is known of devices.
 
 #![forbid(unsafe_code)]
 
@@ -17,6 +17,7 @@ mod report;
 mod reporter;
 mod requests;
 mod serving;
+mod sightings;
 mod store;
 
 use std::sync::Arc;
@@ -39,6 +40,11 @@ impl MemberReporter {
         self.answer_members(confirm::TOPIC, async |reporter, request| {
             reporter.answer_confirmation(&request).await
         });
+        self.answer_members(sightings::TOPIC, async |reporter, _| {
+            Ok(reporter.answer_sightings())
+        });
+        tasks.spawn(sightings::compare(Arc::clone(self)));
+        tasks.spawn_to_end(sightings::store(Arc::clone(self), tasks.clone()));
         tasks.spawn(exchange::run(Arc::clone(self)));
         tasks.spawn(reachability::run(Arc::clone(self)));
     }

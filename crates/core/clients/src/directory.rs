@@ -1,5 +1,7 @@
 //! The handle through which the rest of the server identifies clients.
 
+mod house;
+
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -11,7 +13,7 @@ use crate::directive::{ClientNameRule, ClientSettings};
 use crate::identity::{ClientIdentity, ClientNameSource};
 use crate::name::ClientName;
 use crate::origin::ClientOrigin;
-use crate::snapshot::ClientSnapshot;
+use crate::snapshot::{ClientSnapshot, KnownClients};
 use crate::table::summary::ClientSummary;
 use crate::task::ClientDirectoryState;
 use crate::tracker::{ClientSources, ClientTracker};
@@ -147,6 +149,11 @@ impl ClientDirectory {
         seen
     }
 
+    /// Returns the clients with their present names, which later changes do not affect.
+    pub fn known(&self) -> KnownClients {
+        KnownClients(self.0.snapshot.load_full())
+    }
+
     /// Returns whether a directive uses the directory, so that clients are being recorded.
     pub fn is_maintained(&self) -> bool {
         self.0.snapshot.load().is_maintained
@@ -228,9 +235,11 @@ impl ClientDirectory {
             &tracker.shared_names,
         ));
         tracker.table.configured = Arc::clone(&configured);
+        let naming = tracker.table.name_clients(now());
         self.0.snapshot.store(Arc::new(ClientSnapshot {
             configured,
-            clients: tracker.table.name_clients(now()).clients,
+            clients: naming.clients,
+            roles: naming.roles,
             containers: Arc::clone(&tracker.table.containers),
             links: Arc::clone(&tracker.table.host.links),
             is_maintained: tracker.sources.is_some(),

@@ -27,6 +27,20 @@ pub struct ClientIdentity {
     /// Whether the name or the MAC address may still be found or change, because the lookups have
     /// not finished. They finish at most two seconds after the client's query has been answered.
     pub is_pending: bool,
+    /// Its part in the network.
+    pub role: ClientRole,
+}
+
+/// The part that a client has in the network.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ClientRole {
+    /// Any client that is not one of the others.
+    #[default]
+    Device,
+    /// A default gateway of this host.
+    Router,
+    /// The host or a container of any member.
+    Server,
 }
 
 /// The origin of a client's name. The variants are in order of precedence.
@@ -60,6 +74,7 @@ impl ClientIdentity {
             name: None,
             source: None,
             is_pending: false,
+            role: ClientRole::Device,
         }
     }
 

@@ -23,6 +23,7 @@
 //! | `tracker`, `task` | The background work that fills the table |
 //! | `held` | The queries that wait for a MAC address |
 //! | `links`, `neighbors`, `routes`, `reverse` | The kernel's tables, and PTR lookups |
+//! | `sightings` | The first and the last query of each device, at any member |
 //! | `restricted`, `problems` | Signs that restrictions miss their devices, and the problems |
 
 #![forbid(unsafe_code)]
@@ -43,6 +44,7 @@ mod problems;
 mod restricted;
 mod reverse;
 mod routes;
+mod sightings;
 mod snapshot;
 mod table;
 mod task;
@@ -50,10 +52,12 @@ mod tracker;
 
 pub use directive::{ClientNameRule, ClientSettings};
 pub use directory::{ClientDirectory, NamedClient};
-pub use identity::{ClientIdentity, ClientNameSource};
+pub use identity::{ClientIdentity, ClientNameSource, ClientRole};
 pub use mac::MacAddress;
 pub use name::ClientName;
 pub use pattern::{ClientId, ClientPattern, ClientPatternError};
 pub use reverse::{ReverseLookupBlock, ReverseLookups};
+pub use sightings::{Sighting, SightingPolicy};
+pub use snapshot::KnownClients;
 pub use table::summary::ClientSummary;
 pub use tracker::ClientSources;

@@ -8,6 +8,11 @@ use std::ops::RangeInclusive;
 pub struct MacAddress(pub [u8; 6]);
 
 impl MacAddress {
+    /// Returns whether the device has made the address up, as phones do for privacy (RFC 9542 §2.1.1).
+    pub fn is_private(self) -> bool {
+        self.0[0] & 2 != 0
+    }
+
     /// Parses the forms `02:00:00:00:00:07`, `2:0:0:0:0:7` and `02-00-00-00-00-07`.
     pub fn parse(text: &str) -> Option<Self> {
         Self::from_groups(text, ':', 1..=2).or_else(|| Self::from_groups(text, '-', 2..=2))

@@ -24,6 +24,8 @@ pub(crate) const MAC_SHARED: ProblemKind = ProblemKind::info("mac_shared");
 
 pub(crate) const ROUTER_ONLY: ProblemKind = ProblemKind::warning("router_only");
 
+pub(crate) const ROUTER_RELAYS: ProblemKind = ProblemKind::warning("router_relays");
+
 /// Returns the problem if over 95% of the sampled queries came from a container network's gateway.
 pub(crate) fn one_client(gateway: IpAddr, queries: usize) -> Option<Problem> {
     (queries * 100 > SAMPLE_SIZE * 95).then(|| {
@@ -54,15 +56,15 @@ pub(crate) fn neighbors_unreadable(error: &io::Error) -> Problem {
 pub(crate) fn device_missing(names: &BTreeSet<ClientName>) -> Option<Problem> {
     let title = "A device with restrictions may have a new MAC address.";
     let detail = format!(
-        "It has sent no query to this server for {MISSING_DAYS} days, and an unknown device has \
+        "It has sent no query for {MISSING_DAYS} days, and an unknown device has \
          appeared. Phones and tablets can change their private MAC address, and then lose their \
          group and rules."
     );
     let problem = Problem::new(DEVICE_MISSING, "", title)
         .with_detail(detail)
         .with_remedy(
-            "Look for the device among the clients without a name. If it is there, give its client \
-         the new MAC address, and turn off changing addresses in its Wi-Fi settings. Otherwise \
+            "Look for the device among the clients without a name. If it is there, say on its page \
+         which device it is, and turn off changing addresses in its Wi-Fi settings. Otherwise \
          name the unknown devices.",
         );
     with_clients(problem, names)
@@ -91,6 +93,15 @@ pub(crate) fn router_only() -> Problem {
             "Let the router's DHCP server give this server's address to the devices, or let the \
              router report them and list it in 'forwarders' of the clients directive. In a \
              container, use host networking.",
+        )
+}
+
+pub(crate) fn router_relays() -> Problem {
+    Problem::new(ROUTER_RELAYS, "", "Many queries come through the router, and get no device's group or rules.")
+        .with_detail("Usually the router announces itself as the DNS server for IPv6, and passes those queries on.")
+        .with_remedy(
+            "In the router's IPv6 settings, announce this server or no DNS server. If the queries are \
+             from a guest network, give the router a name and a group instead.",
         )
 }
 

@@ -1,51 +1,121 @@
-//! Follows when the restricted devices were last seen. It does no I/O and reads no clock.
+//! Follows when the restricted devices were last seen in the house. It does no I/O and reads no clock.
+//! Times of day are in seconds since 1970.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use portolan_runtime::clock::TimeOfDay;
+
+use crate::identity::ClientRole;
 use crate::name::ClientName;
 use crate::pattern::ClientId;
+use crate::sightings::{Sighting, Sightings};
 use crate::table::ClientTable;
 use crate::table::naming::ClientNaming;
 
-/// The activity of the restricted clients, which outlasts their addresses in the table.
+/// The activity of the restricted clients, and the sightings from which it is known.
 #[derive(Debug, Default)]
-pub(crate) struct RestrictedDevices(BTreeMap<ClientName, RestrictedDevice>);
+pub(crate) struct RestrictedDevices {
+    pub(crate) sightings: Sightings,
+    devices: BTreeMap<ClientName, RestrictedDevice>,
+    /// The time up to which the table's queries are in `sightings`.
+    pub(crate) recorded: Option<Instant>,
+    /// The time of the last update.
+    time: u64,
+}
 
 #[derive(Debug)]
 struct RestrictedDevice {
     /// The time at which the process learned of the restriction.
-    since: Instant,
-    last_query: Option<Instant>,
+    since: u64,
+    last_query: Option<u64>,
+    /// The last query to this member.
+    last_query_here: Option<u64>,
 }
+
+/// The time within which a device that is in use sends a query.
+const DAY: u64 = 86_400;
 
 /// The time without a query after which a device is missing.
 pub(crate) const MISSING_DAYS: u64 = 3;
-const MISSING_TIME: Duration = Duration::from_hours(24 * MISSING_DAYS);
-
-/// The time within which a device that is in use sends a query.
-const USUAL_IDLE_TIME: Duration = Duration::from_hours(24);
 
 impl RestrictedDevices {
-    pub(crate) fn update(&mut self, table: &ClientTable, naming: &ClientNaming, now: Instant) {
-        self.0.retain(|name, _| table.restricted.contains(name));
+    pub(crate) fn update(
+        &mut self,
+        table: &ClientTable,
+        naming: &ClientNaming,
+        now: Instant,
+        time: TimeOfDay,
+    ) {
+        let stamp = time.latest().as_secs();
+        self.time = time.earliest().as_secs();
+        self.devices
+            .retain(|name, _| table.restricted.contains(name));
         for name in &table.restricted {
-            self.0.entry(*name).or_insert(RestrictedDevice {
-                since: now,
+            self.devices.entry(*name).or_insert(RestrictedDevice {
+                since: stamp,
                 last_query: None,
+                last_query_here: None,
             });
         }
-        for client in naming.clients.values().filter(|it| it.is_name_trusted) {
-            if let Some(device) = client.name.and_then(|name| self.0.get_mut(&name)) {
-                device.last_query = device.last_query.max(table.last_query(client.address));
+        let (recorded, mut new) = (self.recorded.replace(now), Vec::new());
+        for client in naming.clients.values() {
+            let Some(query) = table
+                .last_query(client.address)
+                .filter(|query| Some(*query) >= recorded)
+            else {
+                continue;
+            };
+            let last = stamp.saturating_sub(now.saturating_duration_since(query).as_secs());
+            if let Some(device) = client
+                .name
+                .filter(|_| client.is_name_trusted)
+                .and_then(|name| self.devices.get_mut(&name))
+            {
+                device.last_query_here = Some(last);
+            }
+            // An exclusion may select the client by a MAC address that is about to be found.
+            let is_known = client.mac.is_some() || !client.is_pending;
+            if is_known && !self.sightings.policy.excludes(client) {
+                new.push(Sighting {
+                    address: client.address,
+                    mac: client.mac.map(|mac| mac.0),
+                    first: last,
+                    last,
+                });
+            }
+        }
+        self.sightings.merge(new, table, self.time);
+        self.sightings.limit_times(stamp);
+        for device in self.devices.values_mut() {
+            device.last_query = device.last_query_here;
+        }
+        for sighting in self.sightings.iter() {
+            if let Some(device) = sighting
+                .client(table)
+                .name
+                .and_then(|name| self.devices.get_mut(&name))
+            {
+                device.last_query = device.last_query.max(Some(sighting.last));
             }
         }
     }
 
-    /// Returns whether there are restricted devices, and none has sent a query for days.
-    pub(crate) fn are_all_silent(&self, now: Instant) -> bool {
-        let mut queries = self.0.values().filter_map(|device| device.last_query);
-        !self.0.is_empty() && queries.all(|last| last + MISSING_TIME <= now)
+    /// Returns whether there are restricted devices, and none has sent a query to any member for days.
+    pub(crate) fn are_all_silent(&self) -> bool {
+        let mut queries = self.devices.values().filter_map(|device| device.last_query);
+        !self.devices.is_empty() && queries.all(|last| self.is_long_ago(last))
+    }
+
+    /// Returns whether no restricted device has used another member much more recently than this one.
+    pub(crate) fn prefer_this_member(&self) -> bool {
+        let devices = self.devices.values();
+        let here = devices
+            .clone()
+            .filter_map(|device| device.last_query_here)
+            .max();
+        let anywhere = devices.filter_map(|device| device.last_query).max();
+        !self.devices.is_empty() && here.map(|time| time + DAY / 24) >= anywhere
     }
 
     /// Returns the devices that are selected by MAC address, have been silent for days, and may be
@@ -54,23 +124,43 @@ impl RestrictedDevices {
         &self,
         table: &ClientTable,
         naming: &ClientNaming,
-        now: Instant,
     ) -> BTreeSet<ClientName> {
         let is_silent = |device: &&RestrictedDevice| {
-            device.last_query.unwrap_or(device.since) + MISSING_TIME <= now
+            self.is_long_ago(device.last_query.unwrap_or(device.since))
         };
-        if !self.0.values().any(|device| is_silent(&device)) {
+        if !self.devices.values().any(|device| is_silent(&device)) {
             return BTreeSet::new();
         }
-        let newest = table.newest_unknown_device(naming, |last| now < last + USUAL_IDLE_TIME);
+        let newest = self.newest_unknown_device(table, naming);
         let rules = table.configured.rules().iter().map(|(rule, _)| rule);
         let missing = rules.filter(|rule| {
             let has_mac = rule.ids.iter().any(|id| matches!(id, ClientId::Mac(_)));
-            let device = self.0.get(&rule.name).filter(is_silent);
-            // After a start, all devices are new until each has had its turn.
-            let left = device.map(|it| it.last_query.unwrap_or(it.since + USUAL_IDLE_TIME));
-            has_mac && left.is_some() && left < newest
+            let device = self.devices.get(&rule.name).filter(is_silent);
+            // Without stored sightings, all devices are new until each has had its turn.
+            let left = device.map(|device| device.last_query.unwrap_or(device.since + DAY));
+            has_mac && left.is_some() && left <= newest
         });
         missing.map(|rule| rule.name).collect()
+    }
+
+    /// Returns the time at which the newest device appeared that is in use and has no name.
+    fn newest_unknown_device(&self, table: &ClientTable, naming: &ClientNaming) -> Option<u64> {
+        let recent = self
+            .sightings
+            .iter()
+            .filter(|sighting| sighting.mac.is_some() && self.time < sighting.last + DAY);
+        let (known, unknown): (Vec<&Sighting>, Vec<_>) = recent.partition(|sighting| {
+            naming.role_of(sighting.address) != ClientRole::Device
+                || sighting.client(table).name.is_some()
+        });
+        let known = BTreeSet::from_iter(known.iter().map(|sighting| sighting.mac));
+        let unknown = unknown
+            .iter()
+            .filter(|sighting| !known.contains(&sighting.mac));
+        unknown.map(|sighting| sighting.first).max()
+    }
+
+    fn is_long_ago(&self, time: u64) -> bool {
+        time + MISSING_DAYS * DAY <= self.time
     }
 }

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use foldhash::HashMap;
 
 use crate::configured::ConfiguredClients;
-use crate::identity::{ClientIdentity, ClientNameSource};
+use crate::identity::{ClientIdentity, ClientNameSource, ClientRole};
 use crate::links::HostLinks;
+use crate::mac::MacAddress;
 use crate::name::ClientName;
 use crate::origin::ClientOrigin;
 
@@ -20,8 +21,34 @@ pub(crate) struct ClientSnapshot {
     /// The names of this host's containers, which apply to their first queries too.
     pub(crate) containers: Arc<BTreeMap<IpAddr, ClientName>>,
     pub(crate) links: Arc<HostLinks>,
+    /// The addresses of the routers and the servers.
+    pub(crate) roles: HashMap<IpAddr, ClientRole>,
     /// Whether a task looks up new addresses.
     pub(crate) is_maintained: bool,
+}
+
+/// The clients with the names that they had at one moment.
+#[derive(Debug)]
+pub struct KnownClients(pub(crate) Arc<ClientSnapshot>);
+
+impl KnownClients {
+    /// Iterates over each address that has been seen, each container and each configured ID, with its
+    /// MAC address.
+    pub fn origins(&self) -> impl Iterator<Item = (IpAddr, Option<MacAddress>)> {
+        let seen = self
+            .0
+            .clients
+            .keys()
+            .chain(self.0.containers.keys())
+            .copied();
+        let addresses = seen.chain(self.0.configured.sample_addresses());
+        addresses.map(|address| (address, self.identify(address, None).mac))
+    }
+
+    /// Identifies the client that has an address and, if one is given, a MAC address.
+    pub fn identify(&self, address: IpAddr, mac: Option<MacAddress>) -> ClientIdentity {
+        self.0.identify(ClientOrigin { address, mac })
+    }
 }
 
 impl ClientSnapshot {
@@ -48,6 +75,12 @@ impl ClientSnapshot {
         let is_final = has_no_address || self.configured.is_placeholder(address);
         let client = ClientIdentity {
             is_pending: self.is_maintained && !is_final,
+            role: self
+                .roles
+                .get(&address)
+                .copied()
+                .filter(|_| !has_no_address)
+                .unwrap_or_default(),
             ..self.configured.identify(address, mac)
         };
         match self.containers.get(&address) {

@@ -14,7 +14,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use self::address::{LocalReverseResult, MIN_NAME_TTL, TrackedAddress, UpstreamReverseResult};
-use self::naming::ClientNaming;
 use crate::configured::ConfiguredClients;
 use crate::links::HostLinks;
 use crate::mac::MacAddress;
@@ -31,6 +30,8 @@ pub(crate) struct ClientTable {
     /// Whether `containers` is about to be replaced.
     pub(crate) awaits_containers: bool,
     pub(crate) host: HostNetworkState,
+    /// The addresses of the other members and their containers.
+    pub(crate) members: BTreeSet<IpAddr>,
     /// The clients that have a group or rules of their own.
     pub(crate) restricted: BTreeSet<ClientName>,
     /// The IPv6 addresses of the routers. A gateway's address is link-local, but it sends its queries
@@ -175,28 +176,13 @@ impl ClientTable {
         tracked.is_some_and(|it| it.awaits_mac && it.mac.is_none())
     }
 
-    /// Returns the time at which the newest device without a trusted name appeared, of those whose
-    /// last query `is_recent`.
-    pub(crate) fn newest_unknown_device(
-        &self,
-        naming: &ClientNaming,
-        is_recent: impl Fn(Instant) -> bool,
-    ) -> Option<Instant> {
-        let is_known = |address: &IpAddr| {
-            let client = naming.clients.get(address);
-            self.host.gateways.contains(address) || client.is_some_and(|it| it.is_name_trusted)
-        };
-        let devices = self.addresses_by_mac().into_values();
-        let unknown = devices.filter(|addresses| !addresses.iter().any(is_known));
-        let appearances = unknown.filter_map(|addresses| {
-            let tracked = addresses.iter().filter_map(|it| self.addresses.get(it));
-            let last_query = tracked.clone().filter_map(|it| it.last_query).max()?;
-            tracked
-                .map(|it| it.added)
-                .min()
-                .filter(|_| is_recent(last_query))
-        });
-        appearances.max()
+    /// Iterates over the addresses of this host and its containers.
+    pub(crate) fn own_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.host
+            .addresses
+            .iter()
+            .chain(self.containers.keys())
+            .copied()
     }
 
     fn add_other_addresses(&mut self, untracked: &[(IpAddr, MacAddress)], now: Instant) {

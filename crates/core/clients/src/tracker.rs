@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_problems::ProblemReporter;
-use portolan_runtime::clock::next_tick;
+use portolan_runtime::clock::{next_tick, time_of_day};
 use portolan_server::{bind, host_name};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use crate::activity::{ClientActivity, MAX_WAITING_REPORTS};
 use crate::directive::{ClientNameRule, ClientSettings};
 use crate::held::{HeldQueries, HeldQuery};
+use crate::identity::ClientRole;
 use crate::links::HostLinks;
 use crate::name::ClientName;
 use crate::origin::ClientOrigin;
@@ -50,7 +51,7 @@ pub(crate) struct ClientTracker {
     pub(crate) generation: u64,
     reports: mpsc::Receiver<ClientOrigin>,
     held: HeldQueries,
-    restricted: RestrictedDevices,
+    pub(crate) restricted: RestrictedDevices,
     reporter: ProblemReporter,
     next_period: Option<Instant>,
     next_full_update: Option<Instant>,
@@ -77,6 +78,9 @@ const FULL_UPDATE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The number of queries from the router that show more than that it was the first to ask.
 const MIN_ROUTER_QUERIES: usize = 200;
+
+/// The share of the queries that a router does not need for itself.
+const MIN_RELAYED_PERCENT: usize = 33;
 
 impl ClientTracker {
     pub(crate) fn new(reports: mpsc::Receiver<ClientOrigin>, held: HeldQueries) -> Self {
@@ -113,11 +117,10 @@ impl ClientTracker {
 
     /// Reads all inputs and names the clients.
     pub(crate) fn update(&mut self, activity: &ClientActivity, now: Instant) -> TrackerUpdate {
-        let mut update = TrackerUpdate::default();
-        let reports = std::iter::from_fn(|| self.reports.try_recv().ok());
-        for origin in reports.take(MAX_WAITING_REPORTS) {
-            update.has_new_address |= self.table.record_query(origin, now);
-        }
+        let mut update = TrackerUpdate {
+            has_new_address: self.record_reports(now),
+            ..TrackerUpdate::default()
+        };
         let held = self.held.receive();
         for &address in &held {
             let origin = ClientOrigin { address, mac: None };
@@ -177,10 +180,19 @@ impl ClientTracker {
             links: Arc::clone(&table.host.links),
             configured: Arc::clone(&table.configured),
             clients: naming.clients,
+            roles: naming.roles,
             containers: Arc::clone(&table.containers),
             is_maintained: self.sources.is_some(),
         };
         update
+    }
+
+    /// Records the queries that workers have reported. Returns whether one has a new address.
+    pub(crate) fn record_reports(&mut self, now: Instant) -> bool {
+        let reports = std::iter::from_fn(|| self.reports.try_recv().ok()).take(MAX_WAITING_REPORTS);
+        reports.fold(false, |has_new, origin| {
+            self.table.record_query(origin, now) | has_new
+        })
     }
 
     fn check_gateways(&self, activity: &ClientActivity) {
@@ -195,26 +207,48 @@ impl ClientTracker {
     /// Reports the signs that restrictions do not reach their devices.
     fn check_restricted(&mut self, activity: &ClientActivity, naming: &ClientNaming, now: Instant) {
         let (table, restricted, reporter) = (&self.table, &mut self.restricted, &self.reporter);
-        restricted.update(table, naming, now);
-        let missing = problems::device_missing(&restricted.missing(table, naming, now));
+        restricted.update(table, naming, now, time_of_day());
+        let missing = problems::device_missing(&restricted.missing(table, naming));
         reporter.replace(problems::DEVICE_MISSING, missing);
         reporter.replace(
             problems::MAC_SHARED,
             problems::mac_shared(&naming.ambiguous),
         );
-        let is_hidden = restricted.are_all_silent(now) && is_router_alone(table, activity);
+        let percent = router_percent(naming, activity);
+        let is_hidden = restricted.are_all_silent() && percent > 95;
         reporter.replace(problems::ROUTER_ONLY, is_hidden.then(problems::router_only));
+        // Whoever has named the router has chosen the group of its queries.
+        let is_named = naming
+            .clients
+            .values()
+            .any(|client| client.role == ClientRole::Router && client.is_name_trusted);
+        let is_relaying = percent >= MIN_RELAYED_PERCENT
+            && restricted.prefer_this_member()
+            && !is_hidden
+            && !is_named;
+        reporter.replace(
+            problems::ROUTER_RELAYS,
+            is_relaying.then(problems::router_relays),
+        );
     }
 }
 
-/// Returns whether the router sent over 95% of the recent queries from other hosts.
-fn is_router_alone(table: &ClientTable, activity: &ClientActivity) -> bool {
-    let own = table.host.addresses.iter().chain(table.containers.keys());
-    let own = activity.sampled_queries_from(own.copied());
-    let router = table.host.gateways.iter().chain(&table.router_ipv6);
-    let router = activity.sampled_queries_from(router.copied());
-    let all = activity.sampled_queries().saturating_sub(own);
-    router >= MIN_ROUTER_QUERIES && router * 100 > all * 95
+/// Returns the router's share of the recent queries that no server has sent, or 0 if it has sent few.
+fn router_percent(naming: &ClientNaming, activity: &ClientActivity) -> usize {
+    let [router, servers] = [ClientRole::Router, ClientRole::Server].map(|wanted| {
+        let addresses = naming.roles.iter().filter(|(_, role)| **role == wanted);
+        activity.sampled_queries_from(addresses.map(|(address, _)| *address))
+    });
+    match router {
+        ..MIN_ROUTER_QUERIES => 0,
+        _ => {
+            100 * router
+                / activity
+                    .sampled_queries()
+                    .saturating_sub(servers)
+                    .max(router)
+        }
+    }
 }
 
 /// Returns whether `deadline` has passed or is not set. If so, moves it to `interval` from now.
@@ -240,6 +274,8 @@ fn read_host() -> HostNetworkState {
 
 #[cfg(test)]
 mod tests {
+    use portolan_runtime::clock::now;
+
     use super::*;
     use crate::mac::MacAddress;
 
@@ -262,7 +298,11 @@ mod tests {
                     activity.record(ClientOrigin { address, mac });
                 }
             }
-            assert_eq!(is_router_alone(&table, &activity), expected, "{senders:?}");
+            assert_eq!(
+                router_percent(&table.name_clients(now()), &activity) > 95,
+                expected,
+                "{senders:?}"
+            );
         }
     }
 }

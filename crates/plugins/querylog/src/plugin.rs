@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use portolan_clients::SightingPolicy;
 use portolan_config::Located;
 use portolan_console::ConsolePlugin;
 use portolan_corefile::diagnostic::Diagnostics;
@@ -12,7 +13,7 @@ use portolan_runtime::Tasks;
 use portolan_table::RecordSource;
 use portolan_table::writer::TableBuilderHandle;
 
-use crate::directive::{HistorySettings, QueryLogDirective};
+use crate::directive::{HistorySettings, HistoryStorage, QueryLogDirective};
 use crate::{QueryHistoryHandles, QueryHistoryService};
 
 /// The name of the query log's directory in the state directory.
@@ -59,6 +60,16 @@ impl Plugin for QueryHistoryService {
         let settings =
             HistorySettings::combine(&Vec::from_iter(&*plan), &mut Diagnostics::default());
         self.configure(settings.as_ref());
+        let policy = settings.map(|settings| SightingPolicy {
+            is_stored: settings.store != HistoryStorage::Off,
+            max_age: settings.max_age,
+            except: plan
+                .iter()
+                .flat_map(|directive| directive.except_clients.clone())
+                .collect(),
+        });
+        self.clients()
+            .set_sighting_policy(policy.unwrap_or_default());
     }
 
     async fn shut_down(&self) {

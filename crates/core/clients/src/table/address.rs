@@ -19,8 +19,6 @@ pub(super) struct TrackedAddress {
     /// The last time at which the address was in use together with another of its MAC address.
     pub(super) last_overlap: Option<Instant>,
     pub(super) mac: Option<MacAddress>,
-    /// The time at which the address was added or changed its device.
-    pub(super) added: Instant,
     /// Whether a forwarder reported `mac`. Its report is newer than the neighbor table's.
     pub(super) is_mac_forwarded: bool,
     /// Whether the kernel is waiting for the MAC address.
@@ -78,7 +76,6 @@ impl TrackedAddress {
             last_queries: 0..0,
             last_overlap: None,
             mac: None,
-            added: now,
             is_mac_forwarded: false,
             awaits_mac: false,
             local: None,
@@ -89,7 +86,7 @@ impl TrackedAddress {
     /// Sets the MAC address. If another device had the address, forgets that device.
     pub(super) fn set_mac(&mut self, mac: MacAddress, now: Instant) {
         if self.mac.is_some_and(|previous| previous != mac) {
-            (self.arrived, self.added) = (now, now);
+            self.arrived = now;
             self.last_queries.start = self.last_queries.end;
             self.last_overlap = None;
             self.upstream = UpstreamNameState::default();

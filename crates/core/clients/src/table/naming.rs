@@ -9,7 +9,7 @@ use foldhash::HashMap;
 
 use super::address::{LocalReverseResult, TrackedAddress};
 use super::{ClientTable, is_active};
-use crate::identity::{ClientIdentity, ClientNameSource};
+use crate::identity::{ClientIdentity, ClientNameSource, ClientRole};
 use crate::mac::MacAddress;
 use crate::name::ClientName;
 
@@ -17,6 +17,8 @@ use crate::name::ClientName;
 #[derive(Debug, Default)]
 pub(crate) struct ClientNaming {
     pub(crate) clients: HashMap<IpAddr, ClientIdentity>,
+    /// The addresses of the routers and the servers.
+    pub(crate) roles: HashMap<IpAddr, ClientRole>,
     /// The addresses to look up at upstreams, most urgent first.
     pub(crate) lookups: Vec<IpAddr>,
     /// The age of the youngest address that is pending for a limited time, if there is one.
@@ -53,10 +55,25 @@ const MAX_PENDING_TIME: Duration = Duration::from_secs(2);
 /// others with the same MAC address send queries.
 const FORMER_ADDRESS_TIME: Duration = Duration::from_hours(1);
 
+impl ClientNaming {
+    pub(crate) fn role_of(&self, address: IpAddr) -> ClientRole {
+        self.roles.get(&address).copied().unwrap_or_default()
+    }
+}
+
 impl ClientTable {
     pub(crate) fn name_clients(&self, now: Instant) -> ClientNaming {
         let (devices, no_device) = (self.devices(now), DeviceState::default());
         let mut naming = ClientNaming::default();
+        let servers = self.own_addresses().chain(self.members.iter().copied());
+        naming
+            .roles
+            .extend(servers.map(|address| (address, ClientRole::Server)));
+        // A member that is the router too may pass on the queries of devices.
+        let routers = self.host.gateways.iter().chain(&self.router_ipv6);
+        naming
+            .roles
+            .extend(routers.map(|address| (*address, ClientRole::Router)));
         for (mac, device) in devices.iter().filter(|(_, device)| device.is_shared) {
             let addresses = device.ipv4.iter().map(|address| IpAddr::V4(*address));
             let mut unnamed = addresses.filter(|it| self.configured.name_of_address(*it).is_none());
@@ -72,6 +89,7 @@ impl ClientTable {
             let own = self.own_identity(*address, tracked, device.is_shared);
             let mut client = (self.inherit_restriction(own, device))
                 .unwrap_or_else(|| inherit_name(own, device));
+            client.role = naming.role_of(*address);
             client.is_mac_shared = device.is_shared;
             client.device_ipv4 = (device.ipv4.first().copied())
                 .filter(|_| address.is_ipv6() && device.ipv4.len() == 1);

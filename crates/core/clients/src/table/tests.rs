@@ -17,6 +17,7 @@ const IPV6: &str = "2001:db8::7";
 /// A table with a clock, and an upstream that knows `leases`, or fails if that is `None`.
 struct SimulatedNetwork {
     table: ClientTable,
+    start: Instant,
     now: Instant,
     neighbors: Vec<Neighbor>,
     leases: Option<BTreeMap<IpAddr, ClientName>>,
@@ -40,6 +41,7 @@ impl SimulatedNetwork {
     fn new() -> Self {
         Self {
             table: ClientTable::default(),
+            start: now(),
             now: now(),
             neighbors: Vec::new(),
             leases: Some(BTreeMap::from([(ip(IPV4), name("phone"))])),
@@ -105,8 +107,13 @@ impl SimulatedNetwork {
     /// Returns whether a restricted device is reported as missing.
     fn is_missing(&self, devices: &mut RestrictedDevices) -> bool {
         let naming = self.table.name_clients(self.now);
-        devices.update(&self.table, &naming, self.now);
-        !devices.missing(&self.table, &naming, self.now).is_empty()
+        devices.update(
+            &self.table,
+            &naming,
+            self.now,
+            (self.now - self.start).into(),
+        );
+        !devices.missing(&self.table, &naming).is_empty()
     }
 
     fn client(&self, address: &str) -> ClientIdentity {
@@ -363,12 +370,12 @@ fn a_silent_device_is_missing_only_while_a_newer_unknown_one_is_in_use() {
     network.configure(&[("tablet", MAC)]);
     network.visit(8, &[SECOND_IPV4]);
     network.visit(7, &[IPV4]);
-    assert!(!network.is_missing(&mut devices) && !devices.are_all_silent(network.now));
+    assert!(!network.is_missing(&mut devices) && !devices.are_all_silent());
 
     // The tablet is in a drawer, and an older device takes a new address.
     network.update(4 * DAY);
     network.visit(8, &[SECOND_IPV4, IPV6]);
-    assert!(!network.is_missing(&mut devices) && devices.are_all_silent(network.now));
+    assert!(!network.is_missing(&mut devices) && devices.are_all_silent());
 
     network.visit(9, &[IPV4]);
     assert!(network.is_missing(&mut devices));
@@ -378,7 +385,7 @@ fn a_silent_device_is_missing_only_while_a_newer_unknown_one_is_in_use() {
     network.visit(9, &[IPV4]);
     assert!(network.is_missing(&mut devices));
     network.table.restricted.clear();
-    assert!(!network.is_missing(&mut devices) && !devices.are_all_silent(network.now));
+    assert!(!network.is_missing(&mut devices) && !devices.are_all_silent());
 }
 
 #[test]
@@ -392,4 +399,24 @@ fn the_devices_of_the_first_day_after_a_start_are_not_new() {
     }
     network.visit(9, &[IPV4]);
     assert!(network.is_missing(&mut devices));
+}
+
+#[test]
+fn a_standby_does_not_miss_a_device_that_asks_the_other_member() {
+    let [(mut active, mut there), (mut standby, mut here)] = [(); 2].map(|()| {
+        let mut network = SimulatedNetwork::new();
+        network.configure(&[("tablet", MAC)]);
+        (network, RestrictedDevices::default())
+    });
+    assert!(!standby.is_missing(&mut here));
+    standby.update(4 * DAY);
+    standby.visit(9, &[SECOND_IPV4]);
+    assert!(standby.is_missing(&mut here));
+
+    active.update(4 * DAY);
+    active.visit(7, &[IPV4]);
+    assert!(!active.is_missing(&mut there) && there.prefer_this_member());
+    here.sightings
+        .merge(there.sightings.iter().copied(), &standby.table, 4 * DAY);
+    assert!(!standby.is_missing(&mut here) && !here.are_all_silent() && !here.prefer_this_member());
 }

@@ -110,6 +110,7 @@ impl QueryHistoryService {
 
     async fn remove_entries(&self, request: ClearRequest) -> Option<(u64, BTreeSet<IpAddr>)> {
         let directory = self.0.handles.clients.clone();
+        directory.forget_sightings(request.client.as_ref());
         let removing = self.collector()?.run(move |collector| {
             collector.release_held();
             let (history, addresses) = (&mut collector.history, RefCell::new(BTreeSet::new()));

@@ -1,0 +1,59 @@
+//! The part of the directory that is stored and shared with other members.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use portolan_runtime::clock::{now, time_of_day};
+
+use super::ClientDirectory;
+use crate::mac::MacAddress;
+use crate::pattern::ClientPattern;
+use crate::sightings::{Sighting, SightingPolicy};
+
+impl ClientDirectory {
+    /// Returns the sightings, and whether they may be stored.
+    pub fn sightings(&self) -> (Vec<Sighting>, bool) {
+        let sightings = &self.0.tracker().restricted.sightings;
+        (
+            sightings.iter().copied().collect(),
+            sightings.policy.is_stored,
+        )
+    }
+
+    /// Adds the sightings of another member or of an earlier run.
+    pub fn add_sightings(&self, sightings: Vec<Sighting>) {
+        let (tracker, now) = (&mut *self.0.tracker(), time_of_day().earliest().as_secs());
+        tracker
+            .restricted
+            .sightings
+            .merge(sightings, &tracker.table, now);
+    }
+
+    /// Forgets the sightings of some clients, or of all.
+    pub fn forget_sightings(&self, pattern: Option<&ClientPattern>) {
+        let (known, mut tracker) = (self.known(), self.0.tracker());
+        // The queries of the last second would otherwise bring their clients back.
+        tracker.record_reports(now());
+        let restricted = &mut tracker.restricted;
+        restricted.recorded = Some(now());
+        restricted.sightings.retain(|sighting| {
+            let client = known.identify(sighting.address, sighting.mac.map(MacAddress));
+            pattern.is_some_and(|pattern| !pattern.matches(&client))
+        });
+    }
+
+    /// Sets which sightings are kept, and for how long.
+    pub fn set_sighting_policy(&self, policy: SightingPolicy) {
+        self.0.tracker().restricted.sightings.policy = policy;
+    }
+
+    /// Returns the addresses of this host and its containers.
+    pub fn own_addresses(&self) -> Vec<IpAddr> {
+        self.0.tracker().table.own_addresses().collect()
+    }
+
+    /// Replaces the addresses of the other members and their containers.
+    pub fn set_member_addresses(&self, addresses: BTreeSet<IpAddr>) {
+        self.0.tracker().table.members = addresses;
+    }
+}
