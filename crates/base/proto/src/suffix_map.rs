@@ -31,6 +31,11 @@ impl<T> SuffixMap<T> {
         self.zones.entry(zone.clone()).or_insert_with(create)
     }
 
+    /// Iterates over all values, in no particular order.
+    pub fn values(&self) -> impl Iterator<Item = &T> {
+        self.root.iter().chain(self.zones.values())
+    }
+
     /// Iterates over the values of the zones that contain `name`, from the closest zone to the
     /// root. `name` must be in lower-case wire form.
     #[inline]

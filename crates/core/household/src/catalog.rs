@@ -89,7 +89,7 @@ pub const CATALOG: &[CatalogEntry] = &[
         name: "hagezi-bypass",
         topic: "bypass",
         publisher: "HaGeZi",
-        description: "Blocks the encrypted DNS servers, VPNs and proxies with which a device avoids this server.",
+        description: "Blocks the encrypted DNS servers, VPNs and proxies with which a device avoids this server. That includes Tailscale and VPNs for work, even during a pause.",
         url: "https://raw.githubusercontent.com/hagezi/dns-blocklists/main/adblock/doh-vpn-proxy-bypass.txt",
     },
 ];

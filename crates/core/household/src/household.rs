@@ -260,6 +260,37 @@ impl Household {
                 .any(|exception| exception.selects(client))
     }
 
+    /// Iterates over the patterns with which rules, pauses and exceptions select clients.
+    pub fn client_patterns(&self) -> impl Iterator<Item = &ClientPattern> {
+        let audiences = self.rules.iter().map(|rule| &rule.audience);
+        let audiences = audiences.chain(self.pauses.iter().map(|pause| &pause.audience));
+        let exceptions = self
+            .exceptions
+            .iter()
+            .filter_map(|exception| exception.pattern());
+        audiences.filter_map(Audience::pattern).chain(exceptions)
+    }
+
+    /// Returns a copy that has only some of the rules.
+    #[must_use]
+    pub fn with_only_rules(&self, is_kept: impl Fn(&Rule) -> bool) -> Self {
+        let mut copy = self.clone();
+        copy.rules.retain(|rule| is_kept(rule));
+        copy
+    }
+
+    /// Returns the time at which the last temporary rule, pause or offline time ends.
+    pub fn last_end(&self) -> Option<Instant> {
+        let ends = self
+            .rules
+            .iter()
+            .map(|rule| rule.ends)
+            .chain(self.pauses.iter().map(|pause| pause.ends));
+        let ends = ends.chain(self.overrides.iter().map(|state| state.ends));
+        ends.chain(self.exceptions.iter().map(|exception| exception.ends))
+            .max()?
+    }
+
     /// Returns the custom records.
     pub fn records(&self) -> &[Stored<CustomRrset>] {
         &self.records

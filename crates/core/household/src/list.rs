@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::{self, CatalogEntry};
 use crate::client::parse_name;
+use crate::rule::RuleAction;
 use crate::setting::{SkippedPart, UnknownFields, from_json, one_line, to_json};
 use crate::{ListLocation, ListUrl, ListUrlError};
 
@@ -153,6 +154,15 @@ impl List {
                 "the URL of the list and the names of its groups are too long together".to_owned(),
             ),
             false => Ok(()),
+        }
+    }
+
+    /// Returns the effect of the list on its names.
+    pub fn action(&self) -> RuleAction {
+        if self.is_allowlist {
+            RuleAction::Allow
+        } else {
+            RuleAction::Deny
         }
     }
 

@@ -42,6 +42,21 @@ struct OfflinePeriod {
 /// A week in which the clocks go back.
 const WEEK: Duration = Duration::from_hours(7 * 24 + 1);
 
+impl Moment {
+    /// Returns a later moment.
+    #[must_use]
+    pub fn after(self, delay: Duration) -> Self {
+        let time = TimeOfDay {
+            clock: self.time.clock + delay,
+            remembered: self.time.remembered.map(|time| time + delay),
+        };
+        Self {
+            instant: self.instant + delay,
+            time,
+        }
+    }
+}
+
 impl OfflinePeriods {
     /// Applies a group's override, and then its extra time, to its schedule.
     pub(crate) fn new(

@@ -31,6 +31,8 @@ const DAYS: [&str; 7] = [
 
 const MINUTES_PER_DAY: u16 = 24 * 60;
 
+const MINUTES_PER_WEEK: usize = 7 * MINUTES_PER_DAY as usize;
+
 /// The number of days for which periods are computed, from yesterday on. They include the next
 /// start of a weekly schedule until they are computed again.
 const PLANNED_DAYS: usize = 11;
@@ -44,6 +46,44 @@ impl Schedule {
         Vec::from_iter(schedules.iter().map(Self::to_string)).join("; ")
     }
 
+    /// Returns a schedule that adds no minute to the others.
+    pub fn find_covered(schedules: &[Self]) -> Option<Self> {
+        let mut counts = vec![0_usize; MINUTES_PER_WEEK];
+        for minute in schedules.iter().flat_map(|schedule| schedule.minutes()) {
+            counts[minute] += 1;
+        }
+        schedules
+            .iter()
+            .copied()
+            .find(|schedule| schedule.minutes().all(|minute| counts[minute] > 1))
+    }
+
+    /// Returns whether it starts on each day, from Monday on.
+    pub fn days(self) -> [bool; 7] {
+        self.days
+    }
+
+    /// Returns its start and its end as a browser's fields take them, with `00:00` for midnight.
+    pub fn hours(self) -> [String; 2] {
+        [self.start, self.end]
+            .map(|minutes| format!("{:02}:{:02}", minutes / 60 % 24, minutes % 60))
+    }
+
+    /// Iterates over its minutes, counted from the start of Monday.
+    fn minutes(self) -> impl Iterator<Item = usize> {
+        let midnights = (0..7)
+            .zip(self.days)
+            .filter_map(|(day, is_included)| is_included.then_some(day * MINUTES_PER_DAY));
+        let minutes = midnights
+            .flat_map(move |midnight| midnight + self.start..midnight + self.end_after_start());
+        minutes.map(|minute| usize::from(minute) % MINUTES_PER_WEEK)
+    }
+
+    /// Returns the end in minutes since the midnight before the start.
+    fn end_after_start(self) -> u16 {
+        self.end + u16::from(self.end < self.start) * MINUTES_PER_DAY
+    }
+
     /// Returns the periods around the Unix time `now`, in seconds since 1970. A time that daylight
     /// saving skips moves forward by the gap, and one that it repeats means its first occurrence.
     pub(crate) fn periods(self, zone: &TimeZone, now: Duration) -> Vec<Range<i64>> {
@@ -55,12 +95,7 @@ impl Schedule {
                 .checked_add(SignedDuration::from_mins(minutes.into()));
             Some(zone.to_timestamp(time.ok()?).ok()?.as_second())
         };
-        let end = self.end
-            + if self.end < self.start {
-                MINUTES_PER_DAY
-            } else {
-                0
-            };
+        let end = self.end_after_start();
         let is_included = |date: &Date| {
             self.days[usize::from(date.weekday().to_monday_zero_offset().unsigned_abs())]
         };
@@ -89,6 +124,15 @@ impl FromStr for Schedule {
         let days =
             read_days(days.trim()).ok_or_else(|| invalid("has a day that is not mon to sun"))?;
         let times = times.split_once('-');
+        let has_half = |time: &str| time.trim_end().ends_with('m');
+        let is_ambiguous = |time: &str| {
+            read_time(&format!("{time}pm")).is_some() && !time.trim_start().starts_with('0')
+        };
+        if times.is_some_and(|(start, end)| {
+            has_half(start) && is_ambiguous(end) || has_half(end) && is_ambiguous(start)
+        }) {
+            return Err(invalid("has am or pm after only one of its times"));
+        }
         match times.and_then(|(start, end)| read_time(start).zip(read_time(end))) {
             Some((start, end)) if start == end => Err(invalid(
                 "starts when it ends, and a whole day is 00:00-24:00",
@@ -239,6 +283,32 @@ mod tests {
             let periods = schedule.parse::<Schedule>().unwrap().periods(&zone, now);
             assert_eq!(periods[0], seconds(start)..seconds(end), "{start}");
             assert_eq!(periods.len(), 2);
+        }
+    }
+
+    #[test]
+    fn a_time_that_may_be_in_either_half_of_the_day_is_refused() {
+        for (text, is_valid) in [
+            ("9:00-11:30pm", false),
+            ("9pm-11:30", false),
+            ("21:00-7am", true),
+            ("9pm-07:00", true),
+        ] {
+            assert_eq!(text.parse::<Schedule>().is_ok(), is_valid, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_later_bedtime_for_the_weekend_is_covered_by_the_daily_one() {
+        let weekend = "weekends 23:00-07:00".parse().unwrap();
+        for (usual, expected) in [
+            ("21:00-07:00", Some(weekend)),
+            ("mon-sat 21:00-07:00", None),
+        ] {
+            assert_eq!(
+                Schedule::find_covered(&[usual.parse().unwrap(), weekend]),
+                expected
+            );
         }
     }
 }

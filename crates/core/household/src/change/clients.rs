@@ -14,6 +14,8 @@ pub struct ClientChange {
     pub label: Option<String>,
     /// The IDs.
     pub ids: Vec<ClientId>,
+    /// Whether they are added to those that the client has.
+    pub keeps_ids: bool,
     /// The group.
     pub group: Option<ClientName>,
     /// Whether the group is created if it is missing.
@@ -76,8 +78,8 @@ impl Draft {
         let mut client = Client {
             name,
             label: change.label.or(old_label),
-            ids: if change.ids.is_empty() {
-                old_ids
+            ids: if change.ids.is_empty() || change.keeps_ids {
+                [old_ids, change.ids].concat()
             } else {
                 change.ids
             },

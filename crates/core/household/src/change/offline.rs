@@ -7,7 +7,7 @@ use portolan_clients::{ClientName, ClientPattern};
 use super::Draft;
 use crate::exception::{ExtraTime, OfflineException};
 use crate::group::{Group, GroupOverride};
-use crate::offline::{OfflinePeriods, next_start_while_offline, state_with};
+use crate::offline::{OfflinePeriods, OfflineState, next_start_while_offline, state_with};
 use crate::{Audience, ChangeError, Remedy, Setting, SettingKind, Stored};
 
 /// A client whose state is changed.
@@ -70,11 +70,9 @@ impl Draft {
         name: ClientName,
         duration: Duration,
     ) -> Result<bool, ChangeError> {
-        let start = self
-            .periods_of(name)?
-            .state(self.now.instant)
-            .start(self.now.instant);
-        self.add_extra_time(Audience::Group(name), start, duration)
+        self.add_extra_time(Audience::Group(name), duration, |draft| {
+            Ok(draft.periods_of(name)?.state(draft.now.instant))
+        })
     }
 
     /// Takes a client offline for a time, or until it is brought online. That ends its extra time.
@@ -137,17 +135,22 @@ impl Draft {
         client: &ChosenClient,
         duration: Duration,
     ) -> Result<bool, ChangeError> {
-        let exceptions = self
-            .household
-            .exceptions
-            .iter()
-            .map(|exception| &exception.value);
-        let own = exceptions.filter(|exception| client.has(exception));
-        let state = state_with(own, &self.periods_of(client.group)?, self.now.instant);
         self.add_extra_time(
             Audience::Clients(client.pattern.clone()),
-            state.start(self.now.instant),
             duration,
+            |draft| {
+                let exceptions = draft
+                    .household
+                    .exceptions
+                    .iter()
+                    .map(|exception| &exception.value);
+                let own = exceptions.filter(|exception| client.has(exception));
+                Ok(state_with(
+                    own,
+                    &draft.periods_of(client.group)?,
+                    draft.now.instant,
+                ))
+            },
         )
     }
 
@@ -211,31 +214,35 @@ impl Draft {
             .transpose()
     }
 
-    /// Stores extra time that lasts for `duration` after `start`, or adds that to extra time which begins
-    /// before it. Returns whether there is a start.
+    /// Stores extra time at the start of the next offline time, or adds it to earlier extra time that
+    /// still lifts one. Returns whether there is such a start.
     fn add_extra_time(
         &mut self,
         audience: Audience,
-        start: Option<Instant>,
         duration: Duration,
+        state: impl Fn(&Self) -> Result<OfflineState, ChangeError>,
     ) -> Result<bool, ChangeError> {
         self.end_after(duration, "extra time", "duration")?;
-        if let Some(start) = start {
-            let own = self
-                .household
-                .exceptions
-                .iter()
-                .filter(|exception| exception.audience() == audience);
-            let time = match own
-                .filter_map(|exception| exception.extra_time())
-                .find(|time| time.start(self.now.instant) <= start)
-            {
-                Some(earlier) => earlier.extended(duration),
-                None => ExtraTime::new(start, duration),
-            };
-            self.add_exception(OfflineException::ExtraTime(audience, time));
-        }
-        Ok(start.is_some())
+        let now = self.now.instant;
+        let Some(start) = state(self)?.start(now) else {
+            return Ok(false);
+        };
+        // The new exception takes its key.
+        let is_own = |exception: &mut Stored<OfflineException>| {
+            !exception.is_offline() && exception.audience() == audience
+        };
+        let earlier = self
+            .household
+            .exceptions
+            .extract_if(.., is_own)
+            .find_map(|exception| exception.extra_time());
+        let usual_start = state(self)?.start(now).unwrap_or(start);
+        let time = match earlier.filter(|time| time.start(now) <= start && usual_start < time.end) {
+            Some(earlier) => earlier.extended(duration),
+            None => ExtraTime::new(start, duration),
+        };
+        self.add_exception(OfflineException::ExtraTime(audience, time));
+        Ok(true)
     }
 
     fn add_exception(&mut self, exception: OfflineException) {

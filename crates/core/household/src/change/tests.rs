@@ -421,3 +421,29 @@ async fn extra_time_puts_off_bedtime_but_no_offline_time_that_is_added_before_it
     assert_eq!(states(0), [(true, 120); 2]);
     assert_eq!(states(120), [(false, 450), (false, 470)]);
 }
+
+#[tokio::test]
+async fn more_time_is_not_added_to_extra_time_that_lifts_nothing() {
+    let (member, kids) = (Member::new("a").await, name("kids"));
+    let bedtime = GroupChange {
+        add_offline: "21:00-07:00".parse().ok(),
+        time_zone: Some("utc".to_owned()),
+        ..GroupChange::default()
+    };
+    let given = member.change(|draft| {
+        draft.set_group(kids, bedtime)?;
+        draft.take_offline(kids, None)?;
+        draft.give_group_time(kids, Duration::from_hours(1))?;
+        draft.bring_online(kids)?;
+        draft.give_group_time(kids, Duration::from_mins(30))
+    });
+    assert!(given.await.unwrap());
+    let (household, now) = (member.household(), moment());
+    let state = household
+        .offline_periods(household.group(kids).unwrap(), now)
+        .state(now.instant);
+    assert_eq!(
+        ((state.until.unwrap() - now.instant).as_secs() + 30) / 60,
+        570
+    );
+}

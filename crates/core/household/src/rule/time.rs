@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use foldhash::HashMap;
+use jiff::tz::TimeZone;
 
 use super::{Rule, RuleAction};
 use crate::offline::weekly_state;
@@ -109,6 +110,21 @@ impl FromStr for RuleSlot {
 }
 
 impl Household {
+    /// Returns whether a moment is within the time of a rule, which need not be stored.
+    pub fn is_within_time(&self, rule: &Rule, now: Moment) -> bool {
+        match &rule.time {
+            RuleTime::Lasting => true,
+            RuleTime::Until(end) => now.instant < *end,
+            RuleTime::Weekly(schedules) => self
+                .zone_of(rule)
+                .is_none_or(|zone| weekly_state(schedules, &zone, now).0),
+        }
+    }
+
+    fn zone_of(&self, rule: &Rule) -> Option<TimeZone> {
+        time_zone(self.group(rule.audience.group()?)?.time_zone.as_ref()?).ok()
+    }
+
     /// Returns the rules that apply now. If it is in doubt whether a weekly rule does, because of the
     /// clock or for lack of a time zone, a deny rule applies and an allow rule does not.
     pub fn rules_in_effect(&self, now: Moment) -> RulesInEffect {
@@ -123,9 +139,9 @@ impl Household {
                     Some(*end).filter(|end| now.instant < *end),
                 ),
                 RuleTime::Weekly(schedules) => {
-                    let zone = zones.entry(&rule.audience).or_insert_with(|| {
-                        time_zone(self.group(rule.audience.group()?)?.time_zone.as_ref()?).ok()
-                    });
+                    let zone = zones
+                        .entry(&rule.audience)
+                        .or_insert_with(|| self.zone_of(rule));
                     match zone
                         .as_ref()
                         .filter(|_| denies || now.time.remembered.is_none())
