@@ -1,0 +1,277 @@
+//! A small house, and random requests that change its settings.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_clients::{ClientId, ClientIdentity, ClientName, ClientNameSource};
+use portolan_household::change::{ChosenClient, ClientChange, Draft, GroupChange, NewList};
+use portolan_household::list::GroupSelection;
+use portolan_household::rule::{NamePattern, Rule, RuleAction, RuleTime};
+use portolan_household::{Audience, ChangeError, Household, ListLocation, Moment};
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+
+use crate::effect::Intent;
+use crate::index::HouseholdIndex;
+use crate::list::RunningList;
+use crate::load::{MAX_PATTERNS, parse_list};
+use crate::rule_set::RuleSetSize;
+use crate::service_catalog::parse_catalog;
+
+/// The names that settings mention.
+pub(super) const SITES: [&str; 6] = [
+    "clips.test",
+    "www.clips.test",
+    "cdn.test",
+    "bets.test",
+    "shop.test",
+    "ads.shop.test",
+];
+
+pub(super) const SERVICE: [&str; 2] = ["cdn.test", "clips.test"];
+
+const LISTS: [(&str, &[&str]); 3] = [
+    ("adult", &["bets.test", "www.clips.test"]),
+    ("ads", &["ads.shop.test", "cdn.test"]),
+    ("repairs", &["shop.test", "bets.test"]),
+];
+
+const GROUPS: [&str; 3] = ["default", "kids", "teens"];
+
+const CLIENTS: [&str; 4] = ["kids-tablet", "kids-phone", "laptop", "work"];
+
+const TIMES: [&str; 3] = ["21:00-06:00", "09:00-15:00", "sat 15:00-18:00"];
+
+/// The time of which all lengths and weekly times are multiples.
+pub(super) const STEP: Duration = Duration::from_hours(3);
+
+const ALLOWANCE: RuleSetSize = RuleSetSize {
+    bytes: 1 << 20,
+    patterns: MAX_PATTERNS,
+};
+
+pub(super) fn pick<T: Clone>(random: &mut StdRng, values: &[T]) -> T {
+    values[random.random_range(0..values.len())].clone()
+}
+
+pub(super) fn names_of(list: &ListLocation) -> &'static [&'static str] {
+    LISTS
+        .iter()
+        .find(|(name, _)| *name == list.name())
+        .unwrap()
+        .1
+}
+
+pub(super) fn index(household: Household, now: Moment) -> HouseholdIndex {
+    let lines = |names: &[&str]| Vec::from_iter(names.iter().map(|name| format!("||{name}^")));
+    let mut index = HouseholdIndex::new(Arc::new(household), now, None, |location| {
+        let text = lines(names_of(location)).join("\n");
+        RunningList::with_rules(
+            location,
+            parse_list(text.as_bytes(), ALLOWANCE).unwrap().rules,
+        )
+    });
+    let catalog =
+        serde_json::json!({"blocked_services": [{"id": "clips", "rules": lines(&SERVICE)}]});
+    let catalog = parse_catalog(catalog.to_string().as_bytes(), ALLOWANCE)
+        .unwrap()
+        .rules;
+    index.catalog = Some(RunningList::with_rules(
+        &ListLocation::File("services".into()),
+        catalog,
+    ));
+    index
+}
+
+/// Returns the device with a number, under the name that a household gives it.
+pub(super) fn identify(household: &Household, number: u8) -> ClientIdentity {
+    let device = ClientIdentity::unnamed([192, 0, 2, number].into());
+    let client = household
+        .clients()
+        .iter()
+        .find(|client| client.ids.contains(&id(number)));
+    client.map_or(device, |client| {
+        device.with_name(client.name, ClientNameSource::Settings)
+    })
+}
+
+pub(super) fn set_up(draft: &mut Draft) -> Result<(), ChangeError> {
+    for group in GROUPS {
+        let time_zone = Some("UTC".to_owned());
+        draft.set_group(
+            name(group),
+            GroupChange {
+                time_zone,
+                ..GroupChange::default()
+            },
+        )?;
+    }
+    for (client, number) in CLIENTS.into_iter().zip(0..3) {
+        let (ids, group) = (
+            vec![id(number)],
+            Some(name(GROUPS[usize::from(number).max(1)])),
+        );
+        draft.set_client(
+            name(client),
+            ClientChange {
+                ids,
+                group,
+                ..ClientChange::default()
+            },
+        )?;
+    }
+    Ok(())
+}
+
+/// Makes a random request, and returns its intent if it has one.
+pub(super) fn request(
+    draft: &mut Draft,
+    random: &mut StdRng,
+) -> Result<Option<Intent>, ChangeError> {
+    let (group, client) = (name(pick(random, &GROUPS)), name(pick(random, &CLIENTS)));
+    let audience = pick(
+        random,
+        &[
+            Audience::All,
+            Audience::Group(group),
+            Audience::client(client),
+        ],
+    );
+    let length = STEP * random.random_range(1..4);
+    let chosen = ChosenClient {
+        pattern: client.as_str().parse().unwrap(),
+        aliases: Vec::new(),
+        group: draft
+            .household()
+            .client(client)
+            .map_or_else(|| name("default"), |client| client.group),
+    };
+    Ok(Some(match random.random_range(0..24) {
+        0..8 => {
+            let rule = rule(draft, random, audience)?;
+            draft.set_rule(rule.clone())?;
+            Intent::Rule(rule)
+        }
+        8 | 9 if !draft.household().rules().is_empty() => {
+            let rule = pick(random, draft.household().rules()).value.clone();
+            draft.forget_rule(&rule.names, &rule.audience, |other| *other == rule);
+            Intent::Removal(rule)
+        }
+        8..14 => return change_list(draft, random, group),
+        14 => draft
+            .pause(audience.clone(), length)
+            .map(|()| Intent::Pause(audience))?,
+        15 => {
+            draft.end_pauses(std::slice::from_ref(&audience));
+            Intent::Resume(audience)
+        }
+        16 => draft
+            .take_offline(group, Some(length))
+            .map(|()| Intent::Offline(Audience::Group(group)))?,
+        17 => draft
+            .bring_online(group)
+            .map(|()| Intent::Online(Audience::Group(group)))?,
+        18 => draft
+            .take_client_offline(&chosen, Some(length))
+            .map(|()| Intent::Offline(Audience::client(client)))?,
+        19 => draft
+            .bring_client_online(&chosen)
+            .map(|_| Intent::Online(Audience::client(client)))?,
+        20 => {
+            let change = GroupChange {
+                filtering: Some(random.random_bool(0.7)),
+                safe_search: Some(random.random()),
+                offline: Some(vec![pick(random, &TIMES).parse().unwrap()]),
+                ..GroupChange::default()
+            };
+            draft
+                .set_group(group, change)
+                .map(|()| Intent::Group(group))?
+        }
+        21 => {
+            draft.remove_client(client, false);
+            Intent::Client {
+                name: client,
+                from: chosen.group,
+                to: name("default"),
+            }
+        }
+        _ => {
+            let new_name = name(pick(random, &CLIENTS));
+            let change = ClientChange {
+                from: Some(client),
+                group: random.random_bool(0.5).then_some(group),
+                ids: Vec::from_iter(random.random_bool(0.3).then(|| id(3))),
+                ..ClientChange::default()
+            };
+            Intent::Client {
+                name: new_name,
+                from: chosen.group,
+                to: draft.set_client(new_name, change)?.group,
+            }
+        }
+    }))
+}
+
+fn rule(draft: &Draft, random: &mut StdRng, audience: Audience) -> Result<Rule, ChangeError> {
+    let site = pick(random, &SITES).parse().unwrap();
+    let names = match random.random_range(0..6) {
+        0 => NamePattern::Exact(site),
+        1 => NamePattern::Service("clips".parse().unwrap()),
+        2 => NamePattern::Regex(portolan_household::expression::Expression::everything()),
+        _ => NamePattern::Subdomains(site),
+    };
+    let time = match random.random_range(0..4) {
+        0 => RuleTime::Until(draft.end_after(2 * STEP, "a rule", "for")?),
+        1 | 2 if audience.group().is_some() => {
+            RuleTime::Weekly(vec![pick(random, &TIMES).parse().unwrap()])
+        }
+        _ => RuleTime::Lasting,
+    };
+    let action = pick(random, &[RuleAction::Allow, RuleAction::Deny]);
+    Ok(Rule {
+        time,
+        is_always: random.random(),
+        ..Rule::new(action, names, audience)
+    })
+}
+
+fn change_list(
+    draft: &mut Draft,
+    random: &mut StdRng,
+    group: ClientName,
+) -> Result<Option<Intent>, ChangeError> {
+    let ((list, _), mut audience) = (pick(random, &LISTS), Audience::All);
+    match random.random_range(0..5) {
+        0 => drop(draft.mark_list(list, random.random())?),
+        1 => {
+            draft.assign_list(list, group, true)?;
+            audience = Audience::Group(group);
+        }
+        _ => drop(draft.add_list(NewList {
+            is_allowlist: list == "repairs",
+            groups: pick(
+                random,
+                &[
+                    GroupSelection::default(),
+                    GroupSelection::Only(BTreeSet::from([group])),
+                ],
+            ),
+            ..NewList::from_source(&format!("https://lists.test/{list}"))?
+        })?),
+    }
+    Ok(draft
+        .household()
+        .list(list)
+        .map(|list| Intent::List(list.clone(), audience)))
+}
+
+fn name(text: &str) -> ClientName {
+    ClientName::parse(text).unwrap()
+}
+
+fn id(number: u8) -> ClientId {
+    ClientId::Network(IpAddr::from([192, 0, 2, number]).into())
+}
