@@ -1,0 +1,311 @@
+//! Finds out what a change of the settings does, by deciding about queries before and after it.
+//!
+//! `names` chooses the names, `timeline` the times, and `intent` judges each pair of decisions.
+//! Devices that all settings treat alike are tried once. Nothing here does I/O or reads a clock.
+
+mod decision;
+mod intent;
+mod names;
+mod timeline;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use portolan_clients::{ClientIdentity, ClientName};
+use portolan_household::{Audience, Moment};
+use portolan_proto::{Name, Rtype};
+
+pub(crate) use self::decision::{DecidingSetting, Decision, Outcome};
+pub(crate) use self::intent::{Intent, Judgment};
+pub(crate) use self::names::ordinary_name;
+use self::timeline::Timeline;
+use crate::filter::{BlockFilter, ClientFilter};
+use crate::index::HouseholdIndex;
+use crate::subject::CheckedName;
+
+/// The settings before and after a change, and the devices for which they are tried.
+pub(crate) struct Trial<'a> {
+    pub(crate) before: &'a HouseholdIndex,
+    pub(crate) after: &'a HouseholdIndex,
+    now: Moment,
+    /// The devices, in sets that all settings treat alike.
+    classes: Vec<Arc<[Device]>>,
+    budget: Budget,
+}
+
+/// One address and MAC address from which queries may come.
+#[derive(Clone)]
+pub(crate) struct Device {
+    /// The device with the name that it had before the change.
+    pub(crate) before: ClientIdentity,
+    pub(crate) after: ClientIdentity,
+    /// The group for whose unknown devices this one stands, if it is not real.
+    pub(crate) stands_for: Option<ClientName>,
+    /// The directives of its server block, if that has any.
+    pub(crate) filter: Option<Arc<BlockFilter>>,
+}
+
+/// The results of trying a change.
+#[derive(Default)]
+pub(crate) struct Effect {
+    /// The first example of each result, in the order of time.
+    pub(crate) findings: Vec<Finding>,
+    /// Whether a limit has cut the search short.
+    pub(crate) is_partial: bool,
+}
+
+/// The decisions about one query before and after a change.
+pub(crate) struct Finding {
+    pub(crate) devices: Arc<[Device]>,
+    pub(crate) name: Name,
+    /// The time from now to the query.
+    pub(crate) delay: Duration,
+    pub(crate) before: Decision,
+    pub(crate) after: Decision,
+    pub(crate) judgment: Judgment,
+}
+
+/// The work that a trial may still do, in searches of one list for one name.
+struct Budget(usize);
+
+/// The budget that keeps a confirmation well below 100 ms.
+const MAX_WORK: usize = 1_500_000;
+
+/// The work of a decision, apart from its lists.
+const DECISION_WORK: usize = 20;
+
+/// The time after which all schedules repeat.
+const WEEK: Duration = Duration::from_hours(7 * 24);
+
+/// The time by which a query follows a boundary, which the two indexes reckon slightly differently.
+const BOUNDARY_MARGIN: Duration = Duration::from_secs(2);
+
+impl<'a> Trial<'a> {
+    pub(crate) fn new(
+        before: &'a HouseholdIndex,
+        after: &'a HouseholdIndex,
+        devices: Vec<Device>,
+        now: Moment,
+    ) -> Self {
+        let patterns = [before, after]
+            .into_iter()
+            .flat_map(|index| index.household.client_patterns());
+        let (patterns, mut budget) = (BTreeSet::from_iter(patterns), Budget(MAX_WORK));
+        let mut classes = BTreeMap::<_, Vec<Device>>::new();
+        // With too many patterns, each device is tried by itself until the budget is spent.
+        let work = devices.len() * patterns.len();
+        let can_join = work < MAX_WORK / 2 && budget.spend(work);
+        for (position, device) in devices.into_iter().enumerate() {
+            let selections = [device.before, device.after].map(|client| {
+                let patterns = patterns.iter().take_while(|_| can_join);
+                let matching = patterns.filter(|pattern| pattern.matches(&client));
+                Vec::from_iter(matching.map(|pattern| (*pattern, pattern.matches_trusted(&client))))
+            });
+            let filters = device.filters([before, after], now.instant);
+            let treatment = filters.map(|filters| filters.map(|filter| filter.treatment()));
+            let block = device.filter.as_ref().map(Arc::as_ptr);
+            let key = (
+                (!can_join).then_some(position),
+                device.group(after),
+                treatment,
+                selections,
+                block,
+            );
+            classes.entry(key).or_default().push(device);
+        }
+        let classes = classes.into_values().map(Arc::from).collect();
+        Self {
+            before,
+            after,
+            now,
+            classes,
+            budget,
+        }
+    }
+
+    pub(crate) fn devices(&self) -> impl Iterator<Item = &Device> {
+        self.classes.iter().flat_map(|class| class.iter())
+    }
+
+    /// Tries the names that matter for `intent`, now and after each change of the coming week. All
+    /// calls share one budget.
+    pub(crate) fn effect(&mut self, intent: &Intent) -> Effect {
+        let (names, is_partial) = names::choose(self, intent);
+        let mut timelines = [self.before, self.after].map(|index| Timeline::new(index, &names));
+        let mut effect = Effect {
+            findings: Vec::new(),
+            is_partial,
+        };
+        let (mut tried, mut delay) = (BTreeSet::new(), Duration::ZERO);
+        // A temporary setting can hide a weekly one until it ends.
+        let last_end = self
+            .before
+            .household
+            .last_end()
+            .max(self.after.household.last_end());
+        let horizon = last_end.unwrap_or(self.now.instant) + WEEK;
+        loop {
+            let moment = self.now.after(delay);
+            let rules = timelines
+                .each_mut()
+                .map(|timeline| timeline.advance(moment, &mut self.budget));
+            let indexes = timelines.each_ref().map(Timeline::index);
+            let is_due = intent.is_due(&self.after.household, moment);
+            let mut next_change = Duration::MAX;
+            for (position, class) in self.classes.iter().enumerate() {
+                let filters = class[0].filters(indexes, moment.instant);
+                let changes = filters
+                    .iter()
+                    .flatten()
+                    .filter_map(|filter| filter.unchanged_for);
+                next_change = changes.fold(next_change, Duration::min);
+                let states = filters
+                    .iter()
+                    .flatten()
+                    .map(|filter| (filter.state.is_offline, filter.pause.is_some()));
+                let is_new = tried.insert((position, rules, is_due, Vec::from_iter(states)));
+                let names = if is_new { &names[..] } else { &[] };
+                let work = 2 * (1 + names.len()) * (DECISION_WORK + self.after.lists.len());
+                if !self.budget.spend(work) {
+                    return Effect {
+                        is_partial: true,
+                        ..effect
+                    };
+                }
+                for name in names {
+                    let checked = CheckedName::new(name.as_wire(), Rtype::A);
+                    let [before, after] = match &filters {
+                        Some(filters) => filters
+                            .each_ref()
+                            .map(|filter| Decision::of(filter, &checked)),
+                        None => {
+                            indexes.map(|index| Decision::without_directive(class[0].group(index)))
+                        }
+                    };
+                    let judgment = intent.judge(&before, &after, is_due, delay.is_zero());
+                    if let Some(judgment) = judgment {
+                        let (devices, name) = (Arc::clone(class), name.clone());
+                        effect.add(Finding {
+                            devices,
+                            name,
+                            delay,
+                            before,
+                            after,
+                            judgment,
+                        });
+                    }
+                }
+            }
+            if intent.is_only_for_now()
+                || next_change > horizon.saturating_duration_since(moment.instant)
+            {
+                return effect;
+            }
+            delay += next_change + BOUNDARY_MARGIN;
+        }
+    }
+}
+
+impl Device {
+    /// Returns a device of a group that no setting selects by itself.
+    pub(crate) fn stand_in(group: ClientName, filter: Option<Arc<BlockFilter>>) -> Self {
+        let client = ClientIdentity::unnamed(Ipv4Addr::UNSPECIFIED.into());
+        Self {
+            before: client,
+            after: client,
+            stands_for: Some(group),
+            filter,
+        }
+    }
+
+    /// Returns its group after the change.
+    pub(crate) fn group(&self, after: &HouseholdIndex) -> ClientName {
+        self.stands_for
+            .unwrap_or_else(|| after.group_of(Some(&self.after)).settings.name)
+    }
+
+    /// Returns whether it is in an audience. If that `lifts` a restriction, names from the router do not count.
+    pub(crate) fn is_in(&self, audience: &Audience, after: &HouseholdIndex, lifts: bool) -> bool {
+        audience.includes(Some(&self.after), &self.group(after), lifts)
+    }
+
+    fn filters<'a>(
+        &'a self,
+        [before, after]: [&'a HouseholdIndex; 2],
+        time: Instant,
+    ) -> Option<[ClientFilter<'a>; 2]> {
+        let directives = self.filter.as_ref()?;
+        Some(
+            [(before, self.before), (after, self.after)].map(|(index, client)| {
+                let mut filter = directives.for_client(index, || client, || time);
+                if let Some(group) = self.stands_for.and_then(|name| index.group(name)) {
+                    filter.group = group;
+                    filter.set_time(time);
+                }
+                filter
+            }),
+        )
+    }
+}
+
+impl Effect {
+    /// The number of findings that are kept for each set of devices and each judgment.
+    const MAX_EXAMPLES: usize = 8;
+
+    /// Iterates over the findings with a judgment.
+    pub(crate) fn with(&self, judgment: Judgment) -> impl Iterator<Item = &Finding> {
+        self.findings
+            .iter()
+            .filter(move |finding| finding.judgment == judgment)
+    }
+
+    /// Returns whether no device gets anything that was asked for, at the first time that matters.
+    pub(crate) fn is_none(&self) -> bool {
+        self.with(Judgment::Unmet).next().is_some_and(|first| {
+            let mut early = self
+                .findings
+                .iter()
+                .take_while(|finding| finding.delay <= first.delay);
+            early.all(|finding| {
+                finding.judgment == Judgment::Unmet
+                    || finding.after.setting == DecidingSetting::Exemption
+            })
+        })
+    }
+
+    /// Adds a finding, unless the same setting is known to have that result for the same devices.
+    fn add(&mut self, new: Finding) {
+        let alike = self
+            .with(new.judgment)
+            .filter(|known| Arc::ptr_eq(&known.devices, &new.devices));
+        let is_needed = (1..)
+            .zip(alike)
+            .all(|(count, known)| count < Self::MAX_EXAMPLES && known.setting() != new.setting());
+        if is_needed {
+            self.findings.push(new);
+        }
+    }
+}
+
+impl Finding {
+    /// Returns the setting that is in the way, or else the one that decided before.
+    pub(crate) fn setting(&self) -> &DecidingSetting {
+        match self.judgment {
+            Judgment::Unmet => &self.after.setting,
+            Judgment::Met | Judgment::AlreadyMet | Judgment::Lost => &self.before.setting,
+        }
+    }
+}
+
+impl Budget {
+    /// Deducts some work, and returns whether there was enough left.
+    fn spend(&mut self, work: usize) -> bool {
+        self.0 = self.0.saturating_sub(work);
+        self.0 > 0
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,282 @@
+//! Chooses the names with which a change is tried: those of the changed setting, and those of each
+//! other setting that overlaps it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use foldhash::HashSet;
+use portolan_household::rule::{NamePattern, Rule, RuleAction};
+use portolan_household::{Audience, Stored};
+use portolan_proto::{Name, Rtype};
+
+use super::{Budget, Intent, Trial};
+use crate::index::HouseholdIndex;
+use crate::list::SharedList;
+use crate::rule::TypeMatch;
+use crate::rule_set::RuleSet;
+use crate::subject::CheckedName;
+
+/// A test whether the changed setting matches a name.
+type Scope<'a> = Box<dyn Fn(&Name) -> bool + 'a>;
+
+struct NameChoice<'a> {
+    names: Vec<Name>,
+    is_partial: bool,
+    scope: Scope<'a>,
+    budget: &'a mut Budget,
+}
+
+const MAX_NAMES: usize = 600;
+
+/// The number of names that stand for those of a list which nothing else matches.
+const NAMES_PER_LIST: usize = 3;
+
+/// The number of rules for all clients that stand for the others when a client changes.
+const GENERAL_RULES: usize = 32;
+
+/// The work of testing whether a name is in the scope.
+const SCOPE_WORK: usize = 3;
+
+/// The work of compiling a regular expression to find its example.
+const REGEX_WORK: usize = 3_000;
+
+/// Returns a name that stands for the Internet. It is never sent to an upstream.
+pub(crate) fn ordinary_name() -> Name {
+    "any-site.com".parse().unwrap_or_else(|_| Name::root())
+}
+
+/// Returns the names to try, those of the changed setting first, and whether a limit has left some out.
+pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool) {
+    if intent.is_only_for_now() {
+        return (vec![ordinary_name()], false);
+    }
+    let (before, after) = (trial.before, trial.after);
+    let filters = trial
+        .classes
+        .iter()
+        .filter_map(|class| class[0].filter.as_ref());
+    let filters = BTreeMap::from_iter(filters.map(|filter| (Arc::as_ptr(filter), filter)));
+    // The catalog stops when the last rule for a service is removed.
+    let catalog = if after.catalog.is_some() {
+        after
+    } else {
+        before
+    }
+    .catalog_rules();
+    let mut choice = NameChoice {
+        names: Vec::new(),
+        is_partial: false,
+        scope: Box::new(|_| true),
+        budget: &mut trial.budget,
+    };
+    let mut own_list = None;
+    let action = match intent {
+        Intent::Rule(rule) | Intent::Removal(rule) => {
+            choice.scope = scope_of(&rule.names, &catalog);
+            choice.add_pattern(&rule.names, &catalog);
+            if matches!(intent, Intent::Removal(_)) {
+                return (choice.names, choice.is_partial);
+            }
+            Some(rule.action)
+        }
+        Intent::List(list, _) => {
+            let mut running = after.running_lists().map(|running| &running.list);
+            let running = running.find(|running| running.location == list.location());
+            let rules = running
+                .map(|list| list.rules.load_full())
+                .unwrap_or_default();
+            let has_subdomains = filters.values().all(|filter| filter.matches_subdomains());
+            let listed = Arc::clone(own_list.insert(rules));
+            choice.scope =
+                Box::new(move |name| is_listed(&listed, name, list.is_allowlist, has_subdomains));
+            Some(list.action())
+        }
+        _ => {
+            choice.add(
+                [ordinary_name()]
+                    .into_iter()
+                    .chain("www.google.com".parse()),
+                MAX_NAMES,
+            );
+            None
+        }
+    };
+    let configured = filters.values().flat_map(|filter| filter.lists());
+    let lists = configured
+        .chain(added_lists(after))
+        .filter(|(_, own)| Some(*own) != action);
+    let mut opposite = Vec::from_iter(lists.map(|(list, _)| list.rules.load_full()));
+    opposite.retain(|rules| rules.len() > 0);
+    let rules = match action {
+        Some(action) => Vec::from_iter(
+            after
+                .household
+                .rules()
+                .iter()
+                .filter(|rule| rule.action != action),
+        ),
+        None => rules_for_clients(before),
+    };
+    choice.is_partial |= !choice.budget.spend(after.household.rules().len() / 4);
+    if let Some(own) = own_list {
+        choice.is_partial |= own.samples.is_partial && action == Some(RuleAction::Allow);
+        let named = rules.iter().filter_map(|rule| rule.names.name());
+        let configured = filters
+            .values()
+            .flat_map(|filter| filter.configured_names());
+        choice.add_list(&own, named.chain(configured), &opposite);
+    }
+    for filter in filters.values() {
+        choice.add(
+            filter.configured_names().flat_map(with_subdomain),
+            MAX_NAMES,
+        );
+    }
+    for list in opposite {
+        choice.add(list.samples.iter(), NAMES_PER_LIST);
+    }
+    // A regular expression yields to a rule for a name or a service, so that needs no example of it.
+    let beats_regexes = matches!(intent, Intent::Rule(rule) if rule.names.expression().is_none());
+    for rule in rules
+        .iter()
+        .filter(|rule| !beats_regexes || rule.names.expression().is_none())
+    {
+        choice.add_pattern(&rule.names, &catalog);
+    }
+    (choice.names, choice.is_partial)
+}
+
+impl NameChoice<'_> {
+    /// Adds some names of a list, and those that are below the names of `rules` or in `other` lists.
+    fn add_list<'n>(
+        &mut self,
+        list: &RuleSet,
+        rules: impl Iterator<Item = &'n Name>,
+        others: &[Arc<RuleSet>],
+    ) {
+        let samples = Vec::from_iter(list.samples.iter());
+        self.add(samples.iter().cloned(), NAMES_PER_LIST);
+        let mut rules = HashSet::from_iter(rules);
+        self.budget.spend(rules.len() + samples.len() * SCOPE_WORK);
+        let below = samples
+            .iter()
+            .filter(|name| name.ancestors().any(|above| rules.remove(&above)));
+        self.add(below.cloned(), MAX_NAMES);
+        for other in others {
+            if self.budget.spend(samples.len()) {
+                let shared = samples
+                    .iter()
+                    .filter(|name| is_listed(other, name, true, true));
+                self.add(shared.cloned(), NAMES_PER_LIST);
+            }
+        }
+    }
+
+    fn add_pattern(&mut self, pattern: &NamePattern, catalog: &RuleSet) {
+        match pattern {
+            NamePattern::Exact(name) => self.add([name.clone()], 1),
+            NamePattern::Subdomains(name) => self.add(with_subdomain(name), 2),
+            NamePattern::Service(id) => {
+                let service = catalog.services.get(id).into_iter();
+                let mut names = Vec::from_iter(service.flat_map(|service| service.samples.iter()));
+                // The first name is the example that people see, so it should be one that they know.
+                names.sort_by_key(|name| !name.labels().eq([id.as_str().as_bytes(), b"com"]));
+                self.add(names, MAX_NAMES);
+            }
+            // Half of the budget is kept for the decisions.
+            NamePattern::Regex(expression) if self.budget.0 > super::MAX_WORK / 2 => {
+                self.budget.spend(REGEX_WORK);
+                let parts = expression.syntax().ok().zip(expression.compile());
+                self.add(parts.and_then(|(syntax, regex)| syntax.example(&regex)), 1);
+            }
+            NamePattern::Regex(_) => self.is_partial = true,
+        }
+    }
+
+    /// Adds the first `count` names that are in the scope.
+    fn add(&mut self, names: impl IntoIterator<Item = Name>, mut count: usize) {
+        for name in names {
+            if self.names.len() == MAX_NAMES || !self.budget.spend(SCOPE_WORK) {
+                self.is_partial = true;
+                return;
+            } else if (self.scope)(&name) && !self.names.contains(&name) {
+                self.names.push(name);
+                count -= 1;
+                if count == 0 {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+/// Returns a name, and one below it, which an exact rule does not match.
+fn with_subdomain(name: &Name) -> impl Iterator<Item = Name> + use<> {
+    let below = Name::from_wire(&[b"\x03any", name.as_wire()].concat());
+    [name.clone()].into_iter().chain(below)
+}
+
+fn scope_of<'a>(pattern: &'a NamePattern, catalog: &'a RuleSet) -> Scope<'a> {
+    match pattern {
+        NamePattern::Exact(own) => Box::new(move |name| name == own),
+        NamePattern::Subdomains(own) => Box::new(|name| name.is_within(own)),
+        NamePattern::Regex(expression) => {
+            let regex = expression.compile();
+            Box::new(move |name| {
+                let name = CheckedName::new(name.as_wire(), Rtype::A);
+                regex
+                    .as_ref()
+                    .is_some_and(|regex| regex.is_match(name.text()))
+            })
+        }
+        NamePattern::Service(id) => Box::new(move |name| {
+            let mut is_owned = false;
+            catalog.find_name(
+                &CheckedName::new(name.as_wire(), Rtype::A),
+                false,
+                &mut |rule| {
+                    is_owned |= !catalog.holds_back(rule.id)
+                        && catalog.services.owners(rule.id).any(|owner| owner == id);
+                },
+            );
+            is_owned
+        }),
+    }
+}
+
+/// Returns whether a list by itself would decide about a name.
+fn is_listed(list: &RuleSet, name: &Name, is_allowlist: bool, has_subdomains: bool) -> bool {
+    let mut strongest = None;
+    list.find_name(
+        &CheckedName::new(name.as_wire(), Rtype::A),
+        has_subdomains,
+        &mut |rule| {
+            let applies = rule.types != TypeMatch::Excluded && !list.cancels(rule.id);
+            if applies && (is_allowlist || !list.holds_back(rule.id)) {
+                strongest = strongest.max(Some(rule.rank));
+            }
+        },
+    );
+    strongest.is_some_and(|rank| is_allowlist || !rank.is_exception())
+}
+
+fn added_lists(index: &HouseholdIndex) -> impl Iterator<Item = (&SharedList, RuleAction)> {
+    index
+        .lists
+        .iter()
+        .filter_map(|added| Some((&*added.running.as_ref()?.list, added.settings.action())))
+}
+
+/// Returns the rules that a device may gain or lose with its name. Those for all clients go together.
+fn rules_for_clients(index: &HouseholdIndex) -> Vec<&Arc<Stored<Rule>>> {
+    let rules = index.household.rules().iter();
+    let (general, mut narrow): (Vec<_>, Vec<_>) =
+        rules.partition(|rule| rule.audience == Audience::All);
+    narrow.extend(
+        general
+            .into_iter()
+            .filter(|rule| rule.action == RuleAction::Deny)
+            .take(GENERAL_RULES),
+    );
+    narrow
+}
