@@ -1,0 +1,361 @@
+//! Puts the effect of a change into words.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portolan_clients::ClientPattern;
+use portolan_household::rule::{NamePattern, Rule, RuleAction, RuleTime};
+use portolan_household::{Audience, Remedy, Schedule};
+use portolan_inspection::active::block::format_location;
+use portolan_inspection::clients::selection::durable_id;
+use portolan_inspection::text::{capitalize, display_name, join_abridged};
+
+use super::report::Warning;
+use crate::effect::{DecidingSetting, Effect, Finding, Intent, Judgment, Outcome, Trial};
+
+/// An effect with everything that its description needs.
+pub(crate) struct EffectWording<'a> {
+    pub(crate) trial: &'a Trial<'a>,
+    pub(crate) intent: &'a Intent,
+    pub(crate) effect: &'a Effect,
+}
+
+/// The sentence for a search that a limit has cut short.
+pub(super) const PARTIAL_TRIAL: &str =
+    "There are too many names, devices and times to try them all.";
+
+/// The number of audiences that a sentence names.
+const MAX_NAMED_AUDIENCES: usize = 6;
+
+/// The number of names that a warning explains, and of reasons for each.
+const MAX_EXAMPLES: usize = 3;
+
+impl EffectWording<'_> {
+    /// Names the restrictions that were lost unasked, and then what is not as it was asked for.
+    pub(crate) fn warning(&self) -> Option<Warning> {
+        let losses = self
+            .examples(Judgment::Lost)
+            .into_iter()
+            .map(|findings| self.loss(&findings));
+        let mut sentences = Vec::from_iter(losses.take(MAX_EXAMPLES));
+        sentences.extend(self.rest(Judgment::Lost, "More restrictions end"));
+        sentences.extend(self.advice());
+        let unmet = self
+            .effect
+            .with(Judgment::Unmet)
+            .next()
+            .filter(|_| !self.removes_allow_rule());
+        if unmet.is_some() {
+            let failures = self.examples(Judgment::Unmet);
+            sentences.extend(
+                failures
+                    .iter()
+                    .take(MAX_EXAMPLES)
+                    .map(|findings| self.failure(findings)),
+            );
+            sentences.extend(self.rest(Judgment::Unmet, "There are more exceptions"));
+        }
+        (!sentences.is_empty()).then(|| Warning {
+            cause: sentences.join(" "),
+            remedy: unmet.and_then(|finding| self.remedy(finding)),
+        })
+    }
+
+    /// Names the devices that had the result before, unless a warning matters more.
+    pub(super) fn note(&self) -> Option<String> {
+        let (judgment, name) = match self.intent {
+            Intent::Removal(rule) if self.removes_allow_rule() => {
+                (Judgment::Unmet, Some(rule.names.name()?))
+            }
+            Intent::Rule(rule) => (Judgment::AlreadyMet, Some(rule.names.name()?)),
+            _ => (Judgment::AlreadyMet, None),
+        };
+        let is_first = |finding: &&Finding| {
+            finding.delay.is_zero() && name.is_none_or(|name| *name == finding.name)
+        };
+        let findings = Vec::from_iter(self.effect.with(judgment).filter(is_first));
+        let first = findings
+            .first()
+            .filter(|_| self.effect.with(Judgment::Lost).next().is_none())?;
+        let name = display_name(&first.name);
+        let scope = match self.audiences(&findings) == [self.intent.audience().0] {
+            true => String::new(),
+            false => self.scope(&findings),
+        };
+        match self.intent {
+            Intent::Pause(_) => Some(format!("It was already paused{scope}.")),
+            Intent::Rule(_) if first.before.is_blocked() => {
+                Some(format!("{name} was already blocked{scope}."))
+            }
+            Intent::Rule(_) if first.before.pause.is_none() => {
+                Some(format!("No list or rule blocked {name} directly{scope}."))
+            }
+            Intent::Removal(_) if judgment == Judgment::Unmet => {
+                Some(format!("No list or rule blocks {name} directly{scope}."))
+            }
+            _ => None,
+        }
+    }
+
+    /// Divides the findings with a judgment by their names, in the order in which they were found.
+    pub(super) fn examples(&self, judgment: Judgment) -> Vec<Vec<&Finding>> {
+        let mut examples: Vec<Vec<&Finding>> = Vec::new();
+        for finding in self.effect.with(judgment) {
+            let is_alike = |first: &Finding| match judgment {
+                Judgment::Lost => first.setting() == finding.setting(),
+                _ => first.name == finding.name,
+            };
+            match examples.iter_mut().find(|example| is_alike(example[0])) {
+                Some(example) => example.push(finding),
+                None => examples.push(vec![finding]),
+            }
+        }
+        examples
+    }
+
+    /// Says who does not get the result for one name, and why.
+    pub(super) fn failure(&self, findings: &[&Finding]) -> String {
+        let first = findings[0];
+        let mut reasons = Vec::new();
+        for reason in findings.iter().map(|finding| self.reason(finding)) {
+            if reasons.len() < MAX_EXAMPLES && !reasons.contains(&reason) {
+                reasons.push(reason);
+            }
+        }
+        let is_for_all =
+            self.effect.is_none() && self.audiences(findings) == [self.intent.audience().0];
+        let scope = if is_for_all {
+            String::new()
+        } else {
+            self.scope(findings)
+        };
+        let (name, reasons) = (display_name(&first.name), reasons.join(" "));
+        let is_about_name = matches!(
+            first.setting(),
+            DecidingSetting::Rule(_)
+                | DecidingSetting::Configured(..)
+                | DecidingSetting::List { .. }
+        );
+        let state = if first.after.is_blocked() {
+            "blocked"
+        } else {
+            "allowed"
+        };
+        match self.intent {
+            Intent::Resume(_) | Intent::Online(_) => reasons,
+            Intent::Rule(_) | Intent::Removal(_) => {
+                format!("{name} stays {state}{scope}. {reasons}")
+            }
+            Intent::List(..) if is_about_name => format!("{name} stays {state}{scope}. {reasons}"),
+            _ => format!("This has no effect{scope}. {reasons}"),
+        }
+    }
+
+    fn reason(&self, finding: &Finding) -> String {
+        let verb = if finding.after.is_blocked() {
+            "blocks"
+        } else {
+            "allows"
+        };
+        match (self.intent, finding.setting()) {
+            (Intent::Resume(_), _) => format!(
+                "Blocking is still paused for {}.",
+                join_audiences(&finding.after.pause)
+            ),
+            (intent, DecidingSetting::Offline(audience)) => {
+                let subject = match audience {
+                    Audience::Clients(client) => format!("The client {client}"),
+                    group => capitalize(&group.to_string()),
+                };
+                match intent {
+                    Intent::Pause(_) => {
+                        format!("{subject} is offline, which a pause does not change.")
+                    }
+                    Intent::Online(_) => format!("{subject} stays offline."),
+                    _ => format!("{subject} is offline."),
+                }
+            }
+            (_, DecidingSetting::NoDirective) => {
+                "The server block for their queries has no blocklist directive.".to_owned()
+            }
+            (Intent::Offline(_), _) => {
+                "They have extra time, or a rule that allows every name.".to_owned()
+            }
+            (_, DecidingSetting::Pause(audience)) => format!("Blocking is paused for {audience}."),
+            (_, DecidingSetting::FilteringOff(group)) => {
+                format!("Filtering is off for the group {group}.")
+            }
+            (_, DecidingSetting::Exemption) => {
+                "The Corefile exempts them with except_clients.".to_owned()
+            }
+            (_, DecidingSetting::Nothing) => "Another list cancels its rule.".to_owned(),
+            (_, setting) => format!("{} {verb} it.", capitalize(&self.phrase(setting))),
+        }
+    }
+
+    fn loss(&self, findings: &[&Finding]) -> String {
+        let (first, scope) = (findings[0], self.scope(findings));
+        let restriction = match first.before.outcome {
+            Outcome::SafeSearch => "safe search".to_owned(),
+            _ => self.phrase(first.setting()),
+        };
+        match first.after.setting {
+            DecidingSetting::Rule(_) | DecidingSetting::List { .. } => {
+                format!(
+                    "This also opens {}{scope}, where {restriction} blocks it.",
+                    display_name(&first.name)
+                )
+            }
+            _ => format!("{} no longer applies{scope}.", capitalize(&restriction)),
+        }
+    }
+
+    /// Returns a hint about a new allow rule or list that does more or less than people expect.
+    fn advice(&self) -> Option<String> {
+        let has_loss = self.effect.with(Judgment::Lost).next().is_some();
+        match self.intent {
+            Intent::Rule(rule) if has_loss && rule.audience == Audience::All => {
+                Some("To avoid that, allow it only for a device or a group.".to_owned())
+            }
+            Intent::Rule(rule)
+                if rule.action == RuleAction::Allow && rule.names.name().is_some() =>
+            {
+                let service =
+                    self.effect
+                        .with(Judgment::Met)
+                        .find_map(|finding| match finding.setting() {
+                            DecidingSetting::Rule(rule) => rule.names.service(),
+                            _ => None,
+                        });
+                let service = self.trial.after.service_name(service?);
+                Some(format!(
+                    "The other names of {service} stay blocked, so it may not work. For that, allow the whole service."
+                ))
+            }
+            _ => None,
+        }
+    }
+
+    /// Names the devices of the findings that no sentence explains.
+    fn rest(&self, judgment: Judgment, start: &str) -> Option<String> {
+        let rest = self.examples(judgment).get(MAX_EXAMPLES..)?.concat();
+        (!rest.is_empty()).then(|| format!("{start}{}.", self.scope(&rest)))
+    }
+
+    fn remedy(&self, finding: &Finding) -> Option<Remedy> {
+        let DecidingSetting::Offline(Audience::Group(group)) = *finding.setting() else {
+            return None;
+        };
+        match self.intent {
+            Intent::Pause(_) => Some(Remedy::BringOnline(group)),
+            Intent::Rule(rule) if rule.audience == Audience::All => {
+                Some(Remedy::AllowForGroup(group))
+            }
+            _ => None,
+        }
+    }
+
+    /// Names a setting that blocks or allows, as in `the list ads.txt`.
+    fn phrase(&self, setting: &DecidingSetting) -> String {
+        match setting {
+            DecidingSetting::Rule(Rule {
+                names,
+                audience,
+                time,
+                ..
+            }) => {
+                let names = match names {
+                    NamePattern::Service(id) => self.trial.after.service_name(id),
+                    names => names.to_string(),
+                };
+                match time {
+                    RuleTime::Lasting => format!("the rule for {names} and {audience}"),
+                    RuleTime::Until(_) => format!("the temporary rule for {names} and {audience}"),
+                    RuleTime::Weekly(times) => format!(
+                        "the rule for {names} and {audience} during {}",
+                        Schedule::join(times)
+                    ),
+                }
+            }
+            DecidingSetting::Configured(name, position) => format!(
+                "the rule for {} at {}",
+                display_name(name),
+                format_location(position)
+            ),
+            DecidingSetting::List {
+                name,
+                is_configured: true,
+            } => format!("the list {name} of the Corefile"),
+            DecidingSetting::List { name, .. } => format!("the list {name}"),
+            DecidingSetting::Offline(audience) => format!("the offline time of {audience}"),
+            _ => "another setting".to_owned(),
+        }
+    }
+
+    /// Nobody expects a name to be blocked just because the rule that allowed it is gone.
+    fn removes_allow_rule(&self) -> bool {
+        matches!(self.intent, Intent::Removal(rule) if rule.action == RuleAction::Allow)
+    }
+
+    /// Returns words such as ` for the group kids`, with a leading space.
+    fn scope(&self, findings: &[&Finding]) -> String {
+        format!(" for {}", join_audiences(&self.audiences(findings)))
+    }
+
+    /// Returns the fewest audiences that name the devices of some findings.
+    fn audiences(&self, findings: &[&Finding]) -> Vec<Audience> {
+        let devices = findings.iter().flat_map(|finding| finding.devices.iter());
+        let found = BTreeSet::from_iter(devices.map(std::ptr::from_ref));
+        let (whole, is_client) = (
+            self.intent.audience().0,
+            matches!(self.intent, Intent::Client { .. }),
+        );
+        if !is_client && found.len() == self.trial.devices().count() {
+            return vec![whole];
+        }
+        let (mut groups, mut incomplete) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+        for device in self.trial.devices() {
+            match (
+                found.contains(&std::ptr::from_ref(device)),
+                device.group(self.trial.after),
+            ) {
+                (true, group) => groups.entry(group).or_default().push(device),
+                (false, group) => incomplete.extend([group]),
+            }
+        }
+        let mut audiences = BTreeSet::new();
+        for (group, devices) in groups {
+            let is_whole = !is_client && whole.pattern().is_none() && !incomplete.contains(&group);
+            match is_whole || devices.iter().any(|device| device.stands_for.is_some()) {
+                true => audiences.extend([Audience::Group(group)]),
+                false => audiences.extend(devices.iter().map(|device| match device.after.name {
+                    Some(name) => Audience::client(name),
+                    None => Audience::Clients(ClientPattern::Id(durable_id(&device.after))),
+                })),
+            }
+        }
+        audiences.into_iter().collect()
+    }
+}
+
+/// Joins audiences for a sentence, as in `tablet and the groups kids and guests`.
+pub(super) fn join_audiences<'a>(audiences: impl IntoIterator<Item = &'a Audience>) -> String {
+    let (groups, others): (Vec<&Audience>, Vec<_>) = audiences
+        .into_iter()
+        .partition(|audience| audience.group().is_some());
+    let groups = Vec::from_iter(
+        groups
+            .iter()
+            .filter_map(|audience| Some(audience.group()?.to_string())),
+    );
+    let groups = match &groups[..] {
+        [] => None,
+        [only] => Some(format!("the group {only}")),
+        names => Some(format!(
+            "the groups {}",
+            join_abridged(names, MAX_NAMED_AUDIENCES)
+        )),
+    };
+    let others = Vec::from_iter(others.iter().map(ToString::to_string));
+    let others = (!others.is_empty()).then(|| join_abridged(&others, MAX_NAMED_AUDIENCES));
+    Vec::from_iter(others.into_iter().chain(groups)).join(" and ")
+}
