@@ -101,7 +101,7 @@ fn a_confirmation_names_each_audience_that_gets_no_other_answer() -> anyhow::Res
         ),
         (
             "block forget ads.example.org",
-            "ads.example.org stays blocked. A rule in ads.txt",
+            "ads.example.org stays blocked. The list ads.txt",
         ),
         (
             r"block allow /^video\./ --group kids",
@@ -140,7 +140,7 @@ fn a_list_for_a_group_without_filtering_is_not_confirmed() -> anyhow::Result<()>
     site.ensure_output(
         &line,
         0,
-        "It has no effect for the group adults, because filtering is off",
+        "This has no effect for the group adults. Filtering is off",
     )
 }
 
@@ -193,7 +193,7 @@ fn a_confirmation_names_single_clients_that_the_corefile_treats_differently() ->
         ),
         (
             r"block allow /^(a|bb)\.example\.org$/",
-            "a.example.org stays blocked for all clients",
+            "a.example.org stays blocked for the groups default and kids",
         ),
         (
             "block deny alias.home.arpa",
@@ -216,4 +216,43 @@ fn a_confirmation_names_single_clients_that_the_corefile_treats_differently() ->
         site.ensure_output(line, 0, expected)?;
     }
     Ok(())
+}
+
+#[test]
+fn later_times_and_earlier_names_are_tried_too() -> anyhow::Result<()> {
+    let site = FilteringServer::start(
+        "blocklist;blocklist {;deny bets.example.org;clients tab*;}",
+        &[],
+    )?;
+    site.add_kids()?;
+    site.change(&["block allow game.example.org --client tablet --comment homework"])?;
+    for (line, expected) in [
+        (
+            "block deny game.example.org --group kids --during sun~03:00-03:01 --time-zone UTC",
+            "The rule for game.example.org and tablet allows it.",
+        ),
+        (
+            "block allow game.example.org --client tablet",
+            "already existed",
+        ),
+        ("block", "homework"),
+        (
+            "group set kids --offline 21:00-07:00 --offline sat~23:00-07:00",
+            "sat 23:00-07:00 has no effect",
+        ),
+        ("client remove tablet", "The rule for bets.example.org at"),
+    ] {
+        site.ensure_output(line, 0, expected)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn the_host_is_offline_with_the_default_group_only_if_it_is_named() -> anyhow::Result<()> {
+    let site = FilteringServer::start("blocklist", &[])?;
+    site.change(&["group offline default"])?;
+    site.expect_from(TABLET, "www.example.org", "")?;
+    site.expect("", "www.example.org")?;
+    site.change(&["client set nas 127.0.0.1"])?;
+    site.expect("www.example.org", "")
 }

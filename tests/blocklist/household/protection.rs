@@ -62,7 +62,7 @@ fn only_a_person_can_allow_a_name_on_a_marked_list() -> anyhow::Result<()> {
     site.ensure_output(
         "block allow adult.example.org",
         0,
-        "This also opens it for the group kids, where the list adult.txt blocks it.",
+        "This also opens adult.example.org for the group kids, where the list adult.txt blocks it.",
     )?;
     site.change(&["block allow alias.example.org"])?;
     site.expect_from(TABLET, "", "adult.example.org alias.example.org")
@@ -221,10 +221,11 @@ fn a_change_that_takes_protection_from_a_group_says_so() -> anyhow::Result<()> {
             0,
             "Its devices lose the list ads.txt and the list adult.txt.",
         ),
+        ("group set kids --filtering on", 0, "kids"),
         (
             &format!("block list add {} --group default", lists.url("adult.txt")),
             0,
-            "It no longer blocks for the group kids.",
+            "no longer applies for the group kids.",
         ),
     ] {
         site.ensure_output(line, code, text)?;
@@ -238,4 +239,32 @@ fn the_exception_of_a_list_does_not_lift_a_marked_rule_through_an_alias() -> any
     let (site, _lists) = start("||ads.example.org^\n@@||alias.example.org^\n")?;
     site.change(&["block deny t.example.net --always"])?;
     site.expect("alias.example.org", "")
+}
+
+#[test]
+#[ignore = "needs root, nginx"]
+fn an_allow_list_lifts_the_list_of_a_group_only_if_it_is_given_to_that_group() -> anyhow::Result<()>
+{
+    let (site, lists) = start("||ads.example.org^\n")?;
+    lists.put(
+        "repairs.txt",
+        "ads.example.org\nadult.example.org\nalias.example.org\n",
+    )?;
+    let add = format!("block list add {} --allow", lists.url("repairs.txt"));
+    site.ensure_output(
+        &add,
+        0,
+        "adult.example.org stays blocked for the group kids.",
+    )?;
+    site.expect_from(
+        TABLET,
+        "adult.example.org alias.example.org",
+        "ads.example.org",
+    )?;
+    site.ensure_output(
+        &format!("{add} --group kids"),
+        0,
+        "This also opens adult.example.org",
+    )?;
+    site.expect_from(TABLET, "", "adult.example.org alias.example.org")
 }

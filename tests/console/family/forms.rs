@@ -197,3 +197,40 @@ fn markup_in_the_names_of_devices_and_services_stays_text() -> anyhow::Result<()
     }
     Ok(())
 }
+
+#[test]
+#[ignore = "needs faketime"]
+fn a_new_address_joins_a_known_device_and_a_typed_site_is_blocked_whole() -> anyhow::Result<()> {
+    let family = FamilyFixture::start(&["nas"])?;
+    family.change("clients/set?name=Switch&ids=127.0.0.50&group=kids")?;
+    family.submit(
+        "action=deny&while_online=on&client=switch&name=www.games.example",
+        303,
+    )?;
+    family.await_resolved(51, "games.example")?;
+    family.submit("action=clients/set&add=on&name=Switch&ids=127.0.0.51", 303)?;
+    family.await_blocked(51, "games.example")?;
+    family.await_blocked(50, "games.example")
+}
+
+#[test]
+#[ignore = "needs faketime"]
+fn the_page_of_a_group_names_the_rule_that_wins_and_offers_to_override_it() -> anyhow::Result<()> {
+    let family = FamilyFixture::start(&["nas"])?;
+    family.change("allow?name=play.games.example")?;
+    family.change("deny?name=games.example&group=kids")?;
+    let page = family.page("/group?name=kids", &[BEARER])?;
+    for text in [
+        "The rule for play.games.example and all clients allows it.",
+        "Block play.games.example for this group",
+    ] {
+        ensure!(page.contains(text), "{page}");
+    }
+    family.change("deny?name=play.games.example&group=kids")?;
+    ensure!(
+        !family
+            .page("/group?name=kids", &[BEARER])?
+            .contains("stays allowed")
+    );
+    Ok(())
+}

@@ -3,7 +3,9 @@
 mod actions;
 mod allow;
 mod change;
+mod devices;
 mod explain;
+pub(crate) mod findings;
 mod form;
 pub(crate) mod items;
 mod operations;

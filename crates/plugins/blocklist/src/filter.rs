@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 
 use portolan_clients::{ClientIdentity, ClientPattern};
 use portolan_corefile::position::{Located, SourcePosition};
-use portolan_household::ListLocation;
 use portolan_household::offline::OfflineState;
 use portolan_household::pause::Pause;
 use portolan_household::rule::RuleAction;
+use portolan_household::{Audience, ListLocation};
 use portolan_proto::{Name, SuffixMap};
 use portolan_server::BlockResponseKind;
 
@@ -56,6 +56,8 @@ struct UsedList<'a> {
     is_allowlist: bool,
     /// Whether it also blocks during a pause.
     is_always: bool,
+    /// Whether it was given to the client or its group by name, and not to the whole house.
+    is_chosen: bool,
     /// The directive that decides how the list matches and blocks.
     directive: &'a FilterDirective,
 }
@@ -83,7 +85,7 @@ pub(crate) struct ClientFilter<'a> {
     /// One bit for each directive that applies.
     applying: u64,
     /// Whether no directive applies, and `except_clients` is the reason for at least one.
-    is_exempt: bool,
+    pub(crate) is_exempt: bool,
     /// Whether the client's name or MAC address matters and is not known for certain yet.
     pub(crate) is_pending: bool,
 }
@@ -114,6 +116,38 @@ impl BlockFilter {
             selection: ClientSelection::of(patterns),
             directives,
         }
+    }
+
+    /// Iterates over the lists of all directives, each with its effect.
+    pub(crate) fn lists(&self) -> impl Iterator<Item = (&SharedList, RuleAction)> {
+        self.directives.iter().flat_map(|directive| {
+            let blocking = directive
+                .blocklists
+                .iter()
+                .map(|list| (&**list, RuleAction::Deny));
+            blocking.chain(
+                directive
+                    .allowlists
+                    .iter()
+                    .map(|list| (&**list, RuleAction::Allow)),
+            )
+        })
+    }
+
+    /// Iterates over the names in all `allow` and `deny` properties.
+    pub(crate) fn configured_names(&self) -> impl Iterator<Item = &Name> {
+        let rules = self
+            .directives
+            .iter()
+            .flat_map(|directive| directive.names.values());
+        rules.flatten().map(|rule| &rule.name.value)
+    }
+
+    /// Returns whether a bare name in a list matches its subdomains for every client.
+    pub(crate) fn matches_subdomains(&self) -> bool {
+        self.directives
+            .iter()
+            .all(|directive| directive.match_subdomains)
     }
 
     /// Selects what applies to a client. `identify` and `clock` are called only if they matter.
@@ -255,11 +289,28 @@ impl<'a> ClientFilter<'a> {
         )
     }
 
-    /// Returns whether the list at a location applies.
-    pub(crate) fn uses_list(&self, location: &ListLocation) -> bool {
-        let mut is_used = false;
-        self.for_each_list(|used| is_used |= used.list.location == *location);
-        is_used
+    /// Returns a value that is equal for the clients whose group and directives treat them alike.
+    pub(crate) fn treatment(&self) -> impl Ord + use<> {
+        let is_server = self
+            .client
+            .is_some_and(|client| self.index.is_unnamed_server(&client));
+        (
+            self.group.settings.name,
+            self.applying,
+            self.is_exempt,
+            is_server,
+        )
+    }
+
+    /// Returns the client if it has an offline time of its own, and otherwise its group.
+    pub(crate) fn offline_audience(&self) -> Audience {
+        let mut exceptions = self.index.household.exceptions().iter();
+        let own = exceptions.find(|exception| {
+            exception.is_offline() && self.client.is_some_and(|client| exception.selects(&client))
+        });
+        own.map_or(Audience::Group(self.group.settings.name), |own| {
+            own.audience()
+        })
     }
 
     /// Returns the directive whose properties apply to the settings: the client's first, or else
@@ -272,7 +323,7 @@ impl<'a> ClientFilter<'a> {
     }
 
     #[inline]
-    fn set_time(&mut self, now: Instant) {
+    pub(crate) fn set_time(&mut self, now: Instant) {
         let (client, group) = (self.client.as_ref(), &self.group.settings.name);
         let pauses = self
             .index
@@ -283,10 +334,7 @@ impl<'a> ClientFilter<'a> {
         let pauses =
             pauses.filter(|it| now < it.until && it.audience.includes(client, group, true));
         self.pause = pauses.max_by_key(|pause| pause.until);
-        self.state = self
-            .index
-            .household
-            .client_state(client, &self.group.offline, now);
+        self.state = self.index.state_in(self.group, client, now);
         // A TTL of 0 would keep nothing in any cache during the last second of a pause.
         let resumes = self.pause.map(|pause| pause.until + Duration::from_secs(1));
         let change = [resumes, self.state.until, self.group.rules_change]
@@ -303,22 +351,30 @@ impl<'a> ClientFilter<'a> {
         if !self.group.settings.filtering {
             return;
         }
-        let mut visit = |list: &'a Arc<SharedList>, is_allowlist, is_always, directive| {
-            visit(UsedList {
-                list,
-                is_allowlist,
-                is_always,
-                directive,
-            });
-        };
+        let mut visit =
+            |list: &'a Arc<SharedList>, is_allowlist, is_always, is_chosen, directive| {
+                visit(UsedList {
+                    list,
+                    is_allowlist,
+                    is_always,
+                    is_chosen,
+                    directive,
+                });
+            };
         for directive in self.directives() {
             for (lists, is_allowlist) in [
                 (&directive.blocklists, false),
                 (&directive.allowlists, true),
             ] {
-                lists
-                    .iter()
-                    .for_each(|list| visit(list, is_allowlist, false, directive));
+                lists.iter().for_each(|list| {
+                    visit(
+                        list,
+                        is_allowlist,
+                        false,
+                        !directive.clients.is_empty(),
+                        directive,
+                    )
+                });
             }
         }
         for added in self
@@ -328,7 +384,13 @@ impl<'a> ClientFilter<'a> {
             .filter(|it| it.is_chosen || !self.is_exempt)
         {
             if let Some(directive) = self.main_directive() {
-                visit(&added.list, added.is_allowlist, added.is_always, directive);
+                visit(
+                    &added.list,
+                    added.is_allowlist,
+                    added.is_always,
+                    added.is_chosen,
+                    directive,
+                );
             }
         }
     }
@@ -342,4 +404,4 @@ impl<'a> ClientFilter<'a> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use foldhash::HashMap;
-use portolan_clients::{ClientIdentity, ClientName};
+use portolan_clients::{ClientIdentity, ClientName, ClientNameSource, ClientRole};
 use portolan_console::this_moment;
 use portolan_household::group::{Group, default_name};
 use portolan_household::list::List;
-use portolan_household::offline::OfflineState;
-use portolan_household::rule::{Rule, RuleTime, RulesInEffect};
+use portolan_household::offline::{OfflinePeriods, OfflineState};
+use portolan_household::rule::{RuleTime, RulesInEffect};
 use portolan_household::service::{COMMON_SERVICES, ServiceId};
-use portolan_household::{Audience, Household, ListLocation, Moment};
+use portolan_household::{Household, ListLocation, Moment};
 use portolan_runtime::clock::now;
 use portolan_state::SettingsSnapshot;
 
@@ -35,7 +35,7 @@ pub(crate) struct HouseholdIndex {
     /// The rules that are in effect.
     pub(crate) rules: RuleIndex,
     /// The next time at which a rule starts or ends, from which the index is out of date.
-    rules_change: Option<Instant>,
+    pub(crate) rules_change: Option<Instant>,
     /// The services that any rule names, whether it is in effect or not.
     pub(crate) services: BTreeSet<ServiceId>,
     /// The catalog of services, once something uses it.
@@ -50,11 +50,11 @@ pub(crate) struct HouseholdIndex {
     /// Whether any answer depends on the time of the query.
     pub(crate) is_timed: bool,
     /// The moment from which the offline periods were computed.
-    built: Moment,
+    pub(crate) built: Moment,
 }
 
 /// A list of the settings.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct AddedList {
     pub(crate) settings: List,
     /// The list with its task, or `None` while it is disabled.
@@ -74,6 +74,23 @@ impl HouseholdIndex {
             running: (!list.is_disabled).then(|| run(&list.location())),
             settings: list.value.clone(),
         }));
+        Self::with_lists(household, now, previous, lists)
+    }
+
+    /// Indexes another household that has the same lists, or the same one at another time.
+    pub(crate) fn with(&self, household: Arc<Household>, now: Moment) -> Self {
+        Self {
+            catalog: self.catalog.clone(),
+            ..Self::with_lists(household, now, Some(self), self.lists.clone())
+        }
+    }
+
+    fn with_lists(
+        household: Arc<Household>,
+        now: Moment,
+        previous: Option<&Self>,
+        lists: Vec<AddedList>,
+    ) -> Self {
         let RulesInEffect { rules, changes } = household.rules_in_effect(now);
         // Any audience but a group or a named client may include clients of every group.
         let changes = Vec::from_iter(
@@ -106,20 +123,18 @@ impl HouseholdIndex {
             let position = groups.binary_search_by_key(&client.group, |group| group.settings.name);
             Some((client.name, position.ok()?))
         }));
-        let audiences = household.rules().iter().map(|rule| &rule.audience);
-        let audiences = audiences.chain(household.pauses().iter().map(|pause| &pause.audience));
-        let exceptions = household
-            .exceptions()
-            .iter()
-            .filter_map(|exception| exception.pattern());
         let is_ever_offline = groups
             .iter()
             .chain([&default_group])
             .any(|group| !group.offline.is_empty());
         Self {
             selection: match membership.is_empty() {
+                true if default_group.offline.is_empty() => {
+                    ClientSelection::of(household.client_patterns())
+                }
+                // Servers are exempt from the offline times, so they must be told from devices.
                 true => {
-                    ClientSelection::of(audiences.filter_map(Audience::pattern).chain(exceptions))
+                    ClientSelection::of(household.client_patterns()).max(ClientSelection::Address)
                 }
                 false => ClientSelection::Lookup,
             },
@@ -181,14 +196,6 @@ impl HouseholdIndex {
             .unwrap_or_default()
     }
 
-    /// Returns whether a stored rule is within its time, and not hidden by another.
-    pub(crate) fn is_in_effect(&self, rule: &Rule) -> bool {
-        let rules = self.household.rules_in_effect(self.built).rules;
-        rules
-            .iter()
-            .any(|other| other.is_for(&rule.names, &rule.audience) && other.rank() == rule.rank())
-    }
-
     /// Returns the name that people know a service by.
     pub(crate) fn service_name(&self, id: &ServiceId) -> String {
         let common = COMMON_SERVICES
@@ -202,8 +209,38 @@ impl HouseholdIndex {
 
     /// Returns whether a client is offline, by itself or with its group.
     pub(crate) fn state_of(&self, client: &ClientIdentity, now: Instant) -> OfflineState {
-        self.household
-            .client_state(Some(client), &self.group_of(Some(client)).offline, now)
+        self.state_in(self.group_of(Some(client)), Some(client), now)
+    }
+
+    /// Like [`Self::state_of`], for a client whose group is known.
+    #[inline]
+    pub(crate) fn state_in(
+        &self,
+        group: &IndexedGroup,
+        client: Option<&ClientIdentity>,
+        now: Instant,
+    ) -> OfflineState {
+        match !group.offline.is_empty()
+            && client.is_some_and(|client| self.is_unnamed_server(client))
+        {
+            true => self
+                .household
+                .client_state(client, &OfflinePeriods::default(), now),
+            false => self.household.client_state(client, &group.offline, now),
+        }
+    }
+
+    /// Returns whether a client is a member's host or container that nobody has named as a client.
+    #[inline]
+    pub(crate) fn is_unnamed_server(&self, client: &ClientIdentity) -> bool {
+        client.role == ClientRole::Server
+            && match client.name.filter(|_| client.is_name_trusted) {
+                Some(name) => {
+                    client.source == Some(ClientNameSource::Container)
+                        && self.household.client(name).is_none()
+                }
+                None => true,
+            }
     }
 
     /// Returns the services that rules name and the loaded catalog does not have.

@@ -30,6 +30,7 @@ mod budget;
 mod command;
 mod console;
 pub mod directive;
+mod effect;
 mod explanation;
 mod filter;
 #[cfg(any(test, fuzzing))]

@@ -4,9 +4,7 @@ mod explain;
 
 use std::sync::Arc;
 
-use portolan_clients::ClientIdentity;
-use portolan_household::rule::NamePattern;
-use portolan_proto::{Message, Name, Rtype};
+use portolan_proto::{Message, Name};
 use portolan_runtime::clock::now;
 use portolan_server::{
     BlockReason, BlockResponseKind, BlockedResponse, DnsRequest, ForwardPolicy, QueryVerdict,
@@ -40,12 +38,6 @@ pub(crate) struct UnlistedCauses {
     offline: BlockCause,
     rebinding: BlockCause,
     upstream: BlockCause,
-}
-
-/// A list or a rule that is marked `always`.
-pub(crate) enum Protection {
-    List(Arc<str>),
-    Rule(NamePattern),
 }
 
 /// The list or rule that a blocked query is attributed to.
@@ -127,37 +119,6 @@ impl ForwardPolicy for BlocklistPolicy {
 }
 
 impl BlocklistPolicy {
-    /// Returns whether a client's query for a name is blocked under the settings in `index`.
-    pub(crate) fn blocks(
-        &self,
-        index: &HouseholdIndex,
-        client: ClientIdentity,
-        name: &Name,
-    ) -> bool {
-        let filter = self.filter.for_client(index, || client, now);
-        let name = CheckedName::new(name.as_wire(), Rtype::A);
-        matches!(
-            filter.decide(&name, &filter.check_name(&name)),
-            QueryDecision::Blocked(_) | QueryDecision::Offline
-        )
-    }
-
-    /// Names the marked list or rule that blocks a client's query for a name under the settings in `index`.
-    pub(crate) fn protection(
-        &self,
-        index: &HouseholdIndex,
-        client: ClientIdentity,
-        name: &Name,
-    ) -> Option<Protection> {
-        let filter = self.filter.for_client(index, || client, now);
-        let rules = filter.check_name(&CheckedName::new(name.as_wire(), Rtype::A));
-        match rules.blocking(true)?.origin {
-            RuleOrigin::List(list, _) => Some(Protection::List(list.name())),
-            RuleOrigin::Runtime(rule) => Some(Protection::Rule(rule.names.clone())),
-            RuleOrigin::Configured(_) => None,
-        }
-    }
-
     #[inline]
     fn filter_for<'a>(
         &'a self,

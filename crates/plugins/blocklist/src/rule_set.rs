@@ -2,6 +2,7 @@
 
 mod entries;
 mod patterns;
+mod samples;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -14,6 +15,7 @@ use portolan_proto::MAX_NAME;
 
 use self::entries::{BYTES_PER_ENTRY, EntrySet, SetEntry};
 use self::patterns::{PatternEffect, PatternSet};
+pub(crate) use self::samples::NameSamples;
 use crate::rule::{
     ListRule, NameScope, RuleRank, RuleTarget, SkipReason, TypeMatch, common_suffix, matched_suffix,
 };
@@ -33,6 +35,7 @@ pub(crate) struct RuleSet {
     cancelled: Vec<RuleId>,
     /// The rules for a whole common suffix, which apply only in an allow list.
     held_back: BTreeSet<RuleId>,
+    pub(crate) samples: NameSamples,
     /// The services to which the rules belong, if this is the catalog of services.
     pub(crate) services: ServiceTable,
 }
@@ -179,6 +182,7 @@ impl RuleSetBuilder {
             _ if rule.is_badfilter => set.cancelled.push(id),
             RuleTarget::Name(name, _) => {
                 check_suffix(of_name_or_glob);
+                set.samples.add(&name);
                 let length = name.as_wire().len();
                 if let Some(bits) = set.name_lengths.get_mut(length / 64) {
                     *bits |= 1 << (length % 64);

@@ -200,14 +200,10 @@ impl BlocklistService {
     }
 
     /// Explains the effect of the directives and settings on a query, or returns `None` if they
-    /// have none. To `find_lines`, it reads lists again, which can take a second.
-    pub(crate) async fn explain(
-        &self,
-        query: &BlockExplainQuery,
-        find_lines: bool,
-    ) -> Option<BlockExplanation> {
+    /// have none. It reads lists again, which can take a second.
+    pub(crate) async fn explain(&self, query: &BlockExplainQuery) -> Option<BlockExplanation> {
         let policy = self.policy(query.block)?;
-        let reads = find_lines.then_some(&self.0.store.lists.context.reads);
+        let reads = &self.0.store.lists.context.reads;
         Box::pin(policy.explain(query, reads)).await
     }
 

@@ -4,13 +4,12 @@ use std::io::Read;
 
 use portolan_household::client::is_invisible;
 use portolan_household::service::ServiceId;
-use portolan_proto::Name;
 use serde::Deserialize;
 
 use crate::lines::{MAX_LINE_BYTES, decoded};
 use crate::load::{ListLoadError, ParsedList};
 use crate::rule::{ListAuthor, ListRule, RuleTarget, parse_line};
-use crate::rule_set::{RuleId, RuleSetBuilder, RuleSetSize};
+use crate::rule_set::{NameSamples, RuleId, RuleSetBuilder, RuleSetSize};
 
 /// The services of a catalog, and the rules that belong to each.
 #[derive(Debug, Default)]
@@ -30,8 +29,7 @@ pub(crate) struct Service {
     /// The kind of service, such as `gaming`.
     pub(crate) group: Option<String>,
     pub(crate) rules: usize,
-    /// One of its names, with which a rule can be tried.
-    pub(crate) example: Option<Name>,
+    pub(crate) samples: NameSamples,
 }
 
 #[derive(Deserialize)]
@@ -90,7 +88,7 @@ pub(crate) fn parse_catalog(
     let (mut builder, mut table) = (RuleSetBuilder::new(false), ServiceTable::default());
     let mut skipped_lines = 0;
     for (id, entry) in entries {
-        let (position, mut rules, mut example) = (table.services.len(), 0, None);
+        let (position, mut rules, mut samples) = (table.services.len(), 0, NameSamples::default());
         for line in &entry.rules {
             let Some(rule) = blocking_rule(line) else {
                 skipped_lines += 1;
@@ -100,7 +98,7 @@ pub(crate) fn parse_catalog(
             if let RuleTarget::Name(name, _) = &rule.target
                 && name.label_count() > 1
             {
-                example.get_or_insert_with(|| name.clone());
+                samples.add(name);
             }
             match builder.add(rule) {
                 Ok(()) => {
@@ -121,7 +119,7 @@ pub(crate) fn parse_catalog(
                 group: group.map(shown),
                 id,
                 rules,
-                example,
+                samples,
             });
         }
     }
@@ -200,7 +198,7 @@ fn shown(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::Rtype;
+    use portolan_proto::{Name, Rtype};
 
     use super::*;
     use crate::load::MAX_PATTERNS;

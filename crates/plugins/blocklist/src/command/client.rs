@@ -35,6 +35,9 @@ enum ClientCommand {
         /// Group of the client [default: unchanged, at first `default`]
         #[arg(long)]
         group: Option<String>,
+        /// Keep the IDs that the client has, as for a device with a new MAC address
+        #[arg(long, requires = "ids")]
+        add: bool,
     },
     /// Block all forwarded names for one device, except those that are always allowed for it or its group
     Offline {
@@ -71,12 +74,18 @@ impl PluginCommand for ClientArgs {
     fn run(&self, options: &ServerOptions) -> anyhow::Result<u8> {
         let path = match &self.action {
             None => return list(options, &self.server, "block/clients", show_clients),
-            Some(ClientCommand::Set { name, ids, group }) => api_path(
+            Some(ClientCommand::Set {
+                name,
+                ids,
+                group,
+                add,
+            }) => api_path(
                 "block/clients/set",
                 &[
                     ("name", Some(name)),
                     ("ids", joined(ids, ",").as_ref()),
                     ("group", group.as_ref()),
+                    ("add", add.then(|| "on".to_owned()).as_ref()),
                 ],
             ),
             Some(ClientCommand::Offline { name, duration }) => api_path(

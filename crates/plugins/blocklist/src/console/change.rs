@@ -15,6 +15,7 @@ use std::time::Duration;
 use portolan_admin::AdminRequest;
 use portolan_admin::error::RequestError;
 use portolan_admin::fields::Fields;
+use portolan_clients::KnownClients;
 use portolan_console::{Console, change_household};
 use portolan_household::ChangeError;
 use portolan_household::change::Draft;
@@ -37,6 +38,8 @@ struct ChangeRequest {
     author: String,
     /// The settings that queries used when the request arrived.
     before: Arc<HouseholdIndex>,
+    /// The clients with the names that they had then.
+    clients_before: KnownClients,
     /// The longest time for which the reply waits for the other members.
     member_timeout: Duration,
 }
@@ -55,18 +58,20 @@ impl BlockingConsole {
             .ensure_configured()
             .map_err(ChangeFailure::Request)?;
         let identity = &sent.identity;
-        let request = ChangeRequest {
+        let request = Arc::new(ChangeRequest {
+            clients_before: self.console.view.clients.known(),
             console: self.console.clone(),
             service: self.service.clone(),
             author: identity.author_name(),
             before: self.service.index(),
             member_timeout: sent.member_timeout.unwrap_or(Duration::MAX),
-        };
+        });
         let client = identity.client();
         // In a task of its own, the change is completed and logged even if the sender disconnects.
         let task = self.console.tasks.spawn_to_end(async move {
             let version = request.console.members.settings_version();
-            let mut report = Box::pin(request.apply(route.action, fields)).await?;
+            let report = Box::pin(request.apply(route.action, fields)).await?;
+            let mut report = request.confirm(report).await?;
             if report.changed {
                 let (action, change, author) = (route.name(), &report.text, &request.author);
                 info!(

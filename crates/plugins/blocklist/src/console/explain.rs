@@ -1,9 +1,7 @@
 //! Explains the effect of block lists, rules and pauses on an answer.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
-use portolan_console::Console;
 use portolan_household::rule::{RuleAction, RuleTime};
 use portolan_household::{Audience, Schedule};
 use portolan_inspection::active::block::format_location;
@@ -23,10 +21,10 @@ use crate::explanation::{BlockExplainQuery, BlockExplanation, MatchedRule};
 use crate::problems::CLOCK_IN_DOUBT;
 
 /// The verdict of the `blocklist` directives on a query, described for the user.
-pub(super) struct BlockingFinding {
+struct BlockingFinding {
     cause: &'static str,
     title: String,
-    pub(super) text: String,
+    text: String,
     remedy: Option<String>,
     /// The text of the `blocklist` step.
     step: String,
@@ -34,7 +32,7 @@ pub(super) struct BlockingFinding {
 }
 
 /// The query that a finding is about.
-pub(super) struct BlockingSubject {
+struct BlockingSubject {
     /// The name that is looked up, after any rewriting.
     name: String,
     /// The word that selects the simulated client in a rule.
@@ -88,7 +86,7 @@ pub(super) async fn explain(
         has_chosen_client: context.has_chosen_client,
         redact: view.redact,
     };
-    let found = service.explain(&query, true).await;
+    let found = service.explain(&query).await;
     // The rules or the upstream's answer may have changed since the trace.
     let found = found.filter(|found| is_block(found) == is_blocked);
     match (found, &trace.blocked) {
@@ -167,18 +165,7 @@ fn set_step(explanation: &mut QueryExplanation, result: &str, text: &str) {
 }
 
 impl BlockingSubject {
-    /// Returns the subject for a reader who may see everything.
-    pub(super) fn for_operator(name: String, client: IpAddr, console: &Console) -> Self {
-        Self {
-            name,
-            client: client.to_string(),
-            is_authorized: true,
-            has_chosen_client: false,
-            redact: console.view.redact,
-        }
-    }
-
-    pub(super) fn describe(&self, found: &BlockExplanation) -> BlockingFinding {
+    fn describe(&self, found: &BlockExplanation) -> BlockingFinding {
         let name = &self.name;
         match found {
             BlockExplanation::Blocked(rule) => self.blocked("blocked", "", rule, None),

@@ -7,6 +7,8 @@ use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_clients::ClientName;
 use portolan_console::page::notice::{Notice, UndoForm};
 use portolan_console::routes::clients::{client_page, clients_page};
+use portolan_namespace::SensitiveNameKind;
+use portolan_proto::Name;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use url::Url;
@@ -77,6 +79,10 @@ struct TimeFields {
 
 /// The names of the checkboxes for the days of a weekly time.
 pub(super) const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+
+pub(super) const EVERY_DAY: [bool; 7] = [true; 7];
+
+pub(super) const WEEKDAYS: [bool; 7] = [true, true, true, true, true, false, false];
 
 /// The start of the value of a group in a field that picks a client.
 pub(super) const GROUP_CHOICE: &str = "group:";
@@ -259,7 +265,10 @@ fn convert_fields(action: BlockAction, fields: &mut Fields) -> Result<String, Ur
     let name = match action {
         BlockAction::SetGroup => simplified(&name),
         BlockAction::Allow | BlockAction::Deny if typed.exact.is_none() => {
-            whole_site(&name).unwrap_or(name)
+            // Only the forms for typing have `while_online`. A button means exactly its name.
+            let is_site =
+                name.contains("://") || action == BlockAction::Deny && typed.while_online.is_some();
+            whole_site(&name).filter(|_| is_site).unwrap_or(name)
         }
         _ => name,
     };
@@ -332,15 +341,21 @@ impl TimeFields {
     }
 }
 
-/// Returns the host of a URL without `www`, because people who paste the URL of a site mean all of it.
+/// Returns a name or the host of a URL without `www` or `m`, because people who enter that mean the whole site.
 fn whole_site(text: &str) -> Option<String> {
-    Some(
-        Url::parse(text)
-            .ok()?
-            .domain()?
-            .strip_prefix("www.")?
-            .to_owned(),
-    )
+    let url = Url::parse(text).ok();
+    let host = url
+        .as_ref()
+        .and_then(Url::domain)
+        .unwrap_or(text)
+        .to_lowercase();
+    let site = host
+        .strip_prefix("www.")
+        .or_else(|| host.strip_prefix("m."))?;
+    // `m.me` and `www.gov.uk` are sites themselves.
+    let name = Name::from_ascii_or_idn(site).ok()?;
+    (name.label_count() > 1 && SensitiveNameKind::classify(&name.wildcard_child()?).is_none())
+        .then(|| site.to_owned())
 }
 
 /// Turns a name such as `Kid's Tablet` into `kids-tablet`. Text that has no such form stays, to be refused.

@@ -1,6 +1,7 @@
 //! The page `/block`, and the parts that other pages share with it.
 
 pub(super) mod client;
+mod exceptions;
 pub(super) mod family;
 pub(super) mod groups;
 mod lists;
@@ -22,6 +23,7 @@ use portolan_household::{Audience, Schedule};
 use portolan_inspection::clients::selection::known_clients;
 use portolan_inspection::text::{capitalize, count, grouped};
 
+use self::exceptions::RowExceptions;
 use super::BlockingConsole;
 use super::form::{DAYS, GROUP_CHOICE};
 use super::items::{BlockListItem, BlockPauseItem, BlockRuleItem};
@@ -70,6 +72,7 @@ struct Banners<'a> {
 /// The rules on a page.
 struct RuleTable {
     rows: Vec<RuleRow>,
+    exceptions: RowExceptions,
     /// The number of rules that are not shown.
     more: usize,
 }
@@ -77,6 +80,8 @@ struct RuleTable {
 /// A rule with the words in which a page shows it.
 struct RuleRow {
     rule: BlockRuleItem,
+    /// The text of its names.
+    names: String,
     /// The name of its service, if it is for one.
     service: Option<String>,
     /// The clients to which the rule applies. A device is shown with its label.
@@ -308,6 +313,7 @@ impl RuleTable {
         rows.sort_unstable_by(|left, right| left.rule.cmp(&right.rule));
         Self {
             rows,
+            exceptions: RowExceptions::default(),
             more: wanted.count(),
         }
     }
@@ -323,6 +329,7 @@ impl RuleRow {
                 None => item.clients(),
             },
             times: weekly_times(rule.time.schedules()),
+            names: rule.names.to_string(),
             rule: item,
         }
     }

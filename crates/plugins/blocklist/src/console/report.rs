@@ -6,6 +6,7 @@ use portolan_inspection::text::capitalize;
 use portolan_state::SettingsError;
 
 use super::items::BlockChangeReport;
+use crate::effect::Intent;
 
 /// What a request has done.
 #[derive(Debug, Default)]
@@ -14,6 +15,10 @@ pub(super) struct ChangeReport {
     pub(super) changed: bool,
     pub(super) text: String,
     pub(super) warning: Option<Warning>,
+    /// The result that was asked for, until it has been tried.
+    pub(super) intent: Option<Intent>,
+    /// The text to use instead if no device gets that result.
+    pub(super) text_without_effect: Option<String>,
     /// The name of the list that must be loaded for the change to have its effect.
     pub(super) list: Option<String>,
     /// The fields of the form that takes the change back; empty if there is none.
@@ -22,9 +27,9 @@ pub(super) struct ChangeReport {
 
 /// The reason why a change has no effect, or not for all of its clients.
 #[derive(Clone, Debug)]
-pub(super) struct Warning {
+pub(crate) struct Warning {
     /// The cause, in full sentences.
-    pub(super) cause: String,
+    pub(crate) cause: String,
     pub(super) remedy: Option<Remedy>,
 }
 
@@ -45,8 +50,22 @@ pub(super) enum Reader {
 
 impl ChangeReport {
     /// Adds a warning after those that the report has.
-    pub(super) fn warn(&mut self, warning: Warning) {
-        self.warning = Warning::join(self.warning.take(), Some(warning));
+    pub(super) fn warn(&mut self, warning: impl Into<Option<Warning>>) {
+        self.warning = Warning::join(self.warning.take(), warning.into());
+    }
+
+    pub(super) fn with_intent(self, intent: Intent) -> Self {
+        Self {
+            intent: Some(intent),
+            ..self
+        }
+    }
+
+    /// Says why the change has no effect at all.
+    pub(super) fn without_effect(mut self, reason: Warning) -> Self {
+        self.warn(reason);
+        self.text = self.text_without_effect.take().unwrap_or(self.text);
+        self
     }
 
     pub(super) fn changed(text: String, warning: Option<Warning>) -> Self {
@@ -115,12 +134,12 @@ impl Warning {
         }
     }
 
-    /// Puts the cause of `first`, which has no remedy, before another warning.
+    /// Joins two warnings. Of two remedies, the second stays.
     pub(super) fn join(first: Option<Self>, second: Option<Self>) -> Option<Self> {
         match (first, second) {
             (Some(first), Some(second)) => Some(Self {
                 cause: format!("{} {}", first.cause, second.cause),
-                ..second
+                remedy: second.remedy.or(first.remedy),
             }),
             (first, second) => first.or(second),
         }

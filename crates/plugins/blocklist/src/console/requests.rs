@@ -139,6 +139,8 @@ pub(super) struct ClientParameters {
     pub(super) new_group: Option<Parsed<GroupName>>,
     /// The present name of a client that is renamed, with its rules.
     pub(super) from: Option<Parsed<TypedName>>,
+    /// `on` to add the IDs to those that the client has.
+    pub(super) add: Option<Switch>,
     /// `on` to refuse a name that is taken.
     pub(super) new: Option<Switch>,
 }

@@ -16,7 +16,7 @@ use crate::subject::CheckedName;
 
 /// Builds a filter. Each directive is a list of `PROPERTY VALUE`, in which the value of `list` and
 /// `allowlist` is the text of the list.
-fn filter(directives: &[&[&str]]) -> BlockFilter {
+pub(crate) fn filter(directives: &[&[&str]]) -> BlockFilter {
     let position = SourcePosition::start_of("Corefile");
     let directives = directives.iter().map(|properties| {
         let mut settings = BlocklistSettings::default();

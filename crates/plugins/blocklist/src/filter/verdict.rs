@@ -64,6 +64,10 @@ pub(crate) struct StrongestRules<'a> {
     /// The strength of what can lift such a line. Neither an allowed service nor the exception of another
     /// publisher can, because the user has not allowed that name.
     chosen_allow: Option<RuleStrength>,
+    /// Whether any allow list has the name, even a downloaded one for the whole house.
+    is_on_allowlist: bool,
+    /// Whether a marked list for particular groups has it, which only `chosen_allow` can lift.
+    is_protected: bool,
     /// Whether a rule allows the name only for other record types.
     allows_other_types: bool,
     /// Whether a rule for the client or its group allows the name always, even if another one wins.
@@ -118,7 +122,7 @@ impl<'a> ClientFilter<'a> {
                     self.add_listed(&mut found, &mut strongest, used, rule);
                 }
             });
-            found.add_marked_line(strongest);
+            found.add_marked_line(strongest, used);
         });
         self.index.rules.find(name, &mut |rule| {
             self.add_runtime(&mut found, rule, TypeMatch::All);
@@ -143,7 +147,7 @@ impl<'a> ClientFilter<'a> {
                 let mut strongest = None;
                 let mut add = |rule| self.add_listed(&mut found, &mut strongest, used, rule);
                 used.list.rules.load().find_address(address, &mut add);
-                found.add_marked_line(strongest);
+                found.add_marked_line(strongest, used);
             }
         });
         found
@@ -211,6 +215,7 @@ impl<'a> ClientFilter<'a> {
                 types: rule.types,
             };
             found.add(verdict, used.is_trusted());
+            found.is_on_allowlist |= used.is_allowlist && rule.types != TypeMatch::Excluded;
             if used.is_always {
                 verdict.offer_to(strongest);
             }
@@ -219,9 +224,9 @@ impl<'a> ClientFilter<'a> {
 }
 
 impl UsedList<'_> {
-    /// Returns whether its exceptions can lift another list that is marked `always`.
+    /// Returns whether its exceptions can lift any other list that is marked `always`.
     fn is_trusted(&self) -> bool {
-        self.is_allowlist || matches!(self.list.location, ListLocation::File(_))
+        self.is_allowlist && self.is_chosen || matches!(self.list.location, ListLocation::File(_))
     }
 }
 
@@ -233,7 +238,7 @@ impl<'a> StrongestRules<'a> {
         let candidates = [
             (Some(strongest).filter(|_| !is_paused), allow),
             (self.marked_rule, allow),
-            (self.marked_line, self.chosen_allow),
+            (self.marked_line, self.allow_against(self)),
         ];
         let mut block = candidates
             .into_iter()
@@ -249,7 +254,14 @@ impl<'a> StrongestRules<'a> {
     /// Returns whether these rules for a queried name allow an answer in which `other` finds a block.
     pub(super) fn lifts(&self, other: &Self) -> bool {
         let is_marked = other.blocking(true).is_some();
-        self.allowing().is_some() && (!is_marked || self.chosen_allow.is_some())
+        self.allowing().is_some() && (!is_marked || self.allow_against(other).is_some())
+    }
+
+    /// Returns the strength with which these rules can lift the marked line of `other`.
+    fn allow_against(&self, other: &Self) -> Option<RuleStrength> {
+        let is_lifted = self.is_on_allowlist && !other.is_protected;
+        self.chosen_allow
+            .max(is_lifted.then_some(RuleStrength::Allowlist))
     }
 
     /// Returns the winning rule if it allows.
@@ -277,9 +289,10 @@ impl<'a> StrongestRules<'a> {
 
     /// Considers the strongest line of a marked list, unless that is an exception.
     #[inline]
-    fn add_marked_line(&mut self, strongest: Option<RuleVerdict<'a>>) {
+    fn add_marked_line(&mut self, strongest: Option<RuleVerdict<'a>>, list: UsedList<'_>) {
         if let Some(line) = strongest.filter(|line| !line.allows()) {
             line.offer_to(&mut self.marked_line);
+            self.is_protected |= list.is_chosen;
         }
     }
 }

@@ -70,6 +70,28 @@ impl ListPool {
     }
 }
 
+#[cfg(test)]
+impl RunningList {
+    /// Returns a list that has these rules and no task.
+    pub(crate) fn with_rules(
+        location: &ListLocation,
+        rules: crate::rule_set::RuleSet,
+    ) -> Arc<Self> {
+        let metrics = BlocklistMetrics::register(&prometheus::Registry::new()).unwrap();
+        let list = Arc::new(SharedList::new(
+            location.clone(),
+            ListFormat::Rules,
+            &metrics,
+        ));
+        list.publish(rules);
+        Arc::new(Self {
+            list,
+            metrics,
+            _task: tokio_util::sync::CancellationToken::new().drop_guard(),
+        })
+    }
+}
+
 impl Drop for RunningList {
     fn drop(&mut self) {
         self.metrics.remove_list(&self.list.location.to_string());

@@ -1,6 +1,5 @@
 //! Repeats the decision about a query, and finds the rules behind it.
 
-use portolan_household::Audience;
 use portolan_proto::Message;
 use portolan_runtime::clock::now;
 
@@ -13,11 +12,11 @@ use crate::subject::CheckedName;
 
 impl BlocklistPolicy {
     /// Returns the effect of the directives and settings on a query, or `None` if they have none.
-    /// With `reads`, the lists are read again to find the lines of their rules.
+    /// The lists are read again to find the lines of their rules.
     pub(crate) async fn explain(
         &self,
         query: &BlockExplainQuery,
-        reads: Option<&ListReadQueue>,
+        reads: &ListReadQueue,
     ) -> Option<BlockExplanation> {
         let (index, now) = (self.store.current.load_full(), now());
         let identify = || self.store.clients.by_address(query.client);
@@ -31,12 +30,8 @@ impl BlocklistPolicy {
         let (group, pause) = (filter.group.settings.name, filter.pause);
         match decision {
             QueryDecision::Offline => {
-                let mut exceptions = index.household.exceptions().iter();
-                let own = exceptions.find(|it| {
-                    it.is_offline() && filter.client.is_some_and(|client| it.selects(&client))
-                });
                 return Some(BlockExplanation::Offline {
-                    audience: own.map_or(Audience::Group(group), |own| own.audience()),
+                    audience: filter.offline_audience(),
                     remaining: filter.state.until.map(|until| until - now),
                 });
             }
@@ -82,7 +77,7 @@ impl BlocklistPolicy {
         filter: &ClientFilter<'_>,
         query: &BlockExplainQuery,
         response: &Message,
-        reads: Option<&ListReadQueue>,
+        reads: &ListReadQueue,
     ) -> Option<BlockExplanation> {
         let name = CheckedName::new(query.name.as_wire(), query.qtype);
         let finding = filter.check_answer(&name, response)?;
@@ -104,17 +99,14 @@ impl BlocklistPolicy {
     }
 }
 
-async fn describe(rule: RuleVerdict<'_>, reads: Option<&ListReadQueue>) -> MatchedRule {
+async fn describe(rule: RuleVerdict<'_>, reads: &ListReadQueue) -> MatchedRule {
     match rule.origin {
         RuleOrigin::List(list, id) => {
             let text = list.progress().text.clone();
             let search = move || text.map_or(Ok(None), |text| find_line(text.open()?, id));
             MatchedRule::List {
                 name: list.name().to_string(),
-                line: match reads {
-                    Some(reads) => reads.run(search).await.ok().flatten(),
-                    None => None,
-                },
+                line: reads.run(search).await.ok().flatten(),
             }
         }
         RuleOrigin::Configured(rule) => MatchedRule::Configured {

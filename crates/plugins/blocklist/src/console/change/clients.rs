@@ -13,6 +13,7 @@ use super::{ChangeRequest, ChangeResult};
 use crate::console::protection::describe_move;
 use crate::console::report::{ChangeReport, Warning};
 use crate::console::requests::{ClientNameParameters, ClientParameters, GroupName, is_on};
+use crate::effect::Intent;
 
 impl ChangeRequest {
     pub(super) async fn set_client(
@@ -48,6 +49,7 @@ impl ChangeRequest {
             group: named(parameters.new_group.or(parameters.group)),
             creates_group: parameters.new_group.is_some(),
             from,
+            keeps_ids: is_on(parameters.add),
             is_new: is_on(parameters.new),
             is_named_elsewhere: self.is_named_elsewhere(name),
         };
@@ -79,7 +81,8 @@ impl ChangeRequest {
             .iter()
             .filter(|device| directory.by_address(device.address).name == Some(name));
         let groups = renamed.map(|device| self.before.group_of(Some(device)).settings.name);
-        let mut groups = former.map(|former| former.group).into_iter().chain(groups);
+        let moved = former.filter(|former| !is_on(parameters.add) || former.group != client.group);
+        let mut groups = moved.map(|former| former.group).into_iter().chain(groups);
         let former_group = groups
             .find(|group| *group != default_name())
             .unwrap_or_else(default_name);
@@ -88,20 +91,13 @@ impl ChangeRequest {
             "The client {shown}{ids} is in the group {group}.{}{notes}",
             self.describe_move(former_group, group)
         );
-        let mac = client
-            .ids
-            .iter()
-            .find(|id| matches!(id, ClientId::Mac(_)))
-            .copied()
-            .map(ClientPattern::Id);
-        let obstacle = self
-            .confirm(mac.as_ref(), move |trial| trial.naming_obstacle(&client))
-            .await?;
         let warning = words.into_iter().find_map(host_bits_warning);
-        Ok(ChangeReport::changed(
-            text,
-            Warning::join(warning, obstacle),
-        ))
+        let intent = Intent::Client {
+            name,
+            from: former_group,
+            to: group,
+        };
+        Ok(ChangeReport::changed(text, warning).with_intent(intent))
     }
 
     pub(super) async fn remove_client(
@@ -119,7 +115,9 @@ impl ChangeRequest {
         }
         let mut report = ChangeReport::removed(existed, &format!("client {name}"));
         if let Some(former) = self.before.household.client(name) {
-            report.text += &self.describe_move(former.group, default_name());
+            let (from, to) = (former.group, default_name());
+            report.text += &self.describe_move(from, to);
+            report.intent = Some(Intent::Client { name, from, to });
         }
         Ok(report)
     }

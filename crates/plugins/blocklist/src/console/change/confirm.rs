@@ -1,135 +1,150 @@
-//! Finds out whether a change has the effect that was asked for, by trying it for real clients.
+//! Adds to the report of a change what the change does for real devices.
 //!
-//! `comparison` chooses the clients. `rules` tries a query for each, and `settings` looks at what applies
-//! to each. `protection` finds what an allow rule lifts.
+//! [`crate::effect`] finds that out. This module looks only for what the settings cannot show: a
+//! device that nobody has seen, and a name that is never forwarded.
 
-mod comparison;
-mod protection;
-mod rules;
-mod settings;
+mod path;
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_clients::{ClientId, ClientIdentity, ClientName, ClientPattern};
-use portolan_console::Console;
+use portolan_clients::{ClientId, ClientIdentity, ClientPattern};
+use portolan_console::{Console, this_moment};
+use portolan_household::client::Client;
 use portolan_household::group::default_name;
 use portolan_household::{Audience, Remedy};
 use portolan_inspection::clients::devices::RECENT_HOURS;
 use portolan_inspection::scan;
-use portolan_inspection::text::join_abridged;
-use portolan_proto::{Name, Rtype};
-use portolan_server::{QueryTrace, QueryTraceRequest};
 
 use super::{ChangeRequest, ChangeResult, interrupted};
-use crate::BlocklistService;
-use crate::console::report::Warning;
+use crate::console::devices::{known_devices, with_filters};
+use crate::console::findings::{EffectWording, PARTIAL_TRIAL};
+use crate::console::report::{ChangeReport, Warning};
+use crate::effect::{Device, Intent, Trial};
 use crate::index::HouseholdIndex;
 
-/// The settings before and after a change, and the clients for which it can be tried.
-pub(super) struct Trial {
-    console: Console,
-    service: BlocklistService,
-    before: Arc<HouseholdIndex>,
-    after: Arc<HouseholdIndex>,
-    clients: Vec<TrialClient>,
+/// The devices that are known after a change.
+struct KnownDevices<'a> {
+    after: &'a HouseholdIndex,
+    devices: Vec<Device>,
     /// The clients that any member has seen recently, if the change names a MAC address.
     recent: Vec<ClientIdentity>,
 }
 
-struct TrialClient {
-    identity: ClientIdentity,
-    group: ClientName,
-    /// Whether its address is only a guess, so that a view may treat it unlike the real clients.
-    is_assumed: bool,
-}
-
-/// What a change does, beyond what was asked for.
-#[derive(Default)]
-pub(super) struct Effect {
-    /// Whether it has its effect for none of its clients.
-    pub(super) has_no_effect: bool,
-    /// A sentence with a leading space about the clients that had the result before; or nothing.
-    pub(super) note: String,
-    pub(super) warning: Option<Warning>,
-}
-
-/// The number of audiences that a sentence names.
-const MAX_NAMED_AUDIENCES: usize = 6;
-
 impl ChangeRequest {
-    /// Runs `examine` on a thread of its own, so that other requests do not wait. `pattern` is the
-    /// selection of clients that the change names, if any.
-    pub(super) async fn confirm<T: Send + 'static>(
-        &self,
-        pattern: Option<&ClientPattern>,
-        examine: impl FnOnce(&Trial) -> T + Send + 'static,
-    ) -> ChangeResult<T> {
-        let mut trial = Trial {
-            console: self.console.clone(),
-            service: self.service.clone(),
-            before: Arc::clone(&self.before),
-            after: self.service.index(),
-            clients: Vec::new(),
-            recent: Vec::new(),
+    /// Tries the intent of a report on a thread of its own, and completes the report.
+    pub(super) async fn confirm(
+        self: &Arc<Self>,
+        mut report: ChangeReport,
+    ) -> ChangeResult<ChangeReport> {
+        let Some(intent) = report.intent.take() else {
+            return Ok(report);
         };
-        let mut addresses = vec![Ipv4Addr::LOCALHOST.into()];
-        match pattern {
-            Some(ClientPattern::Id(ClientId::Network(network))) => addresses.push(network.addr()),
-            Some(ClientPattern::Id(ClientId::Mac(_))) => {
-                let activity = self
-                    .console
-                    .devices
-                    .client_activity(RECENT_HOURS)
-                    .await
-                    .unwrap_or_default();
-                trial
-                    .recent
-                    .extend(activity.clients.iter().map(|counted| counted.client));
-            }
-            _ => {}
+        let (request, after) = (Arc::clone(self), self.service.index());
+        let (audience, lifts) = intent.audience();
+        let client = match intent {
+            Intent::Client { name, .. } => after.household.client(name).cloned(),
+            _ => None,
+        };
+        let mut ids = client.iter().flat_map(|client| &client.ids);
+        let mut recent = Vec::new();
+        if ids.any(|id| matches!(id, ClientId::Mac(_)))
+            || matches!(
+                audience.pattern(),
+                Some(ClientPattern::Id(ClientId::Mac(_)))
+            )
+        {
+            let activity = self.console.devices.client_activity(RECENT_HOURS).await;
+            recent.extend(
+                activity
+                    .unwrap_or_default()
+                    .clients
+                    .iter()
+                    .map(|counted| counted.client),
+            );
         }
-        let examined = scan::run(move || {
-            let directory = &trial.console.view.clients;
-            let known = directory
-                .identities()
-                .into_iter()
-                .map(|identity| (identity, is_link_local(identity.address)));
-            let assumed = addresses
-                .into_iter()
-                .map(|address| (directory.by_address(address), true));
-            let clients = known
-                .chain(assumed)
-                .map(|(identity, is_assumed)| TrialClient {
-                    group: trial.after.group_of(Some(&identity)).settings.name,
-                    identity,
-                    is_assumed,
-                });
-            trial.clients = clients.collect();
-            examine(&trial)
+        let confirmed = scan::run(move || {
+            let view = &request.console.view;
+            let devices = known_devices(view, &request.clients_before, &after, audience.pattern());
+            let known = KnownDevices {
+                after: &after,
+                devices,
+                recent,
+            };
+            report.warn(client.and_then(|client| known.naming_obstacle(&client, &request.console)));
+            let missing = match intent {
+                Intent::Removal(_) | Intent::Resume(_) | Intent::List(..) => None,
+                _ => known.missing_clients(&audience, lifts),
+            };
+            let devices = with_filters(known.devices, &intent, view, &request.service);
+            match missing.or_else(|| path::obstacle(&intent, &devices, view)) {
+                Some(warning) => report.without_effect(warning),
+                None => {
+                    let trial = Trial::new(&request.before, &after, devices, this_moment());
+                    add_effect(report, trial, &intent, view.redact)
+                }
+            }
         });
-        examined.await.map_err(interrupted)
+        confirmed.await.map_err(interrupted)
     }
 }
 
-impl Trial {
-    /// Iterates over the known clients of an audience. If the change `lifts` a restriction, names from
-    /// the router do not count.
-    fn clients_of<'a>(
-        &'a self,
-        audience: &'a Audience,
-        lifts: bool,
-    ) -> impl Iterator<Item = &'a TrialClient> {
-        self.clients
-            .iter()
-            .filter(move |client| client.is_in(audience, lifts))
+fn add_effect(
+    mut report: ChangeReport,
+    mut trial: Trial<'_>,
+    intent: &Intent,
+    redact: fn(&str) -> String,
+) -> ChangeReport {
+    let effect = trial.effect(intent);
+    let wording = EffectWording {
+        trial: &trial,
+        intent,
+        effect: &effect,
+    };
+    let is_stored_again = matches!(intent, Intent::Rule(rule) if trial.before.household.rules().iter().any(|old| old.is_for(&rule.names, &rule.audience) && old.action == rule.action));
+    let note = wording.note().filter(|_| !is_stored_again);
+    // One alternative of a regular expression says nothing about the others.
+    let is_conclusive = !effect.is_partial
+        && match intent {
+            Intent::Rule(rule) => rule
+                .names
+                .expression()
+                .and_then(|regex| regex.syntax().ok())
+                .is_none_or(|syntax| syntax.suffix().is_empty() || syntax.simplified().is_some()),
+            _ => true,
+        };
+    match wording.warning().map(|warning| Warning {
+        cause: redact(&warning.cause),
+        ..warning
+    }) {
+        Some(warning) if effect.is_none() && is_conclusive => {
+            report = report.without_effect(warning)
+        }
+        warning => report.warn(warning),
     }
+    for sentence in note
+        .as_deref()
+        .into_iter()
+        .chain(effect.is_partial.then_some(PARTIAL_TRIAL))
+    {
+        report.text = format!("{} {sentence}", report.text);
+    }
+    report
+}
 
+impl KnownDevices<'_> {
     /// Returns why an audience has no client.
     fn missing_clients(&self, audience: &Audience, lifts: bool) -> Option<Warning> {
+        let has_device = |lifts| {
+            let mut real = self
+                .devices
+                .iter()
+                .filter(|device| device.stands_for.is_none());
+            real.any(|device| device.is_in(audience, self.after, lifts))
+        };
         let household = &self.after.household;
         match audience {
-            _ if self.clients_of(audience, lifts).next().is_some() => None,
+            _ if has_device(lifts) => None,
             Audience::Group(name)
                 if *name != default_name() && household.clients_of(*name).next().is_none() =>
             {
@@ -141,11 +156,9 @@ impl Trial {
             Audience::All | Audience::Group(_) => None,
             // Only another member can trace a query of this client.
             Audience::Clients(pattern) if self.is_recent(pattern) => None,
-            Audience::Clients(pattern) if self.clients_of(audience, false).next().is_some() => {
-                Some(Warning::new(format!(
-                    "{pattern} matches only names that devices can choose themselves, which cannot lift a block. Select one device instead."
-                )))
-            }
+            Audience::Clients(pattern) if has_device(false) => Some(Warning::new(format!(
+                "{pattern} matches only names that devices can choose themselves, which cannot lift a block. Select one device instead."
+            ))),
             Audience::Clients(pattern) => Some(
                 match household
                     .groups()
@@ -166,62 +179,50 @@ impl Trial {
         }
     }
 
+    /// Returns why one of a client's IDs does not give a device its name.
+    fn naming_obstacle(&self, client: &Client, console: &Console) -> Option<Warning> {
+        let directory = &console.view.clients;
+        let seen = BTreeSet::from_iter(
+            directory
+                .list()
+                .into_iter()
+                .flat_map(|client| client.addresses),
+        );
+        client.ids.iter().find_map(|id| {
+            let pattern = ClientPattern::Id(*id);
+            let known = self.devices.iter().map(|device| device.after);
+            let devices = match id {
+                ClientId::Network(network) => known
+                    .chain([directory.by_address(network.addr())])
+                    .filter(|device| pattern.matches(device))
+                    .collect::<Vec<_>>(),
+                // The client that was just named is known, but a mistyped MAC address never appears.
+                ClientId::Mac(_) => known
+                    .filter(|device| pattern.matches(device) && seen.contains(&device.address))
+                    .collect(),
+            };
+            match devices.first().and_then(|device| device.name) {
+                _ if devices
+                    .iter()
+                    .any(|device| device.name == Some(client.name)) =>
+                {
+                    None
+                }
+                Some(other) => Some(Warning::new(format!(
+                    "{id} keeps the name {other}, whose ID is more specific or in the Corefile."
+                ))),
+                None if self.is_recent(&pattern) => None,
+                None => Some(Warning::with_remedy(
+                    format!("This server has not seen {id} yet."),
+                    Remedy::ShowDevices,
+                )),
+            }
+        })
+    }
+
     fn is_recent(&self, pattern: &ClientPattern) -> bool {
         self.recent
             .iter()
             .any(|client| pattern.matches_trusted(client))
     }
-
-    /// Traces a client's query at each listener, and returns each trace with its server block.
-    fn trace(&self, client: &TrialClient, name: &Name) -> Vec<(Option<usize>, QueryTrace)> {
-        self.console.view.probe(&QueryTraceRequest {
-            qname: name.clone(),
-            qtype: Rtype::A,
-            client: client.identity.address,
-        })
-    }
-}
-
-impl TrialClient {
-    fn is_in(&self, audience: &Audience, lifts: bool) -> bool {
-        audience.includes(Some(&self.identity), &self.group, lifts)
-    }
-}
-
-impl Effect {
-    pub(super) fn none_because(warning: Warning) -> Self {
-        Self {
-            has_no_effect: true,
-            note: String::new(),
-            warning: Some(warning),
-        }
-    }
-}
-
-/// Joins audiences for a sentence, as in `tablet and the groups kids and guests`.
-pub(super) fn join_audiences<'a>(audiences: impl IntoIterator<Item = &'a Audience>) -> String {
-    let (groups, others): (Vec<&Audience>, Vec<_>) = audiences
-        .into_iter()
-        .partition(|audience| audience.group().is_some());
-    let groups = Vec::from_iter(
-        groups
-            .iter()
-            .filter_map(|audience| Some(audience.group()?.to_string())),
-    );
-    let groups = match &groups[..] {
-        [] => None,
-        [only] => Some(format!("the group {only}")),
-        names => Some(format!(
-            "the groups {}",
-            join_abridged(names, MAX_NAMED_AUDIENCES)
-        )),
-    };
-    let others = Vec::from_iter(others.iter().map(ToString::to_string));
-    let others = (!others.is_empty()).then(|| join_abridged(&others, MAX_NAMED_AUDIENCES));
-    Vec::from_iter(others.into_iter().chain(groups)).join(" and ")
-}
-
-/// A client that is known only by its MAC address has such an address.
-fn is_link_local(address: IpAddr) -> bool {
-    matches!(address, IpAddr::V6(address) if address.is_unicast_link_local())
 }

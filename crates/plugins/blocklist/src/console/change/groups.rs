@@ -2,14 +2,15 @@
 
 use portolan_admin::fields::Parsed;
 use portolan_clients::ClientName;
-use portolan_household::Audience;
+use portolan_household::Schedule;
 use portolan_household::change::GroupChange;
 
 use super::{ChangeRequest, ChangeResult};
 use crate::console::items::GroupItem;
 use crate::console::protection::{describe_inheritance, describe_loss};
-use crate::console::report::ChangeReport;
+use crate::console::report::{ChangeReport, Warning};
 use crate::console::requests::{GroupName, GroupParameters, NameParameters};
+use crate::effect::Intent;
 
 impl ChangeRequest {
     pub(super) async fn set_group(
@@ -25,6 +26,7 @@ impl ChangeRequest {
             remove_offline: parameters.remove_offline.map(|Parsed(schedule)| schedule),
             time_zone: parameters.time_zone,
         };
+        let adds_times = change.offline.is_some() || change.add_offline.is_some();
         let undo = change.remove_offline.map(|schedule| {
             vec![
                 ("action", "groups/set".to_owned()),
@@ -36,10 +38,15 @@ impl ChangeRequest {
             .await?;
         let describe =
             |group: &GroupItem| format!("{} {}", group.settings_sentence(), group.state_sentence());
-        let mut report = self.report_group(name, describe).await?;
+        let mut report = self
+            .report_group(name, describe)
+            .with_intent(Intent::Group(name));
+        let index = self.service.index();
+        let group = index.household.group(name).filter(|_| adds_times);
+        report.warn(group.and_then(|group| covered_time_warning(&group.offline)));
         let before = &self.before.household;
         report.text += &match before.group(name) {
-            Some(_) => describe_loss(before, &self.service.index().household, name),
+            Some(_) => describe_loss(before, &index.household, name),
             None => describe_inheritance(before),
         };
         Ok(report.with_undo(undo.unwrap_or_default()))
@@ -55,22 +62,25 @@ impl ChangeRequest {
     }
 
     /// Describes a group as queries see it now.
-    pub(super) async fn report_group(
+    pub(super) fn report_group(
         &self,
         name: ClientName,
         describe: fn(&GroupItem) -> String,
-    ) -> ChangeResult<ChangeReport> {
+    ) -> ChangeReport {
         let index = self.service.index();
-        let Some(group) = index.group(name).map(|group| GroupItem::new(&index, group)) else {
-            return Ok(ChangeReport::unchanged(format!(
+        match index.group(name) {
+            Some(group) => ChangeReport::changed(describe(&GroupItem::new(&index, group)), None),
+            None => ChangeReport::unchanged(format!(
                 "Another member has just removed the group {name}."
-            )));
-        };
-        let obstacle = self
-            .confirm(None, move |trial| {
-                trial.reach_obstacle(Audience::Group(name))
-            })
-            .await?;
-        Ok(ChangeReport::changed(describe(&group), obstacle))
+            )),
+        }
     }
+}
+
+/// Warns about a weekly time that lies within the others, such as a later bedtime for the weekend.
+pub(super) fn covered_time_warning(schedules: &[Schedule]) -> Option<Warning> {
+    let covered = Schedule::find_covered(schedules)?;
+    Some(Warning::new(format!(
+        "The time {covered} has no effect, because the other times include it. Shorten those, or take its days out of them."
+    )))
 }

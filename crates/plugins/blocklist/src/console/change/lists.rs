@@ -10,13 +10,14 @@ use portolan_inspection::active::block::format_location;
 use portolan_inspection::text::{count, join_abridged};
 use portolan_members::unreached_members;
 
-use super::confirm::join_audiences;
 use super::{ChangeRequest, ChangeResult};
+use crate::console::findings::join_audiences;
 use crate::console::report::{ChangeReport, Warning};
 use crate::console::requests::{
     AssignmentParameters, GroupName, ListParameters, MarkParameters, NewListParameters,
     NoParameters, is_on,
 };
+use crate::effect::Intent;
 use crate::service::DOWNLOAD_WAIT;
 use crate::service::members::refresh_members;
 
@@ -52,26 +53,8 @@ impl ChangeRequest {
             }
             list.configured.push((name, location));
         }
-        let household = &self.before.household;
-        let former = household
-            .lists()
-            .iter()
-            .find(|former| former.url == list.url && !former.is_allowlist);
-        let losers = household.groups().filter(|group| {
-            former.is_some_and(|former| former.applies_to(group.name))
-                && !list.groups.includes(group.name)
-        });
-        let losers = Vec::from_iter(losers.map(|group| Audience::Group(group.name)));
         let name = self.store(|draft| draft.add_list(list)).await?;
-        let mut report = self.report_list(&name, "added", None).await?;
-        let loss = (!losers.is_empty()).then(|| {
-            Warning::new(format!(
-                "It no longer blocks for {}. To keep that, add it again with all of its groups.",
-                join_audiences(&losers)
-            ))
-        });
-        report.warning = Warning::join(loss, report.warning);
-        Ok(report)
+        self.report_list(&name, "added", None).await
     }
 
     pub(super) async fn remove_list(
@@ -114,16 +97,15 @@ impl ChangeRequest {
             true => format!("A pause does not lift the list {name}."),
             false => format!("A pause lifts the list {name}."),
         };
-        let subject = format!("list {name}");
-        Ok(
-            match self
-                .store(move |draft| draft.mark_list(&name, always.0))
-                .await?
-            {
-                true => ChangeReport::changed(text, None),
-                false => ChangeReport::removed(false, &subject),
-            },
-        )
+        let marked = name.clone();
+        self.store(move |draft| draft.mark_list(&marked, always.0))
+            .await?;
+        Ok(match self.service.index().household.list(&name).cloned() {
+            Some(list) => {
+                ChangeReport::changed(text, None).with_intent(Intent::List(list, Audience::All))
+            }
+            None => ChangeReport::removed(false, &format!("list {name}")),
+        })
     }
 
     pub(super) async fn assign_list(
@@ -139,8 +121,10 @@ impl ChangeRequest {
         let (assigned, applies) = (name.clone(), applies.is_none_or(|switch| switch.0));
         self.store(move |draft| draft.assign_list(&assigned, group, applies))
             .await?;
-        self.report_list(&name, "changed", applies.then_some(group))
-            .await
+        let mut report = self.report_list(&name, "changed", Some(group)).await?;
+        // Losing the list is what was asked for.
+        report.intent.take_if(|_| !applies);
+        Ok(report)
     }
 
     pub(super) async fn refresh(
@@ -221,6 +205,10 @@ impl ChangeRequest {
         } else {
             ""
         };
+        let is_used = index.household.groups().any(|group| {
+            group.filtering && settings.applies_to(group.name)
+                || settings.groups.names_explicitly(group.name)
+        });
         let warning = match status.error {
             _ if is_late => Some(Warning::with_remedy(
                 "It is still being downloaded.".to_owned(),
@@ -232,10 +220,10 @@ impl ChangeRequest {
                     "It cannot be downloaded: {error}. The download is retried."
                 )))
             }
-            None => {
-                self.confirm(None, move |trial| trial.list_obstacle(&settings, group))
-                    .await?
-            }
+            None if group.is_some() || is_used => None,
+            None => Some(Warning::new(
+                "It has no effect now, because no group that filters uses it.".to_owned(),
+            )),
         };
         let size = match status.rules {
             0 => "but has no rules yet".to_owned(),
@@ -245,6 +233,10 @@ impl ChangeRequest {
             format!("The list {name} is {change}, {size}. It {verb} names for {groups}{mark}.");
         Ok(ChangeReport {
             list: Some(name.to_owned()),
+            intent: Some(Intent::List(
+                settings,
+                group.map_or(Audience::All, Audience::Group),
+            )),
             ..ChangeReport::changed(text, warning)
         })
     }

@@ -14,6 +14,7 @@ use crate::console::report::ChangeReport;
 use crate::console::requests::{
     ClientStateParameters, GroupName, OfflineParameters, OnlineParameters, TypedClient,
 };
+use crate::effect::Intent;
 
 /// The device whose state a request changes.
 struct RequestedDevice {
@@ -30,7 +31,9 @@ impl ChangeRequest {
         let duration = parameters.duration.map(|Parsed(duration)| duration.0);
         self.store(move |draft| draft.take_offline(name, duration))
             .await?;
-        self.report_group(name, GroupItem::state_sentence).await
+        Ok(self
+            .report_group(name, GroupItem::state_sentence)
+            .with_intent(Intent::Offline(Audience::Group(name))))
     }
 
     pub(super) async fn bring_online(
@@ -43,23 +46,9 @@ impl ChangeRequest {
             None => draft.bring_online(name),
         })
         .await?;
-        let mut report = self.report_group(name, GroupItem::state_sentence).await?;
-        let household = &self.service.index().household;
-        let offline = household
-            .exceptions()
-            .iter()
-            .filter(|exception| exception.is_offline());
-        for client in offline
-            .filter_map(|exception| household.client_of(&exception.audience()))
-            .filter(|client| client.group == name)
-        {
-            report.text = format!(
-                "{} {} stays offline by itself.",
-                report.text,
-                client.shown_name()
-            );
-        }
-        Ok(report)
+        Ok(self
+            .report_group(name, GroupItem::state_sentence)
+            .with_intent(Intent::Online(Audience::Group(name))))
     }
 
     pub(super) async fn take_client_offline(
@@ -75,12 +64,7 @@ impl ChangeRequest {
             .await?;
         let audience = Audience::Clients(device.chosen.pattern.clone());
         let text = self.describe_device(&device) + &self.lease_note_for(&audience);
-        let obstacle = self
-            .confirm(Some(&device.chosen.pattern), move |trial| {
-                trial.reach_obstacle(audience)
-            })
-            .await?;
-        Ok(ChangeReport::changed(text, obstacle))
+        Ok(ChangeReport::changed(text, None).with_intent(Intent::Offline(audience)))
     }
 
     pub(super) async fn bring_client_online(
@@ -94,7 +78,8 @@ impl ChangeRequest {
             None => draft.bring_client_online(&chosen),
         })
         .await?;
-        Ok(ChangeReport::changed(self.describe_device(&device), None))
+        let report = ChangeReport::changed(self.describe_device(&device), None);
+        Ok(report.with_intent(Intent::Online(Audience::Clients(device.chosen.pattern))))
     }
 
     /// Finds the one device that a word stands for.

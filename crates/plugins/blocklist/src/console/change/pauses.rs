@@ -6,9 +6,10 @@ use portolan_household::Audience;
 use super::audience::RequestedClients;
 use super::{ChangeRequest, ChangeResult};
 use crate::console::protection::still_on;
-use crate::console::report::{ChangeReport, Warning};
+use crate::console::report::ChangeReport;
 use crate::console::requests::{AudienceParameters, PauseParameters, ResumeParameters, is_on};
 use crate::console::text::exact_duration;
+use crate::effect::Intent;
 
 impl ChangeRequest {
     pub(super) async fn pause(
@@ -25,26 +26,18 @@ impl ChangeRequest {
         let (Parsed(duration), stored) = (pause.duration, audience.clone());
         self.store(move |draft| draft.pause(stored, duration.0))
             .await?;
-        let (length, tried) = (exact_duration(duration.0), audience.clone());
-        let effect = self
-            .confirm(audience.pattern(), move |trial| trial.pause_effect(&tried))
-            .await?;
-        let text = match effect.has_no_effect {
-            true => format!(
+        let length = exact_duration(duration.0);
+        let still_on = still_on(&self.service.index(), &audience).map(|text| format!(" {text}"));
+        let text = format!(
+            "Blocking is paused for {audience} for {length}.{note}{}",
+            still_on.unwrap_or_default()
+        );
+        Ok(ChangeReport {
+            text_without_effect: Some(format!(
                 "The pause of {length} for {audience} is stored, but has no effect now.{note}"
-            ),
-            false => format!(
-                "Blocking is paused for {audience} for {length}.{note}{}{}",
-                effect.note,
-                still_on(&self.service.index(), &audience)
-                    .map(|text| format!(" {text}"))
-                    .unwrap_or_default()
-            ),
-        };
-        Ok(ChangeReport::changed(
-            text,
-            Warning::join(warning, effect.warning),
-        ))
+            )),
+            ..ChangeReport::changed(text, warning).with_intent(Intent::Pause(audience))
+        })
     }
 
     pub(super) async fn resume(
@@ -67,12 +60,9 @@ impl ChangeRequest {
             (false, true) => "Blocking is not paused.".to_owned(),
             (false, false) => format!("There is no pause for {typed}."),
         };
-        let warning = self
-            .confirm(None, move |trial| trial.other_pause(&durable))
-            .await?;
         Ok(ChangeReport {
             changed,
-            ..ChangeReport::changed(text, warning)
+            ..ChangeReport::changed(text, None).with_intent(Intent::Resume(durable))
         })
     }
 }

@@ -10,11 +10,11 @@ use portolan_household::rule::{NamePattern, Rule, RuleAction, RuleTime};
 use portolan_household::service::ServiceId;
 use portolan_household::{Audience, ChangeError, Remedy, Schedule};
 use portolan_inspection::text::age::age;
-use portolan_inspection::text::join_abridged;
+use portolan_inspection::text::{display_name, join_abridged};
 use portolan_runtime::clock::now;
 
 use super::audience::RequestedClients;
-use super::confirm::Effect;
+use super::groups::covered_time_warning;
 use super::{ChangeRequest, ChangeResult};
 use crate::console::items::BlockRuleItem;
 use crate::console::report::{ChangeReport, Warning};
@@ -22,6 +22,7 @@ use crate::console::requests::{
     AudienceParameters, ForgetParameters, NamesParameters, RuleParameters,
 };
 use crate::console::text::exact_duration;
+use crate::effect::Intent;
 use crate::index::CATALOG_NAME;
 
 impl ChangeRequest {
@@ -45,32 +46,24 @@ impl ChangeRequest {
         };
         let duration = options.duration.as_ref().map(|Parsed(duration)| duration.0);
         let (rule, replaced) = self.store(|draft| store_rule(draft, rule, options)).await?;
-        let mut effect = match missing_catalog {
-            Some(warning) => Effect::none_because(warning),
-            None => self.confirm_rule(&rule).await?,
-        };
-        // A lasting rule that is turned into its opposite needs no mention.
-        let is_other = |other: &&Rule| other.time != rule.time;
-        if let others @ [_, ..] = &Vec::from_iter(replaced.iter().filter(is_other).cloned())[..] {
-            effect.note = format!(" This replaces {}.", describe_all(others));
-        } else if replaced
-            .iter()
-            .any(|other| (other.action, other.is_always) == (action, rule.is_always))
-        {
-            effect.note = " This rule already existed.".to_owned();
-        }
         if action == RuleAction::Deny {
             note += &self.lease_note_for(&rule.audience);
         }
-        let text = match effect.has_no_effect {
-            true => format!(
-                "The {} rule for {} and {} is stored, but has no effect now.",
-                action.as_str(),
-                rule.names,
-                rule.audience
-            ),
-            false => self.describe_rule(&rule, duration),
+        // A lasting rule that is turned into its opposite needs no mention, and neither do times that stay.
+        let is_other = |other: &&Rule| match &other.time {
+            RuleTime::Weekly(times) if other.action == action => times
+                .iter()
+                .any(|time| !rule.time.schedules().contains(time)),
+            time => *time != rule.time,
         };
+        let is_same = |other: &Rule| {
+            (other.action, other.is_always, &other.time) == (action, rule.is_always, &rule.time)
+        };
+        if let others @ [_, ..] = &Vec::from_iter(replaced.iter().filter(is_other).cloned())[..] {
+            note = format!("{note} This replaces {}.", describe_all(others));
+        } else if replaced.iter().any(is_same) {
+            note += " This rule already existed.";
+        }
         let undo = match &replaced[..] {
             [] => BlockRuleItem::new(&rule, "").removal_fields(),
             [other] if other.rank() == rule.rank() => {
@@ -78,13 +71,26 @@ impl ChangeRequest {
             }
             _ => Vec::new(),
         };
-        Ok(ChangeReport {
-            list: rule.names.service().map(|_| CATALOG_NAME.to_owned()),
+        let (kind, names, audience) = (action.as_str(), &rule.names, &rule.audience);
+        let mut report = ChangeReport {
+            list: names.service().map(|_| CATALOG_NAME.to_owned()),
             undo,
-            ..ChangeReport::changed(
-                format!("{text}{note}{}", effect.note),
-                Warning::join(warning, effect.warning),
-            )
+            text_without_effect: Some(format!(
+                "The {kind} rule for {names} and {audience} is stored, but has no effect now.{note}"
+            )),
+            ..ChangeReport::changed(self.describe_rule(&rule, duration) + &note, warning)
+        };
+        if let Some(name) = names
+            .name()
+            .filter(|name| name.label_count() == 1)
+            .map(display_name)
+        {
+            report.warn(Warning::new(format!("{name} is a top-level domain. For a site, write its whole name, such as {name}.com.")));
+        }
+        report.warn(covered_time_warning(rule.time.schedules()));
+        Ok(match missing_catalog {
+            Some(warning) => report.without_effect(warning),
+            None => report.with_intent(Intent::Rule(rule)),
         })
     }
 
@@ -118,19 +124,22 @@ impl ChangeRequest {
             [rule] => (rule.clone(), BlockRuleItem::new(rule, "").addition_fields()),
             rules => {
                 let text = format!("This removes {} {subject}.", describe_all(rules));
-                return Ok(ChangeReport::changed(text, None));
+                let widest = rules
+                    .iter()
+                    .min_by_key(|rule| (rule.action == RuleAction::Allow, rule.rank()));
+                return Ok(ChangeReport {
+                    intent: widest.cloned().map(Intent::Removal),
+                    ..ChangeReport::changed(text, None)
+                });
             }
         };
-        let effect = self.confirm_removal(&rule).await?;
         let text = match &rule.time {
-            RuleTime::Lasting => format!("The rule {subject} is removed.{}", effect.note),
-            time => format!(
-                "The {} rule {subject} is removed.{}",
-                time.slot().as_str(),
-                effect.note
-            ),
+            RuleTime::Lasting => format!("The rule {subject} is removed."),
+            time => format!("The {} rule {subject} is removed.", time.slot().as_str()),
         };
-        Ok(ChangeReport::changed(text, effect.warning).with_undo(undo))
+        Ok(ChangeReport::changed(text, None)
+            .with_undo(undo)
+            .with_intent(Intent::Removal(rule)))
     }
 
     /// Refuses an ID that the catalog does not have. Returns a warning if there is no catalog to ask.
@@ -297,7 +306,15 @@ fn store_rule(
         // Such a rule lifts no offline time in any case, and so needs no mark.
         rule.is_always = rule.names.service().is_none();
     }
-    rule.comment = options.comment.unwrap_or_default();
+    let mut rules = draft.household().rules().iter();
+    let same = rules.find(|other| {
+        other.is_for(&rule.names, &rule.audience)
+            && (other.action, other.rank()) == (rule.action, rule.rank())
+    });
+    rule.comment = options
+        .comment
+        .or_else(|| Some(same?.comment.clone()))
+        .unwrap_or_default();
     let replaced = draft.set_rule(rule.clone())?;
     Ok((rule, replaced))
 }

@@ -1,7 +1,7 @@
 //! The name, the group, the pause and the rules on the page of one client.
 
 use askama::Template;
-use portolan_clients::ClientIdentity;
+use portolan_clients::{ClientIdentity, ClientName};
 use portolan_console::ClientSections;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
@@ -32,6 +32,10 @@ struct ClientControls<'a> {
     still_on: String,
     group: GroupItem,
     groups: Vec<String>,
+    /// The named clients to which an unknown device may belong.
+    known: Vec<&'a str>,
+    /// The one of them whose name was typed for this device, and refused as taken.
+    namesake: Option<&'a str>,
     rules: RuleTable,
 }
 
@@ -73,6 +77,15 @@ pub(in crate::console) fn add_sections(
                 .map(ToString::to_string),
         )
         .join(", "),
+        known: index
+            .household
+            .clients()
+            .iter()
+            .filter(|known| !known.ids.is_empty())
+            .map(|known| known.shown_name())
+            .collect(),
+        namesake: ClientName::simplified(&frame.typed("client", "name", ""))
+            .and_then(|typed| Some(index.household.client(typed)?.shown_name())),
         group: GroupItem::new(index, group),
         groups: index
             .groups()

@@ -72,6 +72,7 @@ impl BlockingConsole {
                 frame.parameter("service").trim().to_owned(),
             )
             .await;
+        let exceptions = self.row_exceptions(group.settings.name).await;
         let clients = index.household.clients_of(group.settings.name);
         let clients = clients.map(|client| {
             let identity = named_client(client.name, &client.ids);
@@ -90,10 +91,13 @@ impl BlockingConsole {
             group: GroupItem::new(&index, group),
             time_zone: group.settings.time_zone.clone().unwrap_or_default(),
             lists: lists.collect(),
-            rules: RuleTable::new(&index, |rule| {
-                rule.audience == Audience::Group(group.settings.name)
-                    && rule.names.service().is_none()
-            }),
+            rules: RuleTable {
+                exceptions,
+                ..RuleTable::new(&index, |rule| {
+                    rule.audience == Audience::Group(group.settings.name)
+                        && rule.names.service().is_none()
+                })
+            },
         }))
     }
 }

@@ -1,9 +1,9 @@
 //! The services on the page of a group.
 
 use portolan_clients::ClientName;
-use portolan_household::Audience;
 use portolan_household::rule::{Rule, RuleAction, RuleTime};
 use portolan_household::service::{COMMON_SERVICES, ServiceId};
+use portolan_household::{Audience, Schedule};
 use portolan_inspection::text::capitalize;
 use portolan_runtime::clock::now;
 
@@ -31,6 +31,8 @@ pub(super) struct ServiceRow {
     pub(super) is_blocked_now: bool,
     /// What the lasting and weekly rules do, as in `Blocked Mon–Fri 13:00–18:00`.
     pub(super) summaries: Vec<String>,
+    /// The weekly times in which the group's own rule blocks it.
+    pub(super) times: Vec<Schedule>,
     /// The action and the end of the group's temporary rule. Of two, it is the one that allows.
     pub(super) temporary: Option<(RuleAction, ClockTime)>,
 }
@@ -98,6 +100,17 @@ impl BlockingConsole {
 }
 
 impl ServiceRow {
+    /// Returns the value of `during` that has all times but the one at a position.
+    pub(super) fn times_without(&self, position: usize) -> String {
+        let mut others = self.times.clone();
+        others.remove(position);
+        if others.is_empty() {
+            "none".to_owned()
+        } else {
+            Schedule::join(&others)
+        }
+    }
+
     /// Describes a service, given the rules for all services that apply to the group.
     fn new(index: &HouseholdIndex, group: ClientName, id: &ServiceId, rules: &[&Rule]) -> Self {
         let rules = || rules.iter().filter(|rule| rule.names.service() == Some(id));
@@ -128,6 +141,11 @@ impl ServiceRow {
                 .any(|rule| rule.action == RuleAction::Deny && rule.time.end().is_none()),
             is_blocked_now: winner.is_some_and(|rule| rule.action == RuleAction::Deny),
             summaries: summaries.collect(),
+            times: own()
+                .filter(|rule| rule.action == RuleAction::Deny)
+                .flat_map(|rule| rule.time.schedules())
+                .copied()
+                .collect(),
             temporary: own().find_map(|rule| {
                 let remaining = rule.time.end()?.saturating_duration_since(now());
                 Some((rule.action, ClockTime::after(remaining, zone)))
