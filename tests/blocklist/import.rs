@@ -125,6 +125,11 @@ impl HomeNetwork {
         import.output.ensure_code(0)?;
         let with_catalog = self.fill("blocklist {\n        services LISTS/services.json");
         let corefile = import.output.stdout.replace("blocklist {", &with_catalog);
+        // The substitute for parental control must not be fetched from its publisher.
+        let settings = import.path("settings.json");
+        let local = std::fs::read_to_string(&settings)?
+            .replace("https://raw.githubusercontent.com", &self.fill("LISTS"));
+        std::fs::write(settings, local)?;
         self.serve(import, &corefile)
     }
 

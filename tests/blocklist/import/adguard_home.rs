@@ -8,12 +8,13 @@ use crate::cli::fixture::{run, run_with_input};
 const SAFE_SEARCH: &str = "forcesafesearch.google.com. 192.0.2.1";
 
 /// The starts of the notes for the main configuration.
-const NOTES: &str = "Differs: upstream 127.0.0.1:
+const NOTES: &str = "Differs: client living-room-tv in the group living-room-tv
+    Differs: parental control for the group annas-tablet-old
     Differs: safe search for annas-tablet-old
+    Not imported: list /opt/own.txt
+    Differs: upstream 127.0.0.1:
     Differs: upstreams: Quad9
     Not imported: ID anna of the client annas-tablet-old
-    Not imported: list /opt/own.txt
-    Not imported: parental control for annas-tablet-old
     Not imported: users[].name
     Differs: exception for www.apps.example.org: all types
     Differs: list LISTS/good.txt: your own deny rules now win
@@ -79,7 +80,8 @@ fn partly_selected_clients_and_loopback_upstreams_are_named() -> anyhow::Result<
         clients: [{name: tv, ids: [192.168.1.5, 192.168.2.5], use_global_settings: true}]\n\
         user_rules: ['||a.test^$client=~192.168.1.5', '@@||b.test^$client=192.168.2.0/24', '||c.b.test^$client=tv']";
     ImportRun::new("adguard-home", text)?.ensure_notes(
-        "Differs: upstream 127.0.0.11: Docker's resolver
+        "Differs: client tv in the group tv
+        Differs: upstream 127.0.0.11: Docker's resolver
         Differs: upstream 127.0.0.1:5335: this server must keep running
         Differs: upstream 127.0.0.1:53: in the host network
         Differs: upstreams: Quad9
@@ -98,8 +100,8 @@ fn an_old_schema_with_crlf_and_a_byte_order_mark_is_read() -> anyhow::Result<()>
         .replace('\n', "\r\n");
     let import = ImportRun::new("adguard-home", format!("\u{feff}{text}"))?;
     import.ensure_notes(
-        "Differs: upstream 127.0.0.1:
-        Differs: safe search for all clients
+        "Differs: safe search for all clients
+        Differs: upstream 127.0.0.1:
         Differs: upstreams: Quad9
         Not imported: dns.edns_client_subnet
         Differs: defaults of AdGuard Home",

@@ -168,8 +168,8 @@ fn each_entry_beyond_a_limit_of_the_settings_is_named() -> anyhow::Result<()> {
         format!("{YAML}filters:\n{lists}user_rules:\n{rules}"),
     )?
     .ensure_notes(
-        "Differs: upstreams
-        Not imported: list https://example.org/200: the limit
+        "Not imported: list https://example.org/200: the limit
+        Differs: upstreams
         Not imported: rule /a2000/: the limit
         Not imported: rule 192.0.2.1 a10000.lan: the limit
         Differs: defaults of AdGuard Home",

@@ -40,3 +40,24 @@ fn a_rule_that_loses_against_the_corefile_or_another_rule_is_named() -> anyhow::
         Not imported: rule @@||c.example^$client=192.0.2.7 for 192.0.2.7: it had no effect",
     )
 }
+
+#[test]
+fn parental_control_gets_a_substitute_and_notes_about_protection_come_first() -> anyhow::Result<()>
+{
+    let text = "schema_version: 29\ndns: {upstream_dns: [192.0.2.53]}\nfiltering: {filtering_enabled: false}\nuser_rules: ['||a.example^']\n\
+        clients: {persistent: [{name: laptop, ids: [192.0.2.7], parental_enabled: true}, \
+        {name: tablet, ids: [192.0.2.8], use_global_settings: true, blocked_services: {ids: [tiktok]}}]}";
+    let import = ImportRun::new("adguard-home", text)?;
+    import.ensure_notes(
+        "Differs: client tablet in the group tablet: it followed the global settings
+        Differs: filtering, which is switched off: your own rules apply
+        Differs: parental control for the group parental-control: this is an online service
+        Differs: defaults of AdGuard Home",
+    )?;
+    let backup = std::fs::read_to_string(import.path("settings.json"))?;
+    anyhow::ensure!(
+        backup.contains("block/list/hagezi-adult") && backup.contains("block/rule/a.example."),
+        "{backup}"
+    );
+    Ok(())
+}

@@ -11,13 +11,13 @@ const CONFIG: &str = include_str!("pihole.toml");
 const ROWS: &str = include_str!("gravity.sql");
 
 /// The starts of the notes for the main configuration.
-const NOTES: &str = r"Differs: upstream 127.0.0.1#
+const NOTES: &str = r"Not imported: list file:///etc/pihole/own.list
+    Not imported: list http://...@lists.example.org/paid.txt
+    Differs: upstream 127.0.0.1#
     Not imported: dhcp.active
     Differs: dns.listeningMode
     Differs: upstreams: Quad9
     Not imported: ID :wg0 of the client vpn
-    Not imported: list file:///etc/pihole/own.list
-    Not imported: list http://...@lists.example.org/paid.txt
     Differs: list LISTS/good.txt: your own deny rules now win
     Differs: rule ^refused\.;reply=refused
     Not imported: cname=nas.lan,camera.lan
@@ -155,7 +155,7 @@ fn rules_and_records_keep_their_effect_beside_the_ready_set_up() -> anyhow::Resu
         ),
     ])?;
     server.run(&["group", "offline", "default"])?;
-    server.expect(&[(1, BLOCKED, "www.google.com. www.icloud.com.")])
+    server.expect(&[(99, BLOCKED, "www.google.com. www.icloud.com.")])
 }
 
 #[test]

@@ -5,6 +5,7 @@
 mod clients;
 mod features;
 pub(super) mod keys;
+mod lists;
 mod privacy;
 mod rewrites;
 mod server;
@@ -19,10 +20,9 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use portolan_config::decode_config_text;
 use portolan_corefile::duration::SignedDuration;
-use portolan_household::list::GroupSelection;
 
 use self::keys::KEYS;
-use super::draft::{SetupDraft, SourceList};
+use super::draft::SetupDraft;
 use super::node::{ConfigNode, parse_yaml};
 
 pub(super) const MAX_FILE_BYTES: usize = 4 << 20;
@@ -56,19 +56,9 @@ pub(super) fn import(file: &[u8]) -> anyhow::Result<SetupDraft> {
     privacy::import(config, &mut draft);
     features::report(config, &mut draft);
     let exceptions = rewrites::import(config, &mut draft);
-    user_rules::import(config, &mut draft)?;
+    let groups = user_rules::import(config, &mut draft)?;
     rewrites::apply_exceptions(&exceptions, &mut draft);
-    for (key, is_allowlist) in [("filters", false), ("whitelist_filters", true)] {
-        for list in config.get(key).items() {
-            draft.add_list(SourceList {
-                name: list.get("name").text(),
-                url: list.get("url").or(list).text(),
-                is_allowlist,
-                groups: GroupSelection::default(),
-                is_disabled: !list.get("enabled").is_set(),
-            });
-        }
-    }
+    lists::import(config, &groups, &mut draft);
     Ok(draft)
 }
 

@@ -140,7 +140,7 @@ impl SetupDraft {
         let subject = format!("list {}", without_secrets(&source.url));
         let list = match self.convert_list(source) {
             Ok(list) => list,
-            Err(advice) => return self.notes.skipped(Importance::Exposure, subject, advice),
+            Err(advice) => return self.notes.skipped(Importance::Protection, subject, advice),
         };
         if list.is_allowlist && !list.is_disabled && self.rules.has_denials() {
             self.notes.differs(Importance::Answer, subject, "your own deny rules now win over this allow list; where that matters, run portolan block allow NAME");

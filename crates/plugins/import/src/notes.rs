@@ -17,9 +17,11 @@ pub(super) struct ImportNotes {
 /// The consequence of ignoring a note, ordered from the most serious to the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Importance {
+    /// Devices are no longer kept from something.
+    Protection,
     /// Devices lose their addresses, or all names.
     Outage,
-    /// The server is more open, less private or less protective than the old one.
+    /// The server is more open or less private than the old one.
     Exposure,
     /// Some names get another answer.
     Answer,
@@ -29,7 +31,7 @@ pub(super) enum Importance {
 
 const MAX_SUBJECTS: usize = 10_000;
 
-const SUBJECTS_PER_LINE: usize = 10;
+const MAX_EXAMPLES: usize = 10;
 
 const MAX_SUBJECT_LENGTH: usize = 300;
 
@@ -72,12 +74,19 @@ impl ImportNotes {
     pub(super) fn into_lines(self) -> Vec<String> {
         let mut lines = Vec::new();
         for ((importance, heading, advice), subjects) in self.subjects {
-            for subjects in Vec::from_iter(subjects).chunks(SUBJECTS_PER_LINE) {
-                lines.push((
-                    importance,
-                    format!("{heading}: {}: {advice}", subjects.join("; ")),
-                ));
-            }
+            // Each subject of a serious note needs attention, while examples do for the others.
+            let shown = if importance < Importance::Answer {
+                MAX_SUBJECTS
+            } else {
+                MAX_EXAMPLES
+            };
+            let more =
+                (subjects.len() > shown).then(|| format!("and {} more", subjects.len() - shown));
+            let subjects = Vec::from_iter(subjects.into_iter().take(shown).chain(more));
+            lines.push((
+                importance,
+                format!("{heading}: {}: {advice}", subjects.join("; ")),
+            ));
         }
         lines.sort();
         let omitted = self.count.saturating_sub(MAX_SUBJECTS);

@@ -200,7 +200,10 @@ clients:
         "service:twitch for the group default",
     ];
     assert_eq!(setup.rule_texts(), expected);
-    setup.assert_notes(&["blocked service a b for all clients"]);
+    setup.assert_notes(&[
+        "client tablet in the group tablet",
+        "blocked service a b for all clients",
+    ]);
 }
 
 #[test]

@@ -12,6 +12,7 @@ use portolan_household::Audience;
 use portolan_household::client::MAX_IDS;
 use portolan_household::group::DEFAULT_GROUP;
 
+use super::lists::ONLINE_SERVICES;
 use super::services::{self, BlockedServices};
 use super::syntax::{ClientSelector, UserRule};
 use super::{features, setting};
@@ -38,8 +39,12 @@ struct Treatment<'a> {
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Protection {
+pub(super) struct Protection {
+    /// Whether the rules apply.
     filtering: bool,
+    pub(super) uses_lists: bool,
+    /// Whether each of [`ONLINE_SERVICES`] is on.
+    pub(super) online_services: [bool; 2],
     safe_search: bool,
 }
 
@@ -79,7 +84,11 @@ impl<'a> ImportedClients<'a> {
         );
         let services = setting(config, "blocked_services");
         let unknown = SourceClient {
-            protection: Protection::read(|key| setting(config, key)),
+            // The global switch is often off only for a moment, which must not cost the rules.
+            protection: Protection {
+                filtering: true,
+                ..Protection::read(|key| setting(config, key))
+            },
             services: Rc::new(BlockedServices::read(
                 services,
                 "all clients",
@@ -87,6 +96,14 @@ impl<'a> ImportedClients<'a> {
             )),
             ..SourceClient::default()
         };
+        if !unknown.protection.uses_lists && !rules.is_empty() {
+            let advice = "your own rules apply all the same; to use the lists again, run portolan group set default --filtering on";
+            draft.notes.differs(
+                Importance::Protection,
+                "filtering, which is switched off",
+                advice,
+            );
+        }
         let clients = read_clients(config, &unknown, &values, &mut draft.notes)?;
         let selected_ids = Vec::from_iter(values.iter().filter_map(|value| ClientId::parse(value)));
         let mut imported = Self::default();
@@ -102,17 +119,7 @@ impl<'a> ImportedClients<'a> {
                 .filter(|_| client.node.is_none())
                 .unwrap_or(&client.name);
             let treatment = client.treatment(&selectors);
-            let group_label = match client.protection {
-                Protection {
-                    filtering: false, ..
-                } => "unfiltered",
-                _ if treatment.selectors != default.selectors => label,
-                _ if treatment.services != default.services => label,
-                Protection {
-                    safe_search: true, ..
-                } => "safe-search",
-                _ => "filtered",
-            };
+            let group_label = treatment.label(&default).unwrap_or(label);
             let group = imported.group(treatment, group_label, draft)?;
             let name = draft.add_client(label, &ids, group);
             for id in selected_ids
@@ -127,7 +134,7 @@ impl<'a> ImportedClients<'a> {
                     .differs(Importance::Answer, format_args!("client {name}"), advice);
             }
             if let Some(node) = client.node {
-                features::import_client(node, name, draft);
+                features::import_client(node, name, group, draft);
                 imported.names.insert(
                     client.name.clone(),
                     client.protection.filtering.then_some(name),
@@ -148,6 +155,13 @@ impl<'a> ImportedClients<'a> {
             draft,
         );
         Ok(imported)
+    }
+
+    pub(super) fn protections(&self) -> Vec<(ClientName, Protection)> {
+        self.groups
+            .iter()
+            .map(|(treatment, name)| (*name, treatment.protection))
+            .collect()
     }
 
     /// Returns the audiences of a rule, and reports the clients in it that do not exist.
@@ -192,13 +206,34 @@ impl<'a> ImportedClients<'a> {
         if let Some(name) = self.groups.get(&treatment) {
             return Ok(*name);
         }
-        let Protection {
-            filtering,
-            safe_search,
-        } = treatment.protection;
-        let name = draft.add_group(label, filtering, safe_search)?;
+        let protection = treatment.protection;
+        let name = draft.add_group(label, protection.needs_lists(), protection.safe_search)?;
         self.groups.insert(treatment, name);
         Ok(name)
+    }
+}
+
+impl Treatment<'_> {
+    /// Returns a name for a group that differs from the `default` one only in its switches.
+    fn label(&self, default: &Self) -> Option<&'static str> {
+        let protection = self.protection;
+        let ([is_parental, _], [is_default_parental, _]) = (
+            protection.online_services,
+            default.protection.online_services,
+        );
+        if !protection.filtering && !protection.needs_lists() {
+            Some("unfiltered")
+        } else if (&self.selectors, &self.services) != (&default.selectors, &default.services) {
+            None
+        } else if is_parental && !is_default_parental {
+            Some("parental-control")
+        } else {
+            Some(if protection.safe_search {
+                "safe-search"
+            } else {
+                "filtered"
+            })
+        }
     }
 }
 
@@ -257,9 +292,16 @@ impl<'n> SourceClient<'n> {
 }
 
 impl Protection {
+    /// Returns whether any list applies, if only a substitute.
+    pub(super) fn needs_lists(self) -> bool {
+        self.uses_lists || self.online_services.contains(&true)
+    }
+
     fn read<'a>(get: impl Fn(&str) -> ConfigNode<'a>) -> Self {
         Self {
             filtering: !get("filtering_enabled").is_off(),
+            uses_lists: !get("filtering_enabled").is_off(),
+            online_services: ONLINE_SERVICES.map(|(key, ..)| get(key).is_set()),
             safe_search: get("safe_search.enabled")
                 .or(get("safesearch_enabled"))
                 .is_set(),

@@ -1,6 +1,7 @@
 //! Reports the kinds of protection that have no exact counterpart.
 
 use portolan_clients::{ClientName, ClientPattern};
+use portolan_household::group::default_name;
 
 use super::setting;
 use crate::draft::SetupDraft;
@@ -12,14 +13,26 @@ const COVERED_ENGINES: [&str; 4] = ["bing", "duckduckgo", "google", "youtube"];
 const OTHER_ENGINES: [&str; 3] = ["ecosia", "pixabay", "yandex"];
 
 pub(super) fn report(config: ConfigNode<'_>, draft: &mut SetupDraft) {
-    report_protection(|key| setting(config, key), "all clients", &mut draft.notes);
+    report_safe_search(|key| setting(config, key), "all clients", &mut draft.notes);
 }
 
 /// Takes over or reports the features of a client that has got the name `name`.
-pub(super) fn import_client(client: ConfigNode<'_>, name: ClientName, draft: &mut SetupDraft) {
+pub(super) fn import_client(
+    client: ConfigNode<'_>,
+    name: ClientName,
+    group: ClientName,
+    draft: &mut SetupDraft,
+) {
     let notes = &mut draft.notes;
     if !client.get("use_global_settings").is_set() {
-        report_protection(|key| client.get(key), name.as_str(), notes);
+        report_safe_search(|key| client.get(key), name.as_str(), notes);
+    } else if group != default_name() {
+        let advice = "it followed the global settings, but needs another group than default, which Home Assistant's switches Filtering and Safe search miss; switch those on the group's page";
+        notes.differs(
+            Importance::Protection,
+            format_args!("client {name} in the group {group}"),
+            advice,
+        );
     }
     if !client.get("upstreams").lines().is_empty() {
         let advice = "it uses the same upstreams as all others; add a server block with a view to the Corefile";
@@ -38,23 +51,11 @@ pub(super) fn import_client(client: ConfigNode<'_>, name: ClientName, draft: &mu
     }
 }
 
-fn report_protection<'a>(
+fn report_safe_search<'a>(
     get: impl Fn(&str) -> ConfigNode<'a>,
     audience: &str,
     notes: &mut ImportNotes,
 ) {
-    for (key, feature, list) in [
-        ("parental_enabled", "parental control", "hagezi-adult"),
-        (
-            "safebrowsing_enabled",
-            "browsing security",
-            "hagezi-threats",
-        ),
-    ] {
-        if get(key).is_set() {
-            notes.skipped(Importance::Exposure, format_args!("{feature} for {audience}"), format_args!("this is an online service of AdGuard; run portolan block list add {list}, with --group for some clients"));
-        }
-    }
     let search = get("safe_search");
     if !search.get("enabled").or(get("safesearch_enabled")).is_set() {
         return;
@@ -70,7 +71,7 @@ fn report_protection<'a>(
             "it does not cover {}; deny those with portolan block deny",
             lost.join(", ")
         );
-        notes.differs(Importance::Exposure, subject, advice);
+        notes.differs(Importance::Protection, subject, advice);
     }
     let gained = Vec::from_iter(
         COVERED_ENGINES

@@ -68,7 +68,7 @@ impl BlockedServices {
                 _ => {
                     let subject = format_args!("blocked service {text} for {owner}");
                     let advice = "its ID is invalid, or there are too many; portolan block services shows the IDs";
-                    notes.skipped(Importance::Exposure, subject, advice);
+                    notes.skipped(Importance::Protection, subject, advice);
                 }
             }
         }
@@ -107,7 +107,7 @@ impl BlockedServices {
         }
         if self.time_zone.is_none() {
             let advice = "the file does not name their time zone, so their times are in UTC; run portolan group set NAME --time-zone ZONE";
-            draft.notes.differs(Importance::Exposure, subject, advice);
+            draft.notes.differs(Importance::Protection, subject, advice);
         }
         if let Some(group) = draft.groups.get_mut(&name) {
             group.time_zone = Some(self.time_zone.as_deref().unwrap_or("UTC").to_owned());
@@ -155,6 +155,6 @@ fn read_minutes(day: ConfigNode<'_>) -> Option<Range<u64>> {
 fn add_rule(id: &ServiceId, audience: Audience, time: RuleTime, draft: &mut SetupDraft) {
     if let Err(advice) = draft.rules.deny_service(id, audience, time) {
         let subject = format_args!("blocked service {id}");
-        draft.notes.skipped(Importance::Exposure, subject, advice);
+        draft.notes.skipped(Importance::Protection, subject, advice);
     }
 }

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use anyhow::{anyhow, bail, ensure};
 use portolan_blocklist::{NameScope, RuleTarget};
+use portolan_clients::ClientName;
 use portolan_household::Audience;
 use portolan_household::rule::NamePattern;
 
-use super::clients::ImportedClients;
+use super::clients::{ImportedClients, Protection};
 use super::syntax::{ClientSelector, USE_A_LIST, UserRule};
 use crate::draft::SetupDraft;
 use crate::node::ConfigNode;
@@ -18,8 +19,11 @@ use crate::rules::{SourceEntry, SourceRank};
 /// The default of `blocked_hosts`. These names are queried in class CH.
 const SERVER_IDENTITIES: [&str; 3] = ["version.bind", "id.server", "hostname.bind"];
 
-/// Imports the rules, and the clients, whose groups depend on them.
-pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) -> anyhow::Result<()> {
+/// Imports the rules, and the clients, whose groups depend on them. Returns the protection of each group.
+pub(super) fn import(
+    config: ConfigNode<'_>,
+    draft: &mut SetupDraft,
+) -> anyhow::Result<Vec<(ClientName, Protection)>> {
     let lines = config.get("user_rules").lines();
     let rules = parse_rules(&lines, &mut draft.notes);
     let clients = ImportedClients::import(config, &rules, draft)?;
@@ -42,10 +46,10 @@ pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) -> anyhow::
         let result = names.and_then(|names| draft.rules.add(source, &names, &[Audience::All]));
         if let Err(advice) = result {
             let subject = format_args!("disallowed domain {line}");
-            draft.notes.skipped(Importance::Exposure, subject, advice);
+            draft.notes.skipped(Importance::Protection, subject, advice);
         }
     }
-    Ok(())
+    Ok(clients.protections())
 }
 
 /// Returns the rules that can be imported, and reports the others.
