@@ -127,9 +127,9 @@ impl HomeNetwork {
         let corefile = import.output.stdout.replace("blocklist {", &with_catalog);
         // The substitute for parental control must not be fetched from its publisher.
         let settings = import.path("settings.json");
-        let local = std::fs::read_to_string(&settings)?
+        let local = fs::read_to_string(&settings)?
             .replace("https://raw.githubusercontent.com", &self.fill("LISTS"));
-        std::fs::write(settings, local)?;
+        fs::write(settings, local)?;
         self.serve(import, &corefile)
     }
 

@@ -229,7 +229,7 @@ fn later_times_and_earlier_names_are_tried_too() -> anyhow::Result<()> {
     for (line, expected) in [
         (
             "block deny game.example.org --group kids --during sun~03:00-03:01 --time-zone UTC",
-            "The rule for game.example.org and tablet allows it.",
+            "The game.example.org rule for tablet allows it.",
         ),
         (
             "block allow game.example.org --client tablet",

@@ -208,8 +208,11 @@ fn a_new_address_joins_a_known_device_and_a_typed_site_is_blocked_whole() -> any
         303,
     )?;
     family.await_resolved(51, "games.example")?;
+    family.change("deny?name=chat.example&client=127.0.0.51")?;
+    family.submit("action=clients/set&add=on&name=Swatch&ids=127.0.0.51", 400)?;
     family.submit("action=clients/set&add=on&name=Switch&ids=127.0.0.51", 303)?;
     family.await_blocked(51, "games.example")?;
+    family.await_blocked(50, "chat.example")?;
     family.await_blocked(50, "games.example")
 }
 
@@ -221,7 +224,7 @@ fn the_page_of_a_group_names_the_rule_that_wins_and_offers_to_override_it() -> a
     family.change("deny?name=games.example&group=kids")?;
     let page = family.page("/group?name=kids", &[BEARER])?;
     for text in [
-        "The rule for play.games.example and all clients allows it.",
+        "The play.games.example rule for all clients allows it.",
         "Block play.games.example for this group",
     ] {
         ensure!(page.contains(text), "{page}");

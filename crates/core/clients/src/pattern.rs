@@ -54,6 +54,14 @@ impl ClientPattern {
         Ok(patterns)
     }
 
+    /// Returns whether the pattern stands for one device.
+    pub fn is_single(&self) -> bool {
+        match self {
+            Self::Id(id) => id.is_single(),
+            Self::Name(name) => !name.contains('*'),
+        }
+    }
+
     /// Returns whether the pattern selects `client`.
     #[inline]
     pub fn matches(&self, client: &ClientIdentity) -> bool {
@@ -108,6 +116,11 @@ impl fmt::Display for ClientPattern {
 }
 
 impl ClientId {
+    /// Returns whether it is one address or MAC address, and not a range.
+    pub fn is_single(&self) -> bool {
+        !matches!(self, Self::Network(range) if range.prefix_len() < range.max_prefix_len())
+    }
+
     /// Parses an address, a range or a MAC address.
     pub fn parse(word: &str) -> Option<Self> {
         if let Some(mac) = MacAddress::parse(word) {

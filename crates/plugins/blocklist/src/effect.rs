@@ -54,6 +54,8 @@ pub(crate) struct Effect {
     pub(crate) findings: Vec<Finding>,
     /// Whether a limit has cut the search short.
     pub(crate) is_partial: bool,
+    /// The positions in `findings` for each set of devices and each judgment, while they are collected.
+    examples: BTreeMap<(usize, Judgment), Vec<usize>>,
 }
 
 /// The decisions about one query before and after a change.
@@ -129,14 +131,14 @@ impl<'a> Trial<'a> {
         self.classes.iter().flat_map(|class| class.iter())
     }
 
-    /// Tries the names that matter for `intent`, now and after each change of the coming week. All
+    /// Tries the names that matter for `intent`, now and whenever a timed setting starts or ends. All
     /// calls share one budget.
     pub(crate) fn effect(&mut self, intent: &Intent) -> Effect {
         let (names, is_partial) = names::choose(self, intent);
         let mut timelines = [self.before, self.after].map(|index| Timeline::new(index, &names));
         let mut effect = Effect {
-            findings: Vec::new(),
             is_partial,
+            ..Effect::default()
         };
         let (mut tried, mut delay) = (BTreeSet::new(), Duration::ZERO);
         // A temporary setting can hide a weekly one until it ends.
@@ -187,14 +189,17 @@ impl<'a> Trial<'a> {
                     let judgment = intent.judge(&before, &after, is_due, delay.is_zero());
                     if let Some(judgment) = judgment {
                         let (devices, name) = (Arc::clone(class), name.clone());
-                        effect.add(Finding {
-                            devices,
-                            name,
-                            delay,
-                            before,
-                            after,
-                            judgment,
-                        });
+                        effect.add(
+                            position,
+                            Finding {
+                                devices,
+                                name,
+                                delay,
+                                before,
+                                after,
+                                judgment,
+                            },
+                        );
                     }
                 }
             }
@@ -262,7 +267,7 @@ impl Effect {
     }
 
     /// Returns whether no device gets anything that was asked for, at the first time that matters.
-    pub(crate) fn is_none(&self) -> bool {
+    pub(crate) fn achieves_nothing(&self) -> bool {
         self.with(Judgment::Unmet).next().is_some_and(|first| {
             let mut early = self
                 .findings
@@ -276,14 +281,13 @@ impl Effect {
     }
 
     /// Adds a finding, unless the same setting is known to have that result for the same devices.
-    fn add(&mut self, new: Finding) {
-        let alike = self
-            .with(new.judgment)
-            .filter(|known| Arc::ptr_eq(&known.devices, &new.devices));
-        let is_needed = (1..)
-            .zip(alike)
-            .all(|(count, known)| count < Self::MAX_EXAMPLES && known.setting() != new.setting());
-        if is_needed {
+    fn add(&mut self, class: usize, new: Finding) {
+        let alike = self.examples.entry((class, new.judgment)).or_default();
+        let is_known = alike
+            .iter()
+            .any(|known| self.findings[*known].setting() == new.setting());
+        if !is_known && alike.len() < Self::MAX_EXAMPLES {
+            alike.push(self.findings.len());
             self.findings.push(new);
         }
     }

@@ -373,7 +373,7 @@ impl<'a> ClientFilter<'a> {
                         false,
                         !directive.clients.is_empty(),
                         directive,
-                    )
+                    );
                 });
             }
         }

@@ -78,7 +78,7 @@ impl HouseholdIndex {
     }
 
     /// Indexes another household that has the same lists, or the same one at another time.
-    pub(crate) fn with(&self, household: Arc<Household>, now: Moment) -> Self {
+    pub(crate) fn reindexed(&self, household: Arc<Household>, now: Moment) -> Self {
         Self {
             catalog: self.catalog.clone(),
             ..Self::with_lists(household, now, Some(self), self.lists.clone())

@@ -1,6 +1,6 @@
 //! Names clients, and puts them into groups.
 
-use portolan_clients::{ClientId, ClientName};
+use portolan_clients::{ClientId, ClientName, ClientPattern};
 
 use super::{Draft, GroupChange};
 use crate::client::{Client, check_new_name};
@@ -61,6 +61,21 @@ impl Draft {
         if let Some(from) = from.filter(|_| old.is_none()) {
             let cause = format!("no client is called {from}: it may have been renamed");
             return Err(ChangeError::invalid("from", cause));
+        }
+        if change.keeps_ids {
+            if !is_taken {
+                return Err(ChangeError::invalid(
+                    "name",
+                    format!("no client is called {name}"),
+                ));
+            }
+            // The device may have got rules or an offline time while it had no name.
+            for id in change.ids.iter().filter(|id| id.is_single()) {
+                self.move_settings(
+                    &Audience::Clients(ClientPattern::Id(*id)),
+                    Some(&Audience::client(name)),
+                );
+            }
         }
         if let Some(group) = change.group {
             if change.creates_group && self.household.group(group).is_none() {

@@ -121,14 +121,14 @@ impl EffectWording<'_> {
                 reasons.push(reason);
             }
         }
-        let is_for_all =
-            self.effect.is_none() && self.audiences(findings) == [self.intent.audience().0];
+        let is_for_all = self.effect.achieves_nothing()
+            && self.audiences(findings) == [self.intent.audience().0];
         let scope = if is_for_all {
             String::new()
         } else {
             self.scope(findings)
         };
-        let (name, reasons) = (display_name(&first.name), reasons.join(" "));
+        let (name, reasons) = (self.subject(first), reasons.join(" "));
         let is_about_name = matches!(
             first.setting(),
             DecidingSetting::Rule(_)
@@ -148,6 +148,21 @@ impl EffectWording<'_> {
             Intent::List(..) if is_about_name => format!("{name} stays {state}{scope}. {reasons}"),
             _ => format!("This has no effect{scope}. {reasons}"),
         }
+    }
+
+    /// Returns the name of a finding, or its service if the same setting decides about all of that.
+    fn subject(&self, finding: &Finding) -> String {
+        let service = match (self.intent, finding.setting()) {
+            (_, DecidingSetting::Configured(..) | DecidingSetting::List { .. }) => None,
+            (Intent::Rule(own) | Intent::Removal(own), setting) => own.names.service().filter(
+                |_| !matches!(setting, DecidingSetting::Rule(other) if other.names != own.names),
+            ),
+            _ => None,
+        };
+        service.map_or_else(
+            || display_name(&finding.name),
+            |id| self.trial.after.service_name(id),
+        )
     }
 
     fn reason(&self, finding: &Finding) -> String {
@@ -199,7 +214,9 @@ impl EffectWording<'_> {
             _ => self.phrase(first.setting()),
         };
         match first.after.setting {
-            DecidingSetting::Rule(_) | DecidingSetting::List { .. } => {
+            DecidingSetting::Rule(_) | DecidingSetting::List { .. }
+                if first.before.is_blocked() =>
+            {
                 format!(
                     "This also opens {}{scope}, where {restriction} blocks it.",
                     display_name(&first.name)
@@ -268,10 +285,10 @@ impl EffectWording<'_> {
                     names => names.to_string(),
                 };
                 match time {
-                    RuleTime::Lasting => format!("the rule for {names} and {audience}"),
-                    RuleTime::Until(_) => format!("the temporary rule for {names} and {audience}"),
+                    RuleTime::Lasting => format!("the {names} rule for {audience}"),
+                    RuleTime::Until(_) => format!("the temporary {names} rule for {audience}"),
                     RuleTime::Weekly(times) => format!(
-                        "the rule for {names} and {audience} during {}",
+                        "the {names} rule for {audience} during {}",
                         Schedule::join(times)
                     ),
                 }

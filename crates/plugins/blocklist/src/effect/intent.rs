@@ -32,7 +32,7 @@ pub(crate) enum Intent {
 }
 
 /// The relation of a query's result to an intent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Judgment {
     /// The change gives it the result that was asked for.
     Met,

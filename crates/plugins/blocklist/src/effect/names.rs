@@ -132,7 +132,12 @@ pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool
             MAX_NAMES,
         );
     }
-    for list in opposite {
+    // No list wins against a rule for a name, so without a change there is nothing to find in one.
+    let beats_lists = matches!(intent, Intent::Rule(rule) if rule.names.name().is_some())
+        && std::ptr::eq(before, after);
+    for list in opposite.iter().filter(|_| !beats_lists) {
+        choice.is_partial |=
+            list.samples.is_partial && matches!(intent, Intent::List(own, _) if !own.is_allowlist);
         choice.add(list.samples.iter(), NAMES_PER_LIST);
     }
     // A regular expression yields to a rule for a name or a service, so that needs no example of it.
@@ -212,8 +217,7 @@ impl NameChoice<'_> {
 
 /// Returns a name, and one below it, which an exact rule does not match.
 fn with_subdomain(name: &Name) -> impl Iterator<Item = Name> + use<> {
-    let below = Name::from_wire(&[b"\x03any", name.as_wire()].concat());
-    [name.clone()].into_iter().chain(below)
+    [name.clone()].into_iter().chain(name.wildcard_child())
 }
 
 fn scope_of<'a>(pattern: &'a NamePattern, catalog: &'a RuleSet) -> Scope<'a> {

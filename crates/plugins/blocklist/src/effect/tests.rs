@@ -138,7 +138,7 @@ fn oracle(
     let [mut unmet, mut lost] = [BTreeMap::new(), BTreeMap::new()];
     for step in 0..64 {
         let moment = indexes[1].built.after(step * STEP + STEP / 2);
-        let indexes = indexes.map(|index| index.with(Arc::clone(&index.household), moment));
+        let indexes = indexes.map(|index| index.reindexed(Arc::clone(&index.household), moment));
         let is_due = intent.is_due(&indexes[1].household, moment)
             && (step == 0 || !intent.is_only_for_now());
         for device in devices {

@@ -20,7 +20,7 @@ pub(super) struct Timeline<'a> {
     names: &'a [Name],
     later: Option<HouseholdIndex>,
     /// A hash of the rules that are in effect.
-    rules: u64,
+    rules_hash: u64,
 }
 
 /// The time for which the offline periods of an index are certain to be complete.
@@ -35,7 +35,7 @@ impl<'a> Timeline<'a> {
             first,
             names,
             later: None,
-            rules: 0,
+            rules_hash: 0,
         }
     }
 
@@ -58,14 +58,14 @@ impl<'a> Timeline<'a> {
                 household.rules().len() + household.groups().count() * (1 + index.lists.len());
             if budget.spend(settings * INDEXING_WORK + household.clients().len()) {
                 let rules = household.rules_in_effect(moment).rules;
-                self.later = Some(index.with(household, moment));
+                self.later = Some(index.reindexed(household, moment));
                 if have_rules_changed {
-                    self.rules = FixedState::default()
+                    self.rules_hash = FixedState::default()
                         .hash_one(Vec::from_iter(rules.iter().map(Arc::as_ptr)));
                 }
             }
         }
-        self.rules
+        self.rules_hash
     }
 
     /// Returns the household without the rules that cannot matter, because indexing all takes too long.

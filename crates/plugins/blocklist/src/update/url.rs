@@ -245,9 +245,9 @@ impl UrlFollower {
         let (rules, mut refusals) = (downloaded.list.rules.len(), self.refusals.current);
         let check = spawn_blocking(move || {
             names.extend(resolver.cached_names(impact::MAX_NAMES));
-            // After a restart, the cache is too empty to judge the same version again.
+            // After a restart, the cache is too empty to judge the same version again, or its daily successor.
             if let Some(earlier) = refusals.excessive
-                && rules == earlier.rules
+                && rules.abs_diff(earlier.rules) <= earlier.rules / 10
                 && !impact::are_conclusive(&names, &old)
             {
                 return Err(ListLoadError::BlocksMost {

@@ -117,8 +117,8 @@ fn add_effect(
         cause: redact(&warning.cause),
         ..warning
     }) {
-        Some(warning) if effect.is_none() && is_conclusive => {
-            report = report.without_effect(warning)
+        Some(warning) if effect.achieves_nothing() && is_conclusive => {
+            report = report.without_effect(warning);
         }
         warning => report.warn(warning),
     }

@@ -4,6 +4,7 @@ use portolan_admin::fields::Parsed;
 use portolan_clients::ClientName;
 use portolan_household::Schedule;
 use portolan_household::change::GroupChange;
+use portolan_household::group::default_name;
 
 use super::{ChangeRequest, ChangeResult};
 use crate::console::items::GroupItem;
@@ -69,6 +70,11 @@ impl ChangeRequest {
     ) -> ChangeReport {
         let index = self.service.index();
         match index.group(name) {
+            Some(group) if name == default_name() && !group.offline.is_empty() => {
+                let exemption =
+                    " Servers and their containers stay online unless you name them as clients.";
+                ChangeReport::changed(describe(&GroupItem::new(&index, group)) + exemption, None)
+            }
             Some(group) => ChangeReport::changed(describe(&GroupItem::new(&index, group)), None),
             None => ChangeReport::unchanged(format!(
                 "Another member has just removed the group {name}."

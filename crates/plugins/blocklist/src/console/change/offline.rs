@@ -85,14 +85,7 @@ impl ChangeRequest {
     /// Finds the one device that a word stands for.
     fn requested_device(&self, typed: &TypedClient) -> Result<RequestedDevice, ChangeError> {
         let (directory, household) = (&self.console.view.clients, &self.before.household);
-        let is_one = match &typed.pattern {
-            ClientPattern::Id(ClientId::Network(network)) => {
-                network.prefix_len() == network.max_prefix_len()
-            }
-            ClientPattern::Id(ClientId::Mac(_)) => true,
-            ClientPattern::Name(name) => !name.contains('*'),
-        };
-        if !is_one {
+        if !typed.pattern.is_single() {
             return Err(ChangeError::invalid(
                 "name",
                 "this may be several devices: name one, or put them into a group",

@@ -144,9 +144,25 @@ fn remedy(
     } else {
         ("Block", RuleAction::Deny)
     };
+    let name = finding
+        .name
+        .parent()
+        .filter(|_| finding.name.is_wildcard())
+        .unwrap_or_else(|| finding.name.clone());
     match finding.setting() {
+        // One tap must not open what a marked list or rule keeps from a child.
+        _ if finding.after.is_marked => None,
+        // Such a rule may select the devices of other groups too.
+        DecidingSetting::Rule(rule)
+            if rule
+                .audience
+                .pattern()
+                .is_some_and(|pattern| !pattern.is_single()) =>
+        {
+            None
+        }
         DecidingSetting::Rule(rule) if rule.audience != Audience::All => Some((
-            format!("Remove the rule for {}", rule.names),
+            format!("Remove that rule for {}", rule.audience),
             BlockRuleItem::new(rule, "").removal_fields(),
         )),
         DecidingSetting::Rule(_)
@@ -154,7 +170,7 @@ fn remedy(
         | DecidingSetting::List { .. } => {
             let mut rule = Rule::new(
                 action,
-                NamePattern::Subdomains(finding.name.clone()),
+                NamePattern::Subdomains(name.clone()),
                 Audience::Group(group),
             );
             rule.is_always = action == RuleAction::Deny;
@@ -162,7 +178,7 @@ fn remedy(
                 rule.time = row.time.clone();
             }
             Some((
-                format!("{verb} {} for this group", display_name(&finding.name)),
+                format!("{verb} {} for this group", display_name(&name)),
                 BlockRuleItem::new(&rule, "").addition_fields(),
             ))
         }

@@ -1,5 +1,10 @@
 //! A small house, and random requests that change its settings.
 
+#![expect(
+    clippy::unwrap_in_result,
+    reason = "only a refusal is an expected error"
+)]
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
