@@ -31,7 +31,7 @@ type Part = fn(&PortolanBuild, &Options) -> anyhow::Result<()>;
 /// The parts that start servers of their own.
 const SEPARATE_PARTS: [(&str, Part); 3] = [
     ("resident", resident::measure),
-    ("idle", idle::measure),
+    ("wake-ups", idle::measure),
     ("soak", soak::measure),
 ];
 

@@ -51,10 +51,7 @@ const CHANGES: [(&str, &str); 5] = [
 ];
 
 /// A change that has no confirmation, with the one that takes it back.
-const UNCONFIRMED_CHANGE: (&str, &str) = (
-    "clients/remove?name=device2",
-    "clients/set?name=device2&ids=127.1.0.3&group=group2",
-);
+const UNCONFIRMED_CHANGE: (&str, &str) = ("lists/disable?name=list2", "lists/enable?name=list2");
 
 pub(super) const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 const CLIENTS: u32 = 2_000;

@@ -59,6 +59,7 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
 }
 
 fn run_round(hosts: &[HomeHost], round: u32) -> anyhow::Result<()> {
+    let hosts: &[HomeHost; 2] = hosts.try_into()?;
     let (engine, numbers) = (
         hosts[0].engine.control(),
         round * ROUND_SIZE..(round + 1) * ROUND_SIZE,

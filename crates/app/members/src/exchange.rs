@@ -19,6 +19,9 @@ pub(crate) const TOPIC: &str = "report/1";
 /// The time between two rounds, each of which looks for changes.
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The same while there is no other member.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The number of members to which one round sends.
 const MAX_RECIPIENTS: usize = 4;
 
@@ -51,7 +54,12 @@ pub(crate) async fn run(reporter: Arc<MemberReporter>) {
     let mut attempts: BTreeMap<String, Attempt> = BTreeMap::new();
     let (mut revision, mut revised) = (0, (MemberReport::default(), now()));
     loop {
-        tick(ROUND_INTERVAL).await;
+        tick(if attempts.is_empty() {
+            IDLE_INTERVAL
+        } else {
+            ROUND_INTERVAL
+        })
+        .await;
         let ids = reporter.follow_members();
         attempts.retain(|id, _| ids.contains(id));
         if ids.is_empty() {

@@ -1,6 +1,7 @@
 //! Stores the sightings of devices, and compares them with those of the other members.
 //!
-//! The file `sightings` is a [`RecoveryFile`] with an array of [`Sighting`]s.
+//! The file `sightings` is a [`RecoveryFile`] with an array of [`Sighting`]s, and `member-addresses` is
+//! one with an array of addresses for the name of each member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -8,9 +9,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_clients::Sighting;
+use portolan_cluster::MemberStatus;
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::{now, tick};
 use portolan_state::RecoveryFile;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 
@@ -28,7 +31,12 @@ struct SightingsReply {
     servers: Vec<IpAddr>,
 }
 
+/// The addresses of the host and the containers of each other member, by its name.
+type MemberAddresses = BTreeMap<String, BTreeSet<IpAddr>>;
+
 const FILE_NAME: &str = "sightings";
+
+const ADDRESSES_FILE_NAME: &str = "member-addresses";
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -37,11 +45,14 @@ const REFRESH_INTERVAL: Duration = Duration::from_mins(1);
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The time after which later times are written. The warnings count in days.
+/// The interval between writes when only the times have changed. The warnings count in days.
 const SAVE_INTERVAL: Duration = Duration::from_hours(1);
 
 /// The shortest time between two writes for devices that were added or forgotten.
 const MIN_SAVE_INTERVAL: Duration = Duration::from_mins(1);
+
+/// The time for which the host of a stopped member still counts as a server.
+const ABSENCE_TIME: Duration = Duration::from_hours(24);
 
 const MAX_SERVERS: usize = 1_024;
 
@@ -57,55 +68,56 @@ impl MemberReporter {
 
 /// Asks one member at a time: each when it joins, and then at intervals. Never returns.
 pub(crate) async fn compare(reporter: Arc<MemberReporter>) {
-    let clients = &reporter.view.clients;
-    let mut asked: BTreeMap<String, (Instant, Vec<IpAddr>)> = BTreeMap::new();
+    let (clients, directory) = (&reporter.view.clients, reporter.view.settings.directory());
+    directory.wait_for_final_user().await;
+    // A member whose server does not return after a power cut still needs names, to repair itself.
+    let file = Arc::new(RecoveryFile::<MemberAddresses>::new(
+        directory,
+        ADDRESSES_FILE_NAME,
+    ));
+    let mut servers = read(&file).await;
+    let (mut saved, mut asked, started) = (servers.clone(), BTreeMap::new(), now());
     loop {
+        clients.set_member_addresses(servers.values().flatten().copied().collect());
         tick(CHECK_INTERVAL).await;
-        let members = reporter.view.clusters.members();
-        asked.retain(|id, _| members.iter().any(|member| member.id == *id));
-        // Without a secret, any device could pose as a member to escape its offline time.
-        let trusted = Vec::from_iter(
-            members
-                .iter()
-                .filter(|member| reporter.reports.is_reporting(&member.id)),
-        );
-        let interval = REFRESH_INTERVAL * u32::try_from(trusted.len()).unwrap_or(1);
-        let due = trusted.iter().find(|member| {
+        asked.retain(|_, time: &mut Instant| now() < *time + ABSENCE_TIME);
+        servers.retain(|name, _| asked.contains_key(name) || now() < started + ABSENCE_TIME);
+        // Only members with the secret report. Otherwise any device could pose as one to stay online.
+        let mut members = reporter.view.clusters.members();
+        members
+            .retain(|member| clients.is_maintained() && reporter.reports.is_reporting(&member.id));
+        let interval = REFRESH_INTERVAL * u32::try_from(members.len()).unwrap_or(1);
+        let is_due = |member: &MemberStatus| {
             asked
-                .get(&member.id)
-                .is_none_or(|(time, _)| *time + interval <= now())
-        });
-        if let Some(member) = due.filter(|_| clients.is_maintained()) {
-            let recipient = std::slice::from_ref(&member.id);
+                .get(&member.name)
+                .is_none_or(|time| *time + interval <= now())
+        };
+        if let Some(member) = members.into_iter().find(is_due) {
+            asked.insert(member.name.clone(), now());
             let replies = reporter
                 .requests
-                .send_to(Some(recipient), TOPIC, &[], TIMEOUT)
+                .send_to(Some(&[member.id]), TOPIC, &[], TIMEOUT)
                 .await
                 .replies;
-            // This is all that is known of an earlier release.
-            let address = member
-                .address
-                .iter()
-                .flat_map(|text| text.parse())
-                .map(|address: SocketAddr| address.ip());
-            let (time, servers) = asked
-                .entry(member.id.clone())
-                .or_insert_with(|| (now(), address.clone().collect()));
-            *time = now();
+            let addresses = servers.entry(member.name).or_default();
             for reply in replies
                 .iter()
                 .flat_map(|reply| serde_json::from_slice::<SightingsReply>(&reply.body))
             {
                 clients.add_sightings(reply.sightings);
-                *servers = address
-                    .clone()
-                    .chain(reply.servers)
-                    .take(MAX_SERVERS)
-                    .collect();
+                *addresses = reply.servers.into_iter().take(MAX_SERVERS).collect();
             }
+            // This is all that is known of an earlier release.
+            addresses.extend(
+                member
+                    .address
+                    .and_then(|text| Some(text.parse::<SocketAddr>().ok()?.ip())),
+            );
         }
-        let servers = asked.values().flat_map(|(_, servers)| servers).copied();
-        clients.set_member_addresses(BTreeSet::from_iter(servers));
+        if servers != saved {
+            saved.clone_from(&servers);
+            write(&file, servers.clone()).await;
+        }
     }
 }
 
@@ -124,12 +136,7 @@ pub(crate) async fn store(reporter: Arc<MemberReporter>, tasks: Tasks) {
     if tasks.token().run_until_cancelled(started).await.is_none() {
         return;
     }
-    let reader = Arc::clone(&file);
-    let mut saved = spawn_blocking(move || reader.read())
-        .await
-        .ok()
-        .flatten()
-        .unwrap_or_default();
+    let mut saved = read(&file).await;
     clients.add_sightings(saved.clone());
     let (mut saved_at, mut is_running) = (None, true);
     while is_running {
@@ -150,18 +157,34 @@ pub(crate) async fn store(reporter: Arc<MemberReporter>, tasks: Tasks) {
             || saved_at.is_none_or(|time| time + interval <= now());
         if is_due && sightings != saved {
             (saved, saved_at) = (sightings.clone(), Some(now()));
-            let file = Arc::clone(&file);
-            // The other stores report a disk that cannot be written.
-            let write = move || {
-                if sightings.is_empty() {
-                    file.remove()
-                } else {
-                    drop(file.write(&sightings))
-                }
-            };
-            drop(spawn_blocking(write).await);
+            write(&file, sightings).await;
         }
     }
+}
+
+async fn read<T: Serialize + DeserializeOwned + Default + Send + 'static>(
+    file: &Arc<RecoveryFile<T>>,
+) -> T {
+    let file = Arc::clone(file);
+    spawn_blocking(move || file.read())
+        .await
+        .ok()
+        .flatten()
+        .unwrap_or_default()
+}
+
+/// Stores a value, or removes the file if the value is empty.
+async fn write<T>(file: &Arc<RecoveryFile<T>>, value: T)
+where
+    T: Serialize + DeserializeOwned + Default + PartialEq + Send + 'static,
+{
+    let file = Arc::clone(file);
+    // The other stores report a disk that cannot be written.
+    let store = move || match value == T::default() {
+        true => file.remove(),
+        false => drop(file.write(&value)),
+    };
+    drop(spawn_blocking(store).await);
 }
 
 #[cfg(test)]
@@ -173,10 +196,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_of_version_1_is_read() {
+    fn the_files_of_version_1_are_read() {
         let samples =
             StateDirectory::new(Some(Path::new(env!("CARGO_MANIFEST_DIR")).join("samples")));
         let sightings: Vec<Sighting> = RecoveryFile::new(&samples, FILE_NAME).read().unwrap();
         assert!(include_str!("../samples/recovery/sightings").ends_with(&json(&sightings)));
+        let servers: MemberAddresses = RecoveryFile::new(&samples, ADDRESSES_FILE_NAME)
+            .read()
+            .unwrap();
+        assert_eq!(servers["attic"].len(), 2);
     }
 }

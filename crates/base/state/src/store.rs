@@ -192,6 +192,7 @@ impl SettingsStore {
     /// Takes the time of a suspend off the temporary settings. This must precede any change, which
     /// would otherwise lose that time too.
     pub(crate) fn follow_suspend(&mut self) {
+        // Reading the time brings `suspended_seconds` up to date.
         time_of_day();
         let known = std::mem::replace(&mut self.suspended_seconds, suspended_seconds());
         let suspend = Duration::from_secs((self.suspended_seconds - known).into());

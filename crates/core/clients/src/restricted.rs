@@ -59,6 +59,7 @@ impl RestrictedDevices {
             });
         }
         let (recorded, mut new) = (self.recorded.replace(now), Vec::new());
+        #[expect(clippy::iter_over_hash_type, reason = "only the latest times are kept")]
         for client in naming.clients.values() {
             let Some(query) = table
                 .last_query(client.address)
@@ -72,7 +73,7 @@ impl RestrictedDevices {
                 .filter(|_| client.is_name_trusted)
                 .and_then(|name| self.devices.get_mut(&name))
             {
-                device.last_query_here = Some(last);
+                device.last_query_here = device.last_query_here.max(Some(last));
             }
             // An exclusion may select the client by a MAC address that is about to be found.
             let is_known = client.mac.is_some() || !client.is_pending;
@@ -88,6 +89,8 @@ impl RestrictedDevices {
         self.sightings.merge(new, table, self.time);
         self.sightings.limit_times(stamp);
         for device in self.devices.values_mut() {
+            device.since = device.since.min(stamp);
+            device.last_query_here = device.last_query_here.min(Some(stamp));
             device.last_query = device.last_query_here;
         }
         for sighting in self.sightings.iter() {
@@ -108,7 +111,7 @@ impl RestrictedDevices {
     }
 
     /// Returns whether no restricted device has used another member much more recently than this one.
-    pub(crate) fn prefer_this_member(&self) -> bool {
+    pub(crate) fn is_this_member_used(&self) -> bool {
         let devices = self.devices.values();
         let here = devices
             .clone()
@@ -145,6 +148,12 @@ impl RestrictedDevices {
 
     /// Returns the time at which the newest device appeared that is in use and has no name.
     fn newest_unknown_device(&self, table: &ClientTable, naming: &ClientNaming) -> Option<u64> {
+        // After a holiday, the devices without restrictions are forgotten, and all seem new for a day.
+        self.sightings.iter().find(|sighting| {
+            let name = sighting.client(table).name;
+            sighting.first + DAY <= self.time
+                && name.is_none_or(|name| !self.devices.contains_key(&name))
+        })?;
         let recent = self
             .sightings
             .iter()

@@ -98,7 +98,9 @@ impl Sightings {
             )));
             is_kept
         });
-        ranks.sort_unstable();
+        if ranks.len() > MAX_SIGHTINGS {
+            ranks.sort_unstable();
+        }
         for (.., key) in ranks.iter().rev().skip(MAX_SIGHTINGS) {
             self.by_device.remove(key);
         }

@@ -82,6 +82,9 @@ const MIN_ROUTER_QUERIES: usize = 200;
 /// The share of the queries that a router does not need for itself.
 const MIN_RELAYED_PERCENT: usize = 33;
 
+/// The share from which the router hides all devices.
+const MIN_HIDING_PERCENT: usize = 95;
+
 impl ClientTracker {
     pub(crate) fn new(reports: mpsc::Receiver<ClientOrigin>, held: HeldQueries) -> Self {
         Self {
@@ -215,7 +218,7 @@ impl ClientTracker {
             problems::mac_shared(&naming.ambiguous),
         );
         let percent = router_percent(naming, activity);
-        let is_hidden = restricted.are_all_silent() && percent > 95;
+        let is_hidden = restricted.are_all_silent() && percent >= MIN_HIDING_PERCENT;
         reporter.replace(problems::ROUTER_ONLY, is_hidden.then(problems::router_only));
         // Whoever has named the router has chosen the group of its queries.
         let is_named = naming
@@ -223,7 +226,7 @@ impl ClientTracker {
             .values()
             .any(|client| client.role == ClientRole::Router && client.is_name_trusted);
         let is_relaying = percent >= MIN_RELAYED_PERCENT
-            && restricted.prefer_this_member()
+            && restricted.is_this_member_used()
             && !is_hidden
             && !is_named;
         reporter.replace(

@@ -61,7 +61,7 @@ impl Plugin for QueryHistoryService {
             HistorySettings::combine(&Vec::from_iter(&*plan), &mut Diagnostics::default());
         self.configure(settings.as_ref());
         let policy = settings.map(|settings| SightingPolicy {
-            is_stored: settings.store != HistoryStorage::Off,
+            is_stored: settings.keeps_entries && settings.store != HistoryStorage::Off,
             max_age: settings.max_age,
             except: plan
                 .iter()

@@ -408,6 +408,7 @@ fn a_standby_does_not_miss_a_device_that_asks_the_other_member() {
         network.configure(&[("tablet", MAC)]);
         (network, RestrictedDevices::default())
     });
+    standby.visit(8, &[IPV6]);
     assert!(!standby.is_missing(&mut here));
     standby.update(4 * DAY);
     standby.visit(9, &[SECOND_IPV4]);
@@ -415,8 +416,24 @@ fn a_standby_does_not_miss_a_device_that_asks_the_other_member() {
 
     active.update(4 * DAY);
     active.visit(7, &[IPV4]);
-    assert!(!active.is_missing(&mut there) && there.prefer_this_member());
+    assert!(!active.is_missing(&mut there) && there.is_this_member_used());
     here.sightings
         .merge(there.sightings.iter().copied(), &standby.table, 4 * DAY);
-    assert!(!standby.is_missing(&mut here) && !here.are_all_silent() && !here.prefer_this_member());
+    assert!(
+        !standby.is_missing(&mut here) && !here.are_all_silent() && !here.is_this_member_used()
+    );
+}
+
+#[test]
+fn no_device_is_missing_on_the_first_day_after_a_holiday() {
+    let (mut network, mut devices) = (SimulatedNetwork::new(), RestrictedDevices::default());
+    devices.sightings.policy.max_age = Duration::from_secs(7 * DAY);
+    network.configure(&[("tablet", MAC)]);
+    network.visit(7, &[IPV4]);
+    for _ in 0..2 {
+        network.visit(8, &[SECOND_IPV4]);
+        assert!(!network.is_missing(&mut devices));
+        network.update(21 * DAY);
+        assert!(!network.is_missing(&mut devices));
+    }
 }

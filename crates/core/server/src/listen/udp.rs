@@ -140,7 +140,7 @@ impl UdpWorker {
                 Ok(()) => self.answer_all(&inbox, &mut outgoing, &mut scratch),
                 Err(Errno::EAGAIN) if may_block && self.stop.is_cancelled() => return,
                 Err(Errno::EAGAIN) if may_block && !outgoing.forwarder.needs_sweep() => {
-                    self.sleep()
+                    self.sleep();
                 }
                 // A timeout, a signal, or an ICMP error for an earlier response. The socket is
                 // still usable.
