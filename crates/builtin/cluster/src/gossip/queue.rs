@@ -31,7 +31,8 @@ struct BroadcastQueueState {
 /// The number of transmissions of each message per decimal digit of the cluster size.
 const RETRANSMIT_MULTIPLIER: usize = 6;
 
-const MAX_MESSAGES: usize = 4_096;
+/// A longer backlog would only take memory, because digests repair a loss sooner than it is sent.
+const MAX_MESSAGES: usize = 256;
 
 /// The octets that memberlist adds to a message: its tag and length.
 const MESSAGE_OVERHEAD: usize = 1 + 3;
