@@ -162,11 +162,11 @@ mod tests {
             queue.push(Bytes::copy_from_slice(&n.to_be_bytes()));
         }
         assert_eq!(queue.state.lock().messages.len(), MAX_MESSAGES);
-        assert_eq!(queue.pruned(), 10_000 - 4_096);
+        assert_eq!(queue.pruned(), 10_000 - 256);
         let taken = queue.take(18);
         assert_eq!(
             taken,
-            [Bytes::copy_from_slice(&(10_000_u32 - 4_096).to_be_bytes())]
+            [Bytes::copy_from_slice(&(10_000_u32 - 256).to_be_bytes())]
         );
     }
 }
