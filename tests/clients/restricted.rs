@@ -201,6 +201,13 @@ fn a_router_that_hides_the_restricted_devices_is_a_problem() -> anyhow::Result<(
     home.ask(Phone, PHONE)?;
     home.await_no_problem("router_only")?;
     home.await_problem("router_relays")?;
+    let page = home.lan.get("/clients")?;
+    for mark in ["router", "private MAC address"] {
+        ensure!(
+            page.matches(&format!(">{mark}</span>")).count() == 1,
+            "{page}"
+        );
+    }
     home.change(&format!("client set guests {ROUTER}"))?;
     home.await_no_problem("router_relays")
 }

@@ -9,6 +9,7 @@ use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields::Fields;
 use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
+use portolan_clients::{ClientRole, MacAddress};
 use portolan_inspection::ListPage;
 use portolan_inspection::clients::devices::{Device, RECENT_HOURS};
 use portolan_inspection::clients::selection::durable_client;
@@ -213,6 +214,16 @@ impl DeviceOrder {
             Self::Blocked => "blocked",
         };
         link("clients", &[("q", text), ("sort", sort), ("after", after)])
+    }
+}
+
+/// Returns the words that set a client apart from an ordinary device with a lasting address.
+fn mark(device: &Device) -> Option<&'static str> {
+    let is_private = device.identity.mac.is_some_and(MacAddress::is_private);
+    match device.identity.role {
+        ClientRole::Router => Some("router"),
+        ClientRole::Server => Some("server"),
+        ClientRole::Device => is_private.then_some("private MAC address"),
     }
 }
 
