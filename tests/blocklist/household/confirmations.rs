@@ -201,7 +201,7 @@ fn a_confirmation_names_single_clients_that_the_corefile_treats_differently() ->
         ),
         (
             &add_list,
-            "This has no effect for work. The Corefile exempts them",
+            "This has no effect for work. The Corefile exempts work",
         ),
         (
             "block pause 5m --client tablet",
@@ -211,7 +211,10 @@ fn a_confirmation_names_single_clients_that_the_corefile_treats_differently() ->
             "block pause 5m",
             "It was already paused for the group kids.",
         ),
-        (&add_list, "This has no effect. Blocking is paused"),
+        (
+            &add_list,
+            "This has no effect. The Corefile exempts work with except_clients. Blocking is paused",
+        ),
     ] {
         site.ensure_output(line, 0, expected)?;
     }

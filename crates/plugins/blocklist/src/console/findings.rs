@@ -200,7 +200,12 @@ impl EffectWording<'_> {
                 format!("Filtering is off for the group {group}.")
             }
             (_, DecidingSetting::Exemption) => {
-                "The Corefile exempts them with except_clients.".to_owned()
+                let exempt = self
+                    .effect
+                    .with(finding.judgment)
+                    .filter(|other| other.setting() == finding.setting());
+                let exempt = join_audiences(&self.audiences(&Vec::from_iter(exempt)));
+                format!("The Corefile exempts {exempt} with except_clients.")
             }
             (_, DecidingSetting::Nothing) => "Another list cancels its rule.".to_owned(),
             (_, setting) => format!("{} {verb} it.", capitalize(&self.phrase(setting))),
