@@ -179,6 +179,7 @@ impl NameChoice<'_> {
 
     fn add_pattern(&mut self, pattern: &NamePattern, catalog: &RuleSet) {
         match pattern {
+            _ if self.names.len() == MAX_NAMES => self.is_partial = true,
             NamePattern::Exact(name) => self.add([name.clone()], 1),
             NamePattern::Subdomains(name) => self.add(with_subdomain(name), 2),
             NamePattern::Service(id) => {

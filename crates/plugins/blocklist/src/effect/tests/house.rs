@@ -153,7 +153,7 @@ pub(super) fn request(
             .client(client)
             .map_or_else(|| name("default"), |client| client.group),
     };
-    Ok(Some(match random.random_range(0..24) {
+    Ok(Some(match random.random_range(0..26) {
         0..8 => {
             let rule = rule(draft, random, audience)?;
             draft.set_rule(rule.clone())?;
@@ -195,7 +195,13 @@ pub(super) fn request(
                 .set_group(group, change)
                 .map(|()| Intent::Group(group))?
         }
-        21 => {
+        21 => draft
+            .give_group_time(group, length)
+            .map(|_| Intent::Online(Audience::Group(group)))?,
+        22 => draft
+            .give_client_time(&chosen, length)
+            .map(|_| Intent::Online(Audience::client(client)))?,
+        23 => {
             draft.remove_client(client, false);
             Intent::Client {
                 name: client,
