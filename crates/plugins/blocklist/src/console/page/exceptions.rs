@@ -61,6 +61,14 @@ impl RowExceptions {
         self.by_rule.get(names).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns the words that follow the state of a rule's row.
+    pub(super) fn qualifier(&self, names: &str) -> &'static str {
+        match self.of_rule(names) {
+            [] => "",
+            _ => ", with exceptions",
+        }
+    }
+
     pub(super) fn of_list(&self, name: &str) -> &[RowException] {
         self.by_list.get(name).map_or(&[], Vec::as_slice)
     }
