@@ -8,7 +8,8 @@ use portolan_testkit::program::{self, require};
 use super::files::{deploy, succeed};
 
 /// The highest acceptable score of `systemd-analyze security`, in tenths. Lower is better.
-const MAX_EXPOSURE: u32 = 16;
+/// It counts `adjtimex` as setting the clock, although the unit lacks the capability for that.
+const MAX_EXPOSURE: u32 = 20;
 
 #[test]
 #[ignore = "needs systemd"]
@@ -22,6 +23,10 @@ fn the_unit_stays_hardened() -> anyhow::Result<()> {
     )?;
     let verdict = report.lines().last().context("no report")?;
     ensure!(verdict.contains("Overall exposure level"), "{report}");
+    ensure!(
+        report.contains("cannot change the system clock"),
+        "{report}"
+    );
     Ok(())
 }
 
