@@ -48,6 +48,7 @@ fn upgrade(old: ProcessBuilder, properties: &str) -> anyhow::Result<()> {
         .file("seed.db", SEED);
     let new = new.env("STATE_DIRECTORY", &host.state_directory().to_string_lossy());
     host.server = TestServer::spawn(new, host.ports, &corefile)?;
+    host.server.process.wait_for_line("Portolan-")?;
     await_values(host.addr(), "n99", "A", &["192.0.2.9"])?;
     bind.await_copy(host.addr())?;
     add("later").apply(host.tcp())?;

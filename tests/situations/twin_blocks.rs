@@ -37,11 +37,12 @@ fn an_incremental_transfer_has_no_records_of_the_other_block() -> anyhow::Result
             text = eventually(|| {
                 let text = query(&server, ip, client, &["example.org", "ixfr=1"])?;
                 ensure!(text.contains(address), "{text}");
+                // Until the journal has caught up with the zone, the whole zone is sent.
+                ensure!(!text.contains("host1"), "not incremental: {text}");
                 Ok(text)
             })?;
         }
         ensure!(!text.contains("10.0.0."), "{inside}: {text}");
-        ensure!(!text.contains("host1"), "not incremental: {text}");
     }
     Ok(())
 }
