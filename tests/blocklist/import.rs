@@ -128,7 +128,7 @@ impl HomeNetwork {
         // The substitute for parental control must not be fetched from its publisher.
         let settings = import.path("settings.json");
         let local = fs::read_to_string(&settings)?
-            .replace("https://raw.githubusercontent.com", &self.fill("LISTS"));
+            .replace("https://raw.githubusercontent.com/", &self.fill("LISTS/"));
         fs::write(settings, local)?;
         self.serve(import, &corefile)
     }

@@ -155,7 +155,7 @@ fn ensure_healthy<S: Store>(host: &Host) -> anyhow::Result<()> {
     host.until(S::ensure_served)?;
     let mut codes = problems(&host.server)?;
     // Queries for an expired secondary zone fail until its primary is back.
-    let of_peers = ["list_stale", "docker_unreachable", "zone_stale", "failures"];
+    let of_peers = ["list_stale", "docker_away", "zone_stale", "failures"];
     codes.retain(|code| !of_peers.contains(&code.as_str()));
     ensure!(codes.is_empty(), "{codes:?}");
     Ok(())
