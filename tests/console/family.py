@@ -36,8 +36,10 @@ def jobs(browser, base, token):
         for role, name, *typed in steps:
             control = page.locator(role, has_text=name) if role == "summary" else page.get_by_role(role, name=name)
             if role in ("link", "button"):
+                before = page.url
                 with page.expect_navigation():
                     control.tap()
+                assert role == "link" or page.url == before, f"{name} leads from {before} to {page.url}"
             else:
                 control.tap()
             if typed:

@@ -2,7 +2,7 @@
 
 use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields::{Fields, Parsed, Switch};
-use portolan_admin::url::{link, local_page};
+use portolan_admin::url::{form_field, link, local_page};
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_clients::ClientName;
 use portolan_console::page::notice::{Notice, UndoForm};
@@ -30,7 +30,8 @@ struct FormHeader {
 #[derive(Deserialize, JsonSchema)]
 struct ReturnField {
     /// The page on which the result is shown.
-    next: Option<String>,
+    #[serde(rename = "next")]
+    _next: Option<String>,
 }
 
 /// The fields that people fill in more freely than the API allows.
@@ -93,13 +94,11 @@ const MAX_PASTED: usize = 20;
 impl BlockingConsole {
     /// Applies the change in a form, and shows the result on the page in its field `next`.
     pub(super) async fn submit_block_form(&self, request: &AdminRequest) -> AdminResponse {
-        let mut here = "block".to_owned();
+        // The overview's URL is empty, which `Fields` would read as a missing field.
+        let here = form_field(&request.body, "next").unwrap_or_else(|| "block".to_owned());
         let applied = async {
             let mut fields = Fields::parse(&request.body)?;
-            here = fields
-                .take::<ReturnField>()?
-                .next
-                .unwrap_or_else(|| here.clone());
+            fields.take::<ReturnField>()?;
             self.apply_form(fields, &here, request).await
         };
         match applied.await {
