@@ -176,6 +176,7 @@ fn the_page_of_a_device_names_a_member_without_a_history_once() -> anyhow::Resul
         let html = nas.await_page("/client?client=kids-tablet", &[reason])?;
         let notes = html.matches("The queries of attic are missing").count();
         ensure!(notes == 1, "{html}");
+        nas.await_page("/queries", &[reason])?;
     }
     Ok(())
 }

@@ -99,7 +99,10 @@ impl From<MemberFailure> for MissingMember {
     fn from(failure: MemberFailure) -> Self {
         Self {
             member: failure.member.name,
-            reason: failure.reason.to_string(),
+            reason: match failure.reason {
+                MemberFailureReason::NoHandler => "it has no querylog".to_owned(),
+                reason => reason.to_string(),
+            },
         }
     }
 }
