@@ -115,9 +115,20 @@ impl EffectWording<'_> {
     /// Says who does not get the result for one name, and why.
     pub(super) fn failure(&self, findings: &[&Finding]) -> String {
         let first = findings[0];
-        let mut reasons = Vec::new();
-        for reason in findings.iter().map(|finding| self.reason(finding)) {
-            if reasons.len() < MAX_EXAMPLES && !reasons.contains(&reason) {
+        let (mut causes, mut reasons) = (Vec::new(), Vec::new());
+        for finding in findings {
+            // Many devices share a cause, and wording one can visit all devices.
+            let cause = (
+                finding.setting(),
+                &finding.after.pause,
+                finding.after.is_blocked(),
+            );
+            if reasons.len() == MAX_EXAMPLES || causes.contains(&cause) {
+                continue;
+            }
+            causes.push(cause);
+            let reason = self.reason(finding);
+            if !reasons.contains(&reason) {
                 reasons.push(reason);
             }
         }
@@ -313,7 +324,7 @@ impl EffectWording<'_> {
         }
     }
 
-    /// Nobody expects a name to be blocked just because the rule that allowed it is gone.
+    /// Returns whether an allow rule is removed. A name that stays allowed then needs no warning.
     fn removes_allow_rule(&self) -> bool {
         matches!(self.intent, Intent::Removal(rule) if rule.action == RuleAction::Allow)
     }
