@@ -220,7 +220,7 @@ impl ClientTracker {
         let percent = router_percent(naming, activity);
         let is_hidden = restricted.are_all_silent() && percent >= MIN_HIDING_PERCENT;
         reporter.replace(problems::ROUTER_ONLY, is_hidden.then(problems::router_only));
-        // Whoever has named the router has chosen the group of its queries.
+        // A router that is a named client has a chosen group, and so needs no warning.
         let is_named = naming
             .clients
             .values()

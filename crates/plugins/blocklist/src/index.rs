@@ -230,7 +230,7 @@ impl HouseholdIndex {
         }
     }
 
-    /// Returns whether a client is a member's host or container that nobody has named as a client.
+    /// Returns whether a client is a member's host or container that has no entry among the named clients.
     #[inline]
     pub(crate) fn is_unnamed_server(&self, client: &ClientIdentity) -> bool {
         client.role == ClientRole::Server

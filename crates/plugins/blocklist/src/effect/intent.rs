@@ -112,7 +112,7 @@ impl Intent {
             Self::Rule(rule) if is_offline && is_now && rule.action == RuleAction::Allow => {
                 Some(false)
             }
-            // Offline time hides the effect of rules and lists, and nobody expects otherwise.
+            // Offline time hides the effect of rules and lists, which needs no warning.
             Self::Rule(_) | Self::Removal(_) | Self::List(..) if is_offline => None,
             Self::Rule(rule) => Some(is_blocked == (rule.action == RuleAction::Deny)),
             Self::Removal(rule) => Some(is_blocked == (rule.action == RuleAction::Allow)),

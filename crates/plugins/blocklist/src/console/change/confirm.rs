@@ -1,7 +1,7 @@
 //! Adds to the report of a change what the change does for real devices.
 //!
 //! [`crate::effect`] finds that out. This module looks only for what the settings cannot show: a
-//! device that nobody has seen, and a name that is never forwarded.
+//! device that has sent no query, and a name that is never forwarded.
 
 mod path;
 
