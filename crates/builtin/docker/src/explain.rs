@@ -1,12 +1,16 @@
-//! Finds the containers that have a name or nearly have it, for `explain`.
+//! Finds the containers that have a name or nearly have it, for `explain`, and summarizes all
+//! containers for their list.
 //!
-//! No containers are stored for this. On demand, the engine is asked for all containers, and their
+//! On demand, the engine is asked for all containers, and their
 //! labels are parsed like those of running ones. The last list of services is kept, because a Swarm
 //! manager without a leader is slow to respond.
 
 pub(crate) mod container_match;
+mod missing_name;
 mod near_miss;
+mod summary;
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,14 +18,19 @@ use std::time::{Duration, Instant};
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::now;
-use tokio::sync::{Mutex, mpsc, oneshot, watch};
+use tokio::runtime::Handle;
+use tokio::sync::{Mutex, Semaphore, mpsc, oneshot, watch};
+use tokio::time::timeout;
 
 pub use self::container_match::{ContainerMatchReason, ContainerNameMatch};
+pub use self::missing_name::MissingName;
+pub use self::summary::{ContainerState, ContainerSummary};
 use crate::client::EngineClient;
 use crate::config::DockerConfig;
+use crate::details::ContainerDetails;
 use crate::inherited::{InheritedRows, RowsBySource};
 use crate::labels::TARGET_LABEL;
-use crate::model::{HealthStatus, ObservedContainer, WorkloadKind};
+use crate::model::{ContainerId, HealthStatus, ObservedContainer, WorkloadKind};
 use crate::network::LanNetworks;
 use crate::pattern::is_task;
 use crate::sink::RecordTableClosed;
@@ -38,16 +47,35 @@ pub struct DockerExplainer(Arc<DockerExplainerState>);
 struct DockerExplainerState {
     config: Arc<DockerConfig>,
     tasks: Tasks,
-    /// The cached container list and its arrival time. The lock is held during a fetch, so
+    /// The cached container list. The lock is held during a fetch, so
     /// concurrent callers share one request.
-    list: Mutex<Option<(Instant, Arc<Vec<ObservedContainer>>)>>,
+    list: Mutex<Option<CachedList>>,
+    /// The latest summaries and their time, or `None` after a failure.
+    summaries: watch::Sender<Option<(Instant, Vec<ContainerSummary>)>>,
+    /// The permit of the one task that renews `summaries`.
+    renewal: Arc<Semaphore>,
+    /// The runtime for that task, which must not hold up the thread of the console or the cluster.
+    runtime: Handle,
     /// The latest list of Swarm services.
     services: watch::Receiver<Vec<SwarmService>>,
     /// The channel to the task that follows the engine.
     requests: mpsc::Sender<WatcherRequest>,
 }
 
-/// The time for which a container list is cached.
+#[derive(Debug)]
+struct CachedList {
+    containers: Arc<Vec<ObservedContainer>>,
+    arrived: Instant,
+    changes: watch::Receiver<()>,
+}
+
+/// The time to wait for new summaries. It leaves another member the time to reply within a second.
+const SUMMARY_TIMEOUT: Duration = Duration::from_millis(600);
+
+/// The time for which earlier summaries stand in for those of a slow engine.
+const MAX_SUMMARY_AGE: Duration = Duration::from_secs(30);
+
+/// The time for which a container list is cached, unless a container changes.
 const LIST_CACHE_TTL: Duration = Duration::from_secs(2);
 
 /// The capacity of the request channel.
@@ -61,6 +89,8 @@ pub(crate) enum WatcherRequest {
     /// Requests the containers and services whose claim to this DNS name was rejected. The engine's
     /// container list cannot show that, because it lacks environment variables.
     Rejected(Name, oneshot::Sender<Vec<ContainerNameMatch>>),
+    /// Requests the details that the engine's container list lacks.
+    Details(oneshot::Sender<BTreeMap<ContainerId, Arc<ContainerDetails>>>),
     /// Requests all rows that are served.
     Rows(oneshot::Sender<InheritedRows>),
     /// Passes stored rows, and requests a reply when queries see them.
@@ -85,6 +115,9 @@ impl DockerExplainer {
             config: Arc::clone(config),
             tasks: tasks.clone(),
             list: Mutex::default(),
+            summaries: watch::Sender::default(),
+            renewal: Arc::new(Semaphore::new(1)),
+            runtime: Handle::current(),
             requests,
         };
         (
@@ -134,6 +167,48 @@ impl DockerExplainer {
             matches.extend(hint);
         }
         Some(matches)
+    }
+
+    /// Returns a summary of each container and service, or `None` if the engine does not respond in
+    /// time. The request then continues, so that a later call gets its result.
+    pub async fn summaries(&self) -> Option<Vec<ContainerSummary>> {
+        let mut latest = self.0.summaries.subscribe();
+        if let Ok(permit) = Arc::clone(&self.0.renewal).try_acquire_owned() {
+            let (explainer, _runtime) = (self.clone(), self.0.runtime.enter());
+            self.0.tasks.spawn(async move {
+                let summaries = explainer.summarize().await;
+                drop(permit);
+                explainer
+                    .0
+                    .summaries
+                    .send_replace(summaries.map(|all| (now(), all)));
+            });
+        }
+        let _ = timeout(SUMMARY_TIMEOUT, latest.changed()).await;
+        let (time, summaries) = latest.borrow().clone()?;
+        (now() < time + MAX_SUMMARY_AGE).then_some(summaries)
+    }
+
+    async fn summarize(&self) -> Option<Vec<ContainerSummary>> {
+        let list = self.list().await?;
+        let details = self.call(WatcherRequest::Details).await?;
+        let (config, services) = (&self.0.config, self.0.services.borrow());
+        let for_services = config.for_services();
+        let mut summaries = Vec::new();
+        for observed in list.iter() {
+            // The names of a task are usually those of its service.
+            let has_service = is_task(&observed.labels) && !services.is_empty();
+            let summary = ContainerSummary::new(observed, details.get(&observed.id), config);
+            summaries.extend(summary.filter(|summary| !has_service || summary.missing.is_none()));
+        }
+        for service in services.iter() {
+            summaries.extend(ContainerSummary::new(
+                &service.observed,
+                None,
+                &for_services,
+            ));
+        }
+        Some(summaries)
     }
 
     /// Returns the key of the first container label that is configured to hold DNS names, for use in
@@ -212,16 +287,22 @@ impl DockerExplainer {
     /// Returns all containers of the engine, from the cache if it is fresh.
     async fn list(&self) -> Option<Arc<Vec<ObservedContainer>>> {
         let mut last = self.0.list.lock().await;
-        if let Some((at, list)) = &*last
-            && now().saturating_duration_since(*at) < LIST_CACHE_TTL
+        if let Some(list) = &*last
+            && now() < list.arrived + LIST_CACHE_TTL
+            && !list.changes.has_changed().unwrap_or_default()
         {
-            return Some(Arc::clone(list));
+            return Some(Arc::clone(&list.containers));
         }
         let DockerExplainerState { config, tasks, .. } = &*self.0;
         config.wait_until_may_connect().await;
         let client = EngineClient::new(&config.endpoint, tasks).ok()?;
+        let changes = config.container_changes.subscribe();
         let list = Arc::new(client.list_all().await.ok()?);
-        *last = Some((now(), Arc::clone(&list)));
+        *last = Some(CachedList {
+            containers: Arc::clone(&list),
+            arrived: now(),
+            changes,
+        });
         Some(list)
     }
 }
@@ -234,6 +315,9 @@ impl WatcherRequest {
         match self {
             Self::Rows(reply_tx) => {
                 let _ = reply_tx.send(watcher.inherited.with(inventory.rows(), &watcher.config));
+            }
+            Self::Details(reply_tx) => {
+                let _ = reply_tx.send(inventory.details());
             }
             Self::Restore(stored, done) => {
                 watcher.restore(stored).await?;

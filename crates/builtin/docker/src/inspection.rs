@@ -51,7 +51,7 @@ pub(crate) fn convert(
         networks: Some(networks),
         labels,
         process: process_state(&state),
-        tcp_ports: Vec::new(),
+        ports: Vec::new(),
         checked_at: state.health.as_ref().and_then(last_check_end),
         health: match state.health.map(|health| health.status) {
             None | Some(Some(HealthStatusEnum::EMPTY)) => HealthStatus::Unchecked,

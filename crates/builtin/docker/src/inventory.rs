@@ -52,6 +52,7 @@ use self::replacements::PendingReplacements;
 use self::services::ServiceInventory;
 use self::unused_networks::UnusedNetworks;
 use crate::config::DockerConfig;
+use crate::details::ContainerDetails;
 use crate::endpoint::EngineEndpoint;
 use crate::labels;
 use crate::model::ContainerId;
@@ -271,6 +272,14 @@ impl ContainerInventory {
             }
             None => self.services.lingers_until(id),
         }
+    }
+
+    /// Returns the details of the containers whose names depend on an inspection.
+    pub(crate) fn details(&self) -> BTreeMap<ContainerId, Arc<ContainerDetails>> {
+        let containers = self.containers.iter();
+        containers
+            .filter_map(|(id, container)| Some((Arc::clone(id), container.details.clone()?)))
+            .collect()
     }
 
     /// Records that an event mentioned the container, so that older lists and inspections are

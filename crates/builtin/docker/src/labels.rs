@@ -16,6 +16,7 @@ mod publish;
 pub(crate) mod rules;
 mod target;
 mod ttl;
+pub(crate) mod web;
 
 use std::collections::HashSet;
 
@@ -341,7 +342,10 @@ fn read_names(
 
 /// Returns the names that reverse proxies serve for the container. The labels of Traefik and Caddy
 /// count even if `names_of` omits them, because many containers repeat those names in a label of ours.
-fn proxied_names(facts: ContainerNamingInputs<'_>, options: LabelParseOptions<'_>) -> Vec<Name> {
+pub(crate) fn proxied_names(
+    facts: ContainerNamingInputs<'_>,
+    options: LabelParseOptions<'_>,
+) -> Vec<Name> {
     let mut found = ParsedContainerLabels::default();
     let mut names = ContainerNameCollector::new(&mut found, options.max_names);
     names.read_proxies(

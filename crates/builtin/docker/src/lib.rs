@@ -70,7 +70,10 @@ pub use config::{DEFAULT_RECONCILE, DockerConfig};
 pub use container_addresses::{ContainerAddress, ContainerAddressReader};
 pub use endpoint::{EndpointError, EngineEndpoint};
 pub use engines::EngineSettingError;
-pub use explain::{ContainerMatchReason, ContainerNameMatch, DockerExplainer};
+pub use explain::{
+    ContainerMatchReason, ContainerNameMatch, ContainerState, ContainerSummary, DockerExplainer,
+    MissingName,
+};
 pub use failing_check::FailingContainerCheck;
 pub use host_ip::{
     HostAddressConsumer, HostAddressContext, HostAddressReporter, HostIps, LostAddressTracker,

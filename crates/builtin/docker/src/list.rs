@@ -7,7 +7,7 @@ use bollard::models::ContainerSummary;
 use crate::model::{HealthStatus, ObservedContainer, ProcessState, strip_leading_slash};
 use crate::network::{ContainerNetworks, network_host};
 use crate::pattern::project;
-use crate::ports::{PublishedPorts, tcp_ports};
+use crate::ports::{PublishedPorts, port_mappings};
 
 /// Converts bollard's model of a container list. Entries without an ID are skipped.
 pub(crate) fn convert(summaries: Vec<ContainerSummary>) -> Vec<ObservedContainer> {
@@ -40,7 +40,7 @@ fn convert_entry(summary: ContainerSummary) -> Option<ObservedContainer> {
         image: summary.image.unwrap_or_default(),
         details: None,
         checked_at: None,
-        tcp_ports: tcp_ports(summary.ports.as_deref().unwrap_or_default()),
+        ports: port_mappings(summary.ports.as_deref().unwrap_or_default()),
         networks: own_networks.map(|settings| {
             ContainerNetworks::new(settings.networks)
                 .with_ports(PublishedPorts::from_list(summary.ports))

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_table::RecordSource;
@@ -10,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::details::ContainerDetails;
 use crate::network::ContainerNetworks;
+use crate::ports::PortMapping;
 
 /// The ID of a container or Swarm service.
 pub(crate) type ContainerId = Arc<str>;
@@ -133,8 +133,8 @@ pub(crate) struct ObservedContainer {
     /// The container's networks, or `None` if a list shows that it shares those of another
     /// container.
     pub(crate) networks: Option<ContainerNetworks>,
-    /// The TCP ports of the host that a list shows for a running container.
-    pub(crate) tcp_ports: Vec<SocketAddr>,
+    /// The published ports that a list shows for a running container.
+    pub(crate) ports: Vec<PortMapping>,
     pub(crate) process: ProcessState,
     /// The health status, which may be `Unknown` in a list.
     pub(crate) health: HealthStatus,

@@ -61,18 +61,30 @@ impl PublishedPorts {
     }
 }
 
-/// Returns the TCP ports of the host among the ports in an entry of the container list.
-pub(crate) fn tcp_ports(ports: &[PortSummary]) -> Vec<SocketAddr> {
-    let tcp = ports
-        .iter()
-        .filter(|port| port.typ == Some(PortSummaryTypeEnum::TCP));
-    tcp.filter_map(|port| {
-        Some(SocketAddr::new(
-            host_address(port.ip.as_deref()),
-            port.public_port?,
-        ))
-    })
-    .collect()
+/// A port of the host that leads to a port of a container.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PortMapping {
+    pub(crate) host: SocketAddr,
+    pub(crate) container: u16,
+    pub(crate) protocol: PortSummaryTypeEnum,
+}
+
+impl PortMapping {
+    pub(crate) fn is_tcp(&self) -> bool {
+        self.protocol == PortSummaryTypeEnum::TCP
+    }
+}
+
+/// Returns the published ones among the ports in an entry of the container list.
+pub(crate) fn port_mappings(ports: &[PortSummary]) -> Vec<PortMapping> {
+    let mapping = |port: &PortSummary| {
+        Some(PortMapping {
+            host: SocketAddr::new(host_address(port.ip.as_deref()), port.public_port?),
+            container: port.private_port,
+            protocol: port.typ?,
+        })
+    };
+    ports.iter().filter_map(mapping).collect()
 }
 
 /// Returns the TCP ports of the host that a container is configured to publish. They have no effect

@@ -109,8 +109,10 @@ impl EnginePorts {
         let (mut known, mut containers) =
             (self.containers.take().unwrap_or_default(), BTreeMap::new());
         for observed in list {
+            let tcp = observed.ports.iter().filter(|port| port.is_tcp());
+            let published = Vec::from_iter(tcp.map(|port| port.host));
             let ports = match known.remove(&observed.id) {
-                _ if !observed.tcp_ports.is_empty() => observed.tcp_ports,
+                _ if !published.is_empty() => published,
                 Some((_, ports)) => ports,
                 // It may be stopping, so it is inspected once it has stopped.
                 None if observed.process == ProcessState::Running => continue,

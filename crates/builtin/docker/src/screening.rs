@@ -199,7 +199,7 @@ mod tests {
             labels: labels.collect::<Labels>(),
             image: String::new(),
             details: None,
-            tcp_ports: Vec::new(),
+            ports: Vec::new(),
             checked_at: None,
             networks: None,
             process: ProcessState::Running,

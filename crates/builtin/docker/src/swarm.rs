@@ -127,7 +127,7 @@ impl SwarmService {
                 labels: spec.labels.unwrap_or_default(),
                 image: String::new(),
                 details: None,
-                tcp_ports: Vec::new(),
+                ports: Vec::new(),
                 checked_at: None,
                 networks: None,
                 process: ProcessState::Stopped,

@@ -120,7 +120,7 @@ pub(super) fn near_miss_reason(
 }
 
 /// Extracts the host from a word that may be a URL or a host with a port.
-fn host_of(word: &str) -> Option<&str> {
+pub(super) fn host_of(word: &str) -> Option<&str> {
     let rest = word.split_once("://").map_or(word, |(_, rest)| rest);
     let host = rest.split(['/', '?', '#']).next()?;
     let host = host.rsplit_once('@').map_or(host, |(_, host)| host);
@@ -190,7 +190,7 @@ mod tests {
                 labels: Labels::from([(key.to_owned(), text.to_owned())]),
                 image: String::new(),
                 details: None,
-                tcp_ports: Vec::new(),
+                ports: Vec::new(),
                 checked_at: None,
                 networks: None,
                 process: ProcessState::Running,

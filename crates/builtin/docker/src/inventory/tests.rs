@@ -898,7 +898,7 @@ fn observed(id: &str, names: &str) -> ObservedContainer {
         labels: labels(names),
         image: String::new(),
         details: None,
-        tcp_ports: Vec::new(),
+        ports: Vec::new(),
         checked_at: None,
         networks: None,
         process: ProcessState::Running,

@@ -50,7 +50,7 @@ fn is_off(labels: &Labels) -> bool {
 const ENABLE_LABEL: &str = "traefik.enable";
 
 /// The texts that Go reads as false.
-const FALSE_VALUES: [&str; 6] = ["0", "f", "F", "false", "False", "FALSE"];
+pub(super) const FALSE_VALUES: [&str; 6] = ["0", "f", "F", "false", "False", "FALSE"];
 
 /// The protocol sections whose routers can match host names.
 const SECTIONS: [&str; 2] = ["http", "tcp"];
