@@ -100,7 +100,7 @@ pub async fn clients_page(console: &Console, request: &AdminRequest) -> AdminRes
     let viewer = request.client.filter(|_| !request.is_proxied);
     let viewer = viewer.map(|address| durable_client(&directory.by_address(address)));
     devices.retain(|device| device.contains(&params.text));
-    order.sort(&mut devices);
+    order.sort(&mut devices, &new);
     let Some(list) = ListPage::paginate(devices, &params.page, |device| device.key.clone()) else {
         return console.error_page(request, stale_cursor().into());
     };
@@ -196,10 +196,10 @@ impl ClientsPage<'_> {
 }
 
 impl DeviceOrder {
-    /// Sorts devices that are in the order of their names.
-    fn sort(self, devices: &mut [Device]) {
+    /// Sorts devices that are in the order of their names. That order starts with the `new` ones.
+    fn sort(self, devices: &mut [Device], new: &BTreeSet<String>) {
         match self {
-            Self::Name => {}
+            Self::Name => devices.sort_by_key(|device| !new.contains(&device.key)),
             Self::Recent => devices.sort_by_key(|device| device.idle.unwrap_or(Duration::MAX)),
             Self::Queries => devices.sort_by_key(|device| Reverse(device.queries)),
             Self::Blocked => devices.sort_by_key(|device| Reverse(device.blocked)),
@@ -270,5 +270,27 @@ mod tests {
         let new = new_devices(&recent, &devices(&[(1, 6), (2, 7)]));
         assert_eq!(Vec::from_iter(new), ["192.0.2.2"]);
         assert!(new_devices(&recent, &recent).is_empty());
+    }
+
+    #[test]
+    fn new_devices_come_first() {
+        let mut all = devices(&[(1, 5), (2, 7)]);
+        DeviceOrder::Name.sort(&mut all, &["192.0.2.2".to_owned()].into());
+        assert_eq!(all[0].key, "192.0.2.2");
+    }
+
+    #[test]
+    fn a_device_is_shown_with_its_latest_lease() {
+        let activity = [(1, 900), (3, 5), (2, 60)].map(|(host, idle)| ClientActivity {
+            client: ClientIdentity {
+                mac: MacAddress::parse("02:00:00:00:00:07"),
+                ..ClientIdentity::unnamed([192, 0, 2, host].into())
+            },
+            queries: 1,
+            blocked: 0,
+            idle: Duration::from_secs(idle),
+        });
+        let all = Device::active(&ClientDirectory::default(), &activity);
+        assert_eq!(Vec::from_iter(all.iter().map(Device::label)), ["192.0.2.3"]);
     }
 }

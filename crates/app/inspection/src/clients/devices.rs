@@ -33,6 +33,8 @@ pub struct Device {
     pub blocked: u64,
     /// The time since its last query.
     pub idle: Option<Duration>,
+    /// The address that it has used last, of which IPv4 is preferred, and the time since then.
+    current: Option<(IpAddr, Duration)>,
     /// Its name as a person has typed it, once [`DeviceList::with_labels`] has looked that up.
     typed_label: Option<String>,
 }
@@ -117,8 +119,10 @@ impl Device {
         let mut devices = BTreeMap::new();
         for summary in directory.list() {
             for address in &summary.addresses {
-                Self::entry(&mut devices, directory.by_address(*address))
-                    .add_sighting(*address, summary.idle);
+                Self::entry(&mut devices, directory.by_address(*address)).add_sighting(
+                    *address,
+                    summary.idle.filter(|_| summary.current == Some(*address)),
+                );
             }
             let unseen = summary.name.filter(|_| summary.addresses.is_empty());
             if let Some(client) = unseen.and_then(|name| directory.by_name(name)) {
@@ -178,21 +182,31 @@ impl Device {
     /// Returns the text to show: what a person has typed, or else the name or the address.
     pub fn label(&self) -> String {
         let typed = self.typed_label.clone();
-        typed.unwrap_or_else(|| self.identity.to_string())
+        typed.unwrap_or_else(|| {
+            ClientIdentity {
+                address: self.address(),
+                ..self.identity
+            }
+            .to_string()
+        })
+    }
+
+    fn address(&self) -> IpAddr {
+        self.current
+            .map_or(self.identity.address, |(address, _)| address)
     }
 
     /// Returns the label, with the address if one of the other `devices` has the same name.
     pub fn distinct_label(&self, devices: &[Self]) -> String {
         let ClientIdentity {
             name,
-            address,
             is_name_trusted,
             ..
         } = self.identity;
         let is_namesake = |other: &Self| other.identity.name == name && other.key != self.key;
         match name {
             Some(name) if !is_name_trusted && devices.iter().any(is_namesake) => {
-                format!("{name} ({address})")
+                format!("{name} ({})", self.address())
             }
             _ => self.label(),
         }
@@ -202,19 +216,16 @@ impl Device {
     pub fn name_or_address(&self) -> String {
         match self.identity.is_name_trusted {
             true => self.identity.to_string(),
-            false => self.identity.address.to_string(),
+            false => self.address().to_string(),
         }
     }
 
-    /// Returns the first address and the MAC address, unless the label shows them.
+    /// Returns the current address and the MAC address, unless the label shows them.
     pub fn ids(&self) -> Vec<String> {
-        let address = self
-            .addresses
-            .first()
-            .filter(|_| self.identity.name.is_some());
+        let address = self.current.filter(|_| self.identity.name.is_some());
         let mac = self.identity.mac.map(|mac| mac.to_string());
         address
-            .map(ToString::to_string)
+            .map(|(address, _)| address.to_string())
             .into_iter()
             .chain(mac)
             .collect()
@@ -248,6 +259,7 @@ impl Device {
                 queries: 0,
                 blocked: 0,
                 idle: None,
+                current: None,
                 typed_label: None,
             });
         if device.addresses.is_empty() {
@@ -258,6 +270,11 @@ impl Device {
 
     fn add_sighting(&mut self, address: IpAddr, idle: Option<Duration>) {
         self.addresses.insert(address);
+        let candidates = self
+            .current
+            .into_iter()
+            .chain([(address, idle.unwrap_or(Duration::MAX))]);
+        self.current = candidates.min_by_key(|(address, idle)| (address.is_ipv6(), *idle));
         self.idle = self.idle.into_iter().chain(idle).min();
     }
 }

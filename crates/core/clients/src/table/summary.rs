@@ -20,6 +20,8 @@ pub struct ClientSummary {
     pub mac: Option<MacAddress>,
     /// The addresses, IPv4 first. Empty for a configured client that has not been seen.
     pub addresses: Vec<IpAddr>,
+    /// The address that has sent a query last, of which IPv4 is preferred.
+    pub current: Option<IpAddr>,
     /// The time since the last query, accurate to about a second, or `None` if there was none.
     pub idle: Option<Duration>,
 }
@@ -48,6 +50,9 @@ impl ClientTable {
             let sources = group.source.into_iter().chain(client.source);
             group.source = sources.min_by_key(|it| (*it == ClientNameSource::SameMac, *it));
             group.addresses.push(client.address);
+            let candidates = [client.address].into_iter().chain(group.current);
+            group.current =
+                candidates.max_by_key(|address| (address.is_ipv4(), self.last_query(*address)));
             let idle = self.last_query(client.address);
             let idle = idle.map(|last| now.saturating_duration_since(last));
             group.idle = group.idle.into_iter().chain(idle).min();
