@@ -162,7 +162,7 @@ impl ActiveConfigSnapshot {
     }
 
     /// Returns whether any names come from a Docker engine.
-    pub(crate) fn has_docker(&self) -> bool {
+    pub fn has_docker(&self) -> bool {
         self.engines().next().is_some()
     }
 

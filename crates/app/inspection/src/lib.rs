@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `explain` | How a query is answered and why: facts, diagnosis and steps |
 //! | `status` | The summary, problems, traffic, sources, upstreams and pools |
+//! | `containers` | The containers of all hosts, from their records and their engines |
 //! | `records` | The list of records, their owners, and why some are not served |
 //! | `sources` | The state of Kubernetes clusters and zones |
 //! | `clients` | The clients and devices |
@@ -18,6 +19,7 @@
 
 pub mod active;
 pub mod clients;
+pub mod containers;
 pub mod explain;
 pub mod items;
 pub mod list;

@@ -30,11 +30,11 @@ pub fn join_abridged(parts: &[String], max: usize) -> String {
     }
 }
 
-/// Returns a number with its unit, such as `1 name` or `2 names`.
+/// Returns a number with its unit, such as `1 name` or `2,000 names`.
 pub fn count(count: usize, noun: &str) -> String {
     match count {
         1 => format!("1 {noun}"),
-        _ => format!("{count} {noun}s"),
+        _ => format!("{} {noun}s", grouped(count)),
     }
 }
 

@@ -14,6 +14,7 @@ use crate::items::{ExplanationStep, RecordItem};
 use crate::records::hidden::EARLIER_STAGE;
 use crate::records::{record_item, type_and_value};
 use crate::status::upstreams::describe_state;
+use crate::text::grouped;
 
 /// The result code of an explanation step and its description.
 type QueryStepSummary = (&'static str, String);
@@ -191,7 +192,7 @@ fn zone(
             Some(error) => ("decides", format!("zone {} {error}", zone.apex)),
             None => (
                 "answers",
-                format!("zone {}, {} records", zone.apex, zone.records),
+                format!("zone {}, {} records", zone.apex, grouped(zone.records)),
             ),
         },
         None if is_over || !trace.steps.iter().any(|note| has_zones(note.plugin)) => not_reached(),
@@ -227,7 +228,7 @@ fn local_summary(
     let count = match names {
         0 => "no names".to_owned(),
         1 => "1 name".to_owned(),
-        _ => format!("{names} names"),
+        _ => format!("{} names", grouped(names)),
     };
     let has = layer_traces.iter().any(|layer_trace| layer_trace.has_name);
     let decides = trace.local.decider.is_some_and(|it| mine.contains(&it));

@@ -102,6 +102,11 @@ impl TrafficHistory {
         self.last_samples(SAMPLES_PER_MINUTE)
     }
 
+    /// Returns the number of queries in about the last minute.
+    pub fn recent_queries(&self) -> u64 {
+        self.last_minute().0.all()
+    }
+
     /// Returns whether the upstreams have answered in the last ten seconds, and no query has failed.
     pub(crate) fn has_recovered(&self) -> bool {
         let (recent, _) = self.last_samples(2);

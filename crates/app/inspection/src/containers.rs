@@ -1,0 +1,175 @@
+//! The list of the containers of all hosts.
+//!
+//! Names and addresses come from this server's record table, so they are what it answers. The engines
+//! add the rest if they reply in time.
+
+mod item;
+
+use std::collections::BTreeMap;
+
+use portolan_docker::ContainerSummary;
+use portolan_proto::Name;
+use portolan_table::{
+    HiddenRecordReason, RecordSource, TableRecordListing, TableSnapshot, is_reverse,
+};
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+
+use self::item::ContainerFacts;
+pub use self::item::{ContainerItem, ContainerList};
+use crate::active::ActiveConfigSnapshot;
+use crate::records::hidden::TableRecordsOfName;
+use crate::records::owner::owner;
+use crate::records::record_item;
+use crate::view::ServerView;
+use crate::{RecordProvenance, scan};
+
+/// The reply of one engine, which members also send to each other.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EngineContainers {
+    /// The name under which the engine's host is listed.
+    pub host: String,
+    /// The containers, or `None` if the engine has not replied.
+    pub containers: Option<Vec<ContainerSummary>>,
+}
+
+/// The host, the name and the short ID of a container. Cloned machines have the same IDs.
+type ContainerKey = (String, String, String);
+
+impl ServerView {
+    /// Asks all engines of this server at the same time.
+    pub async fn ask_engines(&self) -> Vec<EngineContainers> {
+        let (mut requests, config) = (JoinSet::new(), self.active_config.load().clone());
+        for engine in config.engines() {
+            let (host, explainer) = (
+                engine_host(&config, &engine.name, &self.host()),
+                engine.explainer.clone(),
+            );
+            requests.spawn(async move {
+                EngineContainers {
+                    host,
+                    containers: explainer.summaries().await,
+                }
+            });
+        }
+        requests.join_all().await
+    }
+
+    /// Joins the replies of `engines` with the records. Without `is_authorized`, the list has no
+    /// ports and no containers without a name.
+    pub async fn containers(
+        &self,
+        engines: Vec<EngineContainers>,
+        is_authorized: bool,
+    ) -> Vec<ContainerItem> {
+        let Some(listing) = self.builder.list_rows().await else {
+            return Vec::new();
+        };
+        let (config, host) = (self.active_config.load().clone(), self.host());
+        let snapshot = self.server.table().load_full();
+        let items = scan::run(move || {
+            let mut all = read_records(&listing, &snapshot, &config, &host);
+            for engine in engines {
+                for summary in engine.containers.into_iter().flatten() {
+                    let key = (
+                        engine.host.clone(),
+                        summary.name.clone(),
+                        summary.id.clone(),
+                    );
+                    all.entry(key).or_default().add_summary(summary);
+                }
+            }
+            let items = all
+                .into_iter()
+                .map(|(key, facts)| facts.into_item(key, is_authorized));
+            let mut items =
+                Vec::from_iter(items.filter(|item| is_authorized || !item.names.is_empty()));
+            items.sort_by_cached_key(|item| {
+                (
+                    item.names.is_empty(),
+                    item.host != host,
+                    item.host.clone(),
+                    item.project.clone(),
+                )
+            });
+            items
+        });
+        items.await.unwrap_or_default()
+    }
+}
+
+/// Returns `own_host`, or the address of an engine that is on another host.
+fn engine_host(config: &ActiveConfigSnapshot, url: &str, own_host: &str) -> String {
+    let is_forwarded = || {
+        config
+            .sources
+            .iter()
+            .any(|source| source.inspector.is_engine_elsewhere(url))
+    };
+    match url.split_once("://") {
+        Some((scheme, address)) if scheme != "unix" || is_forwarded() => address.to_owned(),
+        _ => own_host.to_owned(),
+    }
+}
+
+fn read_records(
+    listing: &TableRecordListing,
+    snapshot: &TableSnapshot,
+    config: &ActiveConfigSnapshot,
+    own_host: &str,
+) -> BTreeMap<ContainerKey, ContainerFacts> {
+    let keys = Vec::from_iter(listing.sources().map(|source| {
+        let RecordProvenance { host, name, id, .. } = owner(source?, own_host);
+        let host = match source? {
+            RecordSource::Container { member, .. } | RecordSource::Service { member, .. } => {
+                engine_host(config, member, own_host)
+            }
+            _ => host,
+        };
+        Some((host, name?, id?))
+    }));
+    let mut containers = BTreeMap::<&ContainerKey, ContainerFacts>::new();
+    listing.for_each(|wire, rows| {
+        let owners = Vec::from_iter(rows.values().map(|(source, _)| keys.get(source)?.as_ref()));
+        if is_reverse(wire) || owners.iter().all(Option::is_none) {
+            return;
+        }
+        let (name, all) = (
+            Name::from_wire(wire).unwrap_or_else(|_| Name::root()),
+            rows.explain(),
+        );
+        let records = TableRecordsOfName {
+            snapshot,
+            owner: &name,
+            all: &all,
+        };
+        // The rows of a container that has been replaced linger, but are not served.
+        let current = || {
+            all.iter()
+                .zip(&owners)
+                .filter(|(row, _)| row.hidden != Some(HiddenRecordReason::Held))
+                .filter_map(|(row, key)| Some((row, (*key)?)))
+        };
+        let is_shared = current()
+            .zip(current().skip(1))
+            .any(|((_, (host, ..)), (_, (other_host, ..)))| host != other_host);
+        for (row, key) in current() {
+            let record = record_item(
+                &name,
+                row,
+                "",
+                records.for_all_blocks(config, row),
+                RecordProvenance::default(),
+            );
+            containers
+                .entry(key)
+                .or_default()
+                .add_record(record, row.held.is_some(), is_shared);
+        }
+    });
+    containers
+        .into_iter()
+        .map(|(key, facts)| (key.clone(), facts))
+        .collect()
+}

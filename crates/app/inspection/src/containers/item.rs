@@ -1,0 +1,222 @@
+//! A container as the API, the command line and the console show it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portolan_docker::{ContainerState, ContainerSummary, MissingName};
+use portolan_proto::Name;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::ContainerKey;
+use crate::RecordItem;
+use crate::text::display_name;
+
+/// The containers of all hosts.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ContainerList {
+    /// The containers by host and project. This host comes first, and containers without a name last.
+    pub items: Vec<ContainerItem>,
+    /// A sentence for each reason why details are missing.
+    pub notes: Vec<String>,
+}
+
+/// A container or a Swarm service.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Container")]
+pub struct ContainerItem {
+    /// The member, or the address of a remote engine.
+    pub host: String,
+    /// The Compose project or the Swarm stack.
+    pub project: Option<String>,
+    /// The name of the container.
+    pub container: String,
+    /// The first 12 characters of its ID.
+    pub id: String,
+    /// The state, where `held` means that its last known records are served, and `waiting` that its
+    /// health check has not passed yet.
+    #[schemars(extend("enum" = ["running", "held", "waiting", "unhealthy", "restarting", "stopped"]))]
+    pub state: String,
+    /// The DNS names that this server answers for it, without final dots. The first is the main name.
+    pub names: Vec<String>,
+    /// The addresses of the main name, or the target of that alias.
+    pub addresses: Vec<String>,
+    /// The first 16 published ports, written as in a Compose file. Only authorized requests receive them.
+    pub ports: Vec<String>,
+    /// The probable URL of its web application, at the main name.
+    pub url: Option<String>,
+    /// The reason why it has no name.
+    pub reason: Option<String>,
+    /// The label that would give it a name, as `KEY=VALUE`.
+    pub label: Option<String>,
+}
+
+/// What the record table and an engine know about a container.
+#[derive(Default)]
+pub(super) struct ContainerFacts {
+    names: BTreeMap<String, ServedName>,
+    /// A sentence about one of its records that is not served.
+    hidden: Option<String>,
+    has_active_record: bool,
+    summary: Option<ContainerSummary>,
+}
+
+#[derive(Default)]
+struct ServedName {
+    /// The type and the value of each record.
+    values: BTreeSet<(String, String)>,
+    /// Whether a container on another host has the name too.
+    is_shared: bool,
+}
+
+impl ContainerItem {
+    /// Returns whether each word of `search` is part of one of its fields, ignoring case.
+    pub fn matches(&self, search: &str) -> bool {
+        search
+            .split_whitespace()
+            .map(str::to_lowercase)
+            .all(|word| {
+                let lists = [&self.names, &self.addresses, &self.ports]
+                    .into_iter()
+                    .flatten();
+                let mut fields = lists
+                    .chain([&self.host, &self.container, &self.state])
+                    .chain(&self.project);
+                fields.any(|field| field.to_lowercase().contains(&word))
+            })
+    }
+}
+
+impl ContainerFacts {
+    pub(super) fn add_record(&mut self, record: RecordItem, is_held: bool, is_shared: bool) {
+        if record.reason.is_some() {
+            let name = record.name.trim_end_matches('.');
+            self.hidden = Some(format!(
+                "Its record for {name} is {}.",
+                record.state_phrase()
+            ));
+            return;
+        }
+        self.has_active_record |= !is_held;
+        let name = self.names.entry(record.name).or_default();
+        name.values.insert((record.rtype, record.value));
+        name.is_shared = is_shared;
+    }
+
+    /// Adds the view of one directive. Of several that watch an engine, one that names the container counts.
+    pub(super) fn add_summary(&mut self, summary: ContainerSummary) {
+        self.summary = self
+            .summary
+            .take()
+            .into_iter()
+            .chain([summary])
+            .max_by(|left, right| left.names.cmp(&right.names));
+    }
+
+    pub(super) fn into_item(
+        self,
+        (host, container, id): ContainerKey,
+        is_authorized: bool,
+    ) -> ContainerItem {
+        let mut summary = self.summary.unwrap_or_default();
+        if !is_authorized {
+            (summary.ports, summary.web_port) = (Vec::new(), None);
+        }
+        let mut names = Vec::from_iter(self.names);
+        // The main name should lead a browser to this very container.
+        names.sort_by_key(|(name, served)| {
+            let priority = summary.names.iter().position(|requested| requested == name);
+            (
+                name.starts_with('*'),
+                !summary.sites.contains_key(name),
+                served.is_shared,
+                priority.unwrap_or(usize::MAX),
+                name.len(),
+            )
+        });
+        let state = match summary.state {
+            ContainerState::Restarting => "restarting",
+            _ if !names.is_empty() && !self.has_active_record => "held",
+            ContainerState::Running => "running",
+            ContainerState::Waiting => "waiting",
+            ContainerState::Unhealthy => "unhealthy",
+            ContainerState::Stopped => "stopped",
+        };
+        let without_dot = |name: &String| name.trim_end_matches('.').to_owned();
+        let missing = names.is_empty().then(|| {
+            let requested = summary.names.first().map(without_dot).unwrap_or_default();
+            let reason = self.hidden.unwrap_or_else(|| format!("It requests {requested}, but this server has no such record. The status may say why."));
+            summary.missing.take().unwrap_or(MissingName { reason, label: None })
+        });
+        let (reason, label) = missing
+            .map(|missing| (missing.reason, missing.label))
+            .unzip();
+        let values = names.iter().take(1).flat_map(|(_, served)| &served.values);
+        ContainerItem {
+            host,
+            container,
+            id,
+            state: state.to_owned(),
+            names: names.iter().map(|(name, _)| without_dot(name)).collect(),
+            addresses: values.map(|(_, value)| without_dot(value)).collect(),
+            url: names.first().and_then(|(name, _)| url(name, &summary)),
+            project: summary.project,
+            ports: summary.ports,
+            reason,
+            label: label.flatten(),
+        }
+    }
+}
+
+/// Builds a link from a valid host name and a number, so that neither a label nor a member can put anything else into it.
+fn url(name: &str, summary: &ContainerSummary) -> Option<String> {
+    let (port, is_https) = match summary.sites.get(name) {
+        Some(true) => (443, true),
+        Some(false) => (80, false),
+        None => summary.web_port?,
+    };
+    let host = display_name(
+        &Name::from_host(name)
+            .ok()
+            .filter(|name| !name.is_wildcard())?,
+    );
+    // A browser reads a name that ends in a number as an address.
+    if host
+        .rsplit('.')
+        .next()?
+        .starts_with(|first: char| first.is_ascii_digit())
+    {
+        return None;
+    }
+    let scheme = if is_https { "https" } else { "http" };
+    Some(match (port, is_https) {
+        (443, true) | (80, false) => format!("{scheme}://{host}/"),
+        _ => format!("{scheme}://{host}:{port}/"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_host_name_gets_a_link() {
+        let summary = ContainerSummary {
+            web_port: Some((8080, false)),
+            ..ContainerSummary::default()
+        };
+        assert_eq!(
+            url("app.example.org.", &summary).unwrap(),
+            "http://app.example.org:8080/"
+        );
+        for name in [
+            "*.example.org.",
+            "a/b.example.org.",
+            "a@example.org.",
+            "javascript:x.",
+            "192.0.2.1.",
+            "0xc0000201.",
+        ] {
+            assert_eq!(url(name, &summary), None, "{name}");
+        }
+    }
+}
