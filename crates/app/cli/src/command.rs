@@ -4,6 +4,7 @@ mod backup;
 mod check;
 mod clients;
 pub(crate) mod completions;
+mod containers;
 mod convert;
 mod corefile;
 mod dismiss;
@@ -80,6 +81,8 @@ enum Command {
     Records(records::RecordsArgs),
     /// Change custom records or those of a zone that has `dynupdate`, or export such a zone
     Record(record::RecordArgs),
+    /// List the containers of all members with their names, or say why they have none
+    Containers(containers::ContainersArgs),
     /// List the clients that have sent queries, with their names and addresses
     Clients(clients::ClientsArgs),
     /// Set the console's password, which is read from the terminal or from standard input
@@ -224,6 +227,7 @@ impl Cli {
             Command::Explain(args) => finish(explain::run(options, args)),
             Command::Records(args) => finish(records::run(options, args)),
             Command::Record(args) => finish(record::run(options, args)),
+            Command::Containers(args) => finish(containers::run(options, args)),
             Command::Clients(args) => report(clients::run(options, args)),
             Command::Password(args) => report(password::run(options, args)),
             Command::Token(args) => finish(token::run(options, args)),

@@ -67,7 +67,7 @@ document.addEventListener("click", (event) => {
 function chooseColumn(event) {
   const chart = event.target.closest?.("svg[data-format]");
   if (!chart) return;
-  // A part of the page that has the focus is not refreshed, so only the keyboard may put it there.
+  // A chart that has the focus is not refreshed, so only the keyboard may put it there.
   if (event.type === "mousedown") return event.preventDefault();
   const chosen = chart.querySelector(".chosen");
   const values = chart.querySelector(".values");
@@ -121,12 +121,13 @@ async function refresh() {
     if (!answer.ok) return;
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
     localize(fresh);
+    const [focused, place] = [document.activeElement, placeOf(document.activeElement)];
+    unfold(fresh, unfolded());
     for (const id of parts) {
       const [now, then] = [fresh.getElementById(id), document.getElementById(id)];
-      if (now && now.innerHTML !== then.innerHTML && !then.contains(document.activeElement) && !then.querySelector(".allow[open]")) {
-        then.replaceChildren(...now.childNodes);
-      }
+      if (now && now.innerHTML !== then.innerHTML && !isInUse(then)) then.replaceChildren(...now.childNodes);
     }
+    if (!focused.isConnected) refocus(place);
     document.title = fresh.title;
     const icon = (page) => page.querySelector("link[rel=icon]");
     if (icon(fresh).getAttribute("href") !== icon(document).getAttribute("href")) {
@@ -135,6 +136,11 @@ async function refresh() {
   } catch {
     // The server restarts, perhaps: the next time tells.
   }
+}
+
+function isInUse(part) {
+  const selection = getSelection();
+  return part.querySelector(".allow[open], :is(input, select, svg):focus") || (!selection.isCollapsed && part.contains(selection.anchorNode));
 }
 
 // Changes that come together are shown together.
@@ -155,7 +161,7 @@ function tell(status) {
       value = Math.round(sum) - before;
     }
     const digits = figure.dataset.unit === " %" || value >= 9.95 ? 0 : 1;
-    figure.textContent = value.toFixed(digits) + figure.dataset.unit;
+    figure.textContent = value.toLocaleString("en", { minimumFractionDigits: digits, maximumFractionDigits: digits }) + figure.dataset.unit;
   }
   const says = [status.title, status.text, status.problem_count, figures.length > 0];
   const isNew = said && said !== says.join();
@@ -191,7 +197,7 @@ if (parts.includes("state")) {
     refresh();
   });
   setInterval(refresh, hasLiveChart ? 5400 : 30000);
-} else if (parts.includes("entries")) {
+} else if (parts.includes("entries") || parts.includes("containers")) {
   const follow = () => setTimeout(() => refresh().then(follow), 2000);
   follow();
 } else if (document.querySelector(".paused")) {

@@ -38,5 +38,5 @@ pub use self::household::{change_household, this_moment};
 pub use self::openapi::Operation;
 pub use self::page::view::{OverviewLead, OverviewSection, PageLink};
 pub use self::routes::dismiss::DismissalReport;
-pub use self::routes::members::announce_version;
+pub use self::routes::members::answer_members;
 pub use self::routes::wan::{wan_page_route, wan_raw_route};

@@ -14,7 +14,7 @@ use portolan_admin::url::link;
 use portolan_inspection::status::summary::NO_NAMES;
 use portolan_inspection::status::traffic::ChartSample;
 use portolan_inspection::text::count;
-use portolan_inspection::{ListPage, RecordItem, ServerStatus};
+use portolan_inspection::{ListPage, RecordItem, ServerProblemItem, ServerStatus};
 
 use self::chart::{ChartMarker, chart};
 use self::view::{
@@ -26,8 +26,11 @@ pub(crate) use self::view::{NameChangeLine, UpstreamStatusLine};
 /// The style sheet of the console.
 pub(crate) const STYLE: &str = include_str!("../assets/style.css");
 
-/// The script that keeps an open page up to date.
-pub(crate) const SCRIPT: &str = include_str!("../assets/live.js");
+/// The script that keeps an open page up to date, and the reader's place on it.
+pub(crate) const SCRIPT: &str = concat!(
+    include_str!("../assets/live.js"),
+    include_str!("../assets/place.js")
+);
 
 /// The SVG icon for a healthy server.
 pub(crate) const HEALTHY_ICON: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
@@ -82,6 +85,8 @@ struct HomePage<'a> {
     server_title: &'a str,
     /// The HTML that this plugin puts first, with the past queries before the rest.
     lead: Option<&'a str>,
+    /// The problems that are no malfunction.
+    infos: Vec<&'a ServerProblemItem>,
     lost_changes: &'a [String],
     /// The name that prefills the query field.
     question: &'a str,
@@ -137,6 +142,11 @@ pub(crate) fn home_page(frame: PageLayout, status: &ServerStatus, home: &HomePag
             ..frame.with_title(lead_title.unwrap_or(&status.title))
         },
         headline: PageHeadline::from_status(status),
+        infos: status
+            .problems
+            .iter()
+            .filter(|problem| !problem.is_malfunction())
+            .collect(),
         lost_changes: &status.lost_changes,
         question: last.map_or("", |change| &change.name),
         label: home.label.as_deref().filter(|_| status.title == NO_NAMES),
@@ -231,6 +241,10 @@ mod tests {
         let expected = "32 names in total, after removing 1 duplicate, not counting zones.";
         assert_eq!(total(32, &home), expected);
         assert_eq!(total(1, &HomePageData::default()), "1 name in total.");
+        assert_eq!(
+            total(1200, &HomePageData::default()),
+            "1,200 names in total."
+        );
     }
 
     #[test]
@@ -333,5 +347,35 @@ mod tests {
             );
             assert!(!page.contains("\"'"), "{page}");
         }
+    }
+
+    #[test]
+    fn an_info_is_folded_below_the_daily_jobs() {
+        let info = ServerProblemItem {
+            severity: "info".to_owned(),
+            title: "A name is shared.".to_owned(),
+            ..ServerProblemItem::default()
+        };
+        let status = ServerStatus {
+            problems: vec![info],
+            ..ServerStatus::default()
+        };
+        let lead = OverviewLead {
+            title: String::new(),
+            html: "daily jobs".to_owned(),
+        };
+        let page = home_page(
+            PageLayout::default(),
+            &status,
+            &HomePageData {
+                lead: Some(lead),
+                ..HomePageData::default()
+            },
+        );
+        let (above, below) = page.split_once("daily jobs").unwrap();
+        assert!(
+            !above.contains("shared") && below.contains("<summary>Info: A name is shared."),
+            "{page}"
+        );
     }
 }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use portolan_backup::{Backups, unfinished_restore};
 use portolan_console::editor::RecordStores;
-use portolan_console::{Console, ConsoleHandles, PendingNotices, PluginRegistry, announce_version};
+use portolan_console::{Console, ConsoleHandles, PendingNotices, PluginRegistry, answer_members};
 use portolan_inspection::clients::devices::DeviceList;
 use portolan_inspection::explain::Explainer;
 use portolan_inspection::records::{RecordList, unreachable};
 use portolan_inspection::status::{StatusCollector, traffic};
 use portolan_inspection::{ServerView, TrafficHistory};
-use portolan_members::{MemberReporter, MemberReports};
+use portolan_members::{ContainerReplies, MemberReporter, MemberReports};
 use portolan_runtime::clock::wall_time;
 use portolan_runtime::readiness::Readiness;
 use portolan_telemetry::metrics::MetricsRegistry;
@@ -49,13 +49,23 @@ pub(crate) fn start(
     let members = Arc::new(MemberReporter {
         view: Arc::clone(&view),
         requests: services.member_requests.clone(),
+        container_replies: ContainerReplies::default(),
         reports: MemberReports::default(),
         readiness: readiness.clone(),
         plugins: plugins.blocking,
         apply_credentials: Box::new(move || accounts.apply_settings()),
     });
     members.start(tasks);
-    announce_version(&services.member_requests, crate::version::VERSION);
+    let status = StatusCollector {
+        view: Arc::clone(&view),
+        plugins: plugins.status,
+        readiness: readiness.clone(),
+        metrics: metrics.clone(),
+        traffic,
+        version: crate::version::VERSION,
+        started,
+    };
+    answer_members(&services.member_requests, &status);
     services.caches.answer_members(&services.member_requests);
     Console::new(ConsoleHandles {
         backups: Backups {
@@ -72,15 +82,7 @@ pub(crate) fn start(
             plugins: plugins.zones,
         },
         members,
-        status: StatusCollector {
-            view: Arc::clone(&view),
-            plugins: plugins.status,
-            readiness: readiness.clone(),
-            metrics: metrics.clone(),
-            traffic,
-            version: crate::version::VERSION,
-            started,
-        },
+        status,
         explainer: Explainer {
             view: Arc::clone(&view),
             plugins: plugins.explain,

@@ -3,11 +3,13 @@
 //! `report` is the content, `own` collects this member's, `exchange` keeps the copies in `store`
 //! current, and `problems` merges their problems. `differences` compares two reports,
 //! `reachability` probes the DNS port of the others, `confirm` asks for the effect of a change, and
-//! `serving` decides whether this host should get the queries. `sightings` shares what is known of devices.
+//! `serving` decides whether this host should get the queries. `sightings` shares what is known of devices, and
+//! `containers` asks for the details of containers.
 
 #![forbid(unsafe_code)]
 
 mod confirm;
+mod containers;
 mod differences;
 mod exchange;
 mod own;
@@ -26,6 +28,7 @@ use portolan_runtime::Tasks;
 use portolan_state::MemberRequest;
 
 pub use self::confirm::{ChangedSetting, unreachable_member};
+pub use self::containers::ContainerReplies;
 pub use self::report::{BlockingPlugin, BlockingReport, ListReport};
 pub use self::reporter::MemberReporter;
 pub use self::requests::{MEMBER_TRAVEL_TIME, unreached_members};
@@ -42,6 +45,9 @@ impl MemberReporter {
         });
         self.answer_members(sightings::TOPIC, async |reporter, _| {
             Ok(reporter.answer_sightings())
+        });
+        self.answer_members(containers::TOPIC, async |reporter, _| {
+            Ok(report::json(&reporter.view.ask_engines().await).into_bytes())
         });
         tasks.spawn(sightings::compare(Arc::clone(self)));
         tasks.spawn_to_end(sightings::store(Arc::clone(self), tasks.clone()));

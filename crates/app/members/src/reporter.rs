@@ -6,6 +6,7 @@ use portolan_inspection::ServerView;
 use portolan_runtime::readiness::Readiness;
 use portolan_state::MemberRequests;
 
+use crate::containers::ContainerReplies;
 use crate::report::BlockingPlugin;
 use crate::store::MemberReports;
 
@@ -17,6 +18,8 @@ pub struct MemberReporter {
     pub requests: MemberRequests,
     /// The reports of the other members.
     pub reports: MemberReports,
+    /// The latest replies of the other members about their containers.
+    pub container_replies: ContainerReplies,
     /// The readiness of this member.
     pub readiness: Readiness,
     /// The plugins that block names.

@@ -16,6 +16,12 @@ const OVERVIEW: PageLink = PageLink {
     icon: "M12 2l2.5 7.5L22 12l-7.5 2.5L12 22l-2.5-7.5L2 12l7.5-2.5z",
 };
 
+const CONTAINERS: PageLink = PageLink {
+    page: "containers",
+    label: "Containers",
+    icon: "M2 6h20v12H2zM7 9v6M12 9v6M17 9v6",
+};
+
 const CLIENTS: PageLink = PageLink {
     page: "clients",
     label: "Clients",
@@ -39,11 +45,21 @@ impl Console {
                 .filter_map(|plugin| plugin.link()),
         );
         of_plugins.sort_by_key(|link| link.label);
+        let has_containers = self.view.active_config.load().has_docker()
+            || self.members.requests.local_member().is_some();
+        let containers = has_containers.then_some(CONTAINERS);
         let mut frame = PageLayout {
             host: self.view.host(),
             address: self.view.configured_address(),
             rights: PageRights::of(request),
-            links: [&[OVERVIEW, CLIENTS], &*of_plugins, &[RECORDS]].concat(),
+            links: [
+                &[OVERVIEW],
+                containers.as_slice(),
+                &[CLIENTS],
+                &*of_plugins,
+                &[RECORDS],
+            ]
+            .concat(),
             section: page.to_owned(),
             root: "../".repeat(page.matches('/').count()),
             here: match &*request.query {

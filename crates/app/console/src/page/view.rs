@@ -2,6 +2,7 @@
 
 use portolan_admin::url::link;
 use portolan_inspection::clients::devices::Device;
+use portolan_inspection::text::grouped;
 use portolan_inspection::{ExplanationStep, RecordItem, ServerProblemItem, ServerStatus};
 
 pub use super::layout::PageLayout;
@@ -133,10 +134,11 @@ impl PageHeadline {
         }
     }
 
-    /// Creates the headline for the server's state: the worst problem, then the others.
+    /// Creates the headline for the server's state: the worst problem, then the others, without infos.
     pub(super) fn from_status(status: &ServerStatus) -> Self {
         let (worst, others) = status.split_headline();
         let remedy = worst.map(|problem| problem.remedy.as_str());
+        let others = others.iter().filter(|problem| problem.is_malfunction());
         let mut headline = Self::new(&status.title, &status.text, remedy).with_problems(others);
         let unlisted = status.unlisted().map(|text| (String::new(), text));
         headline.todo.extend(unlisted);
@@ -144,8 +146,11 @@ impl PageHeadline {
     }
 
     /// Adds a paragraph for each problem.
-    pub(super) fn with_problems(mut self, problems: &[ServerProblemItem]) -> Self {
-        self.todo.extend(problems.iter().map(|problem| {
+    pub(super) fn with_problems<'a>(
+        mut self,
+        problems: impl IntoIterator<Item = &'a ServerProblemItem>,
+    ) -> Self {
+        self.todo.extend(problems.into_iter().map(|problem| {
             let rest = format!("{} {}", problem.text, problem.remedy);
             (problem.heading(), rest.trim().to_owned())
         }));
@@ -163,7 +168,7 @@ impl LegendEntry {
             before,
             field,
             value: if is_short {
-                format!("{value:.0}")
+                grouped(format!("{value:.0}"))
             } else {
                 format!("{value:.1}")
             },

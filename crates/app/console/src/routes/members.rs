@@ -1,15 +1,21 @@
 //! The page that lists the members of the cluster.
 
 use std::future::ready;
+use std::time::{Duration, SystemTime};
 
 use askama::Template;
+use portolan_admin::handler::json;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_cluster::MemberStatus;
-use portolan_inspection::ServerProblemItem;
-use portolan_inspection::text::count;
+use portolan_inspection::status::StatusCollector;
+use portolan_inspection::text::age::age;
+use portolan_inspection::text::{count, elapsed_since, grouped};
+use portolan_inspection::{ServerProblemItem, TrafficHistory};
 use portolan_state::{
     MEMBER_REPLY_TIMEOUT, MemberFailure, MemberFailureReason, MemberReplies, MemberRequests,
 };
+use portolan_table::{NameCounts, RecordSourceGroup};
+use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use crate::Console;
@@ -21,6 +27,7 @@ use crate::page::render;
 struct MembersPage {
     frame: PageLayout,
     version: &'static str,
+    own: MemberActivity,
     rows: Vec<MemberLine>,
     problems: Vec<ServerProblemItem>,
     not_reporting: Vec<String>,
@@ -36,7 +43,21 @@ struct MemberLine {
     /// The number of its problems, without infos.
     problems: usize,
     version: String,
+    activity: Option<MemberActivity>,
+    /// The number of its names, as the overview counts them.
+    names: usize,
 }
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct MemberActivity {
+    uptime_s: u64,
+    /// The number of queries in the last minute.
+    queries: u64,
+}
+
+/// The topic of a request whose reply is a [`MemberActivity`] as JSON.
+const ACTIVITY_TOPIC: &str = "activity/1";
 
 /// The topic of a request whose reply is the version of the program as text.
 const VERSION_TOPIC: &str = "version/1";
@@ -44,18 +65,28 @@ const VERSION_TOPIC: &str = "version/1";
 /// Held during a request for the versions, so that visitors cannot keep the members busy.
 static TURN: Mutex<()> = Mutex::const_new(());
 
-/// Tells `version` to each member that asks for it.
-pub fn announce_version(requests: &MemberRequests, version: &'static str) {
+/// Tells the version and the activity to each member that asks for them.
+pub fn answer_members(requests: &MemberRequests, status: &StatusCollector) {
+    let (version, traffic, started) = (status.version, status.traffic.clone(), status.started);
     requests.register(VERSION_TOPIC, move |_| ready(Ok(version.into())));
+    requests.register(ACTIVITY_TOPIC, move |_| {
+        ready(Ok(json(&MemberActivity::new(&traffic, started)).into()))
+    });
 }
 
 pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> AdminResponse {
     let _turn = TURN.lock().await;
-    let versions = console
-        .members
-        .requests
-        .send(VERSION_TOPIC, &[], MEMBER_REPLY_TIMEOUT)
-        .await;
+    let ask = |topic| {
+        console
+            .members
+            .requests
+            .send(topic, &[], MEMBER_REPLY_TIMEOUT)
+    };
+    let (versions, activities, (name_counts, _)) = tokio::join!(
+        ask(VERSION_TOPIC),
+        ask(ACTIVITY_TOPIC),
+        console.view.builder.counts()
+    );
     let (problems, _) = console
         .members
         .all_problems(request.identity.author().is_some());
@@ -81,6 +112,8 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
                     "self" => console.status.version.to_owned(),
                     _ => version_of(&member, &versions),
                 },
+                activity: MemberActivity::of(&member, &console.status, &activities),
+                names: count_names(&member, &name_counts),
                 name: member.name.clone(),
                 member: Some(member),
             }),
@@ -94,6 +127,8 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
                 is_reporting: false,
                 problems: 0,
                 version: "unknown".to_owned(),
+                activity: None,
+                names: 0,
             });
         }
     }
@@ -112,6 +147,7 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
     AdminResponse::Page(render(&MembersPage {
         frame: console.page_layout(request).with_title(&title),
         version: console.status.version,
+        own: MemberActivity::new(&console.status.traffic, console.status.started),
         problems: match rows.is_empty() {
             true => Vec::new(),
             false => ServerProblemItem::abridged(
@@ -131,6 +167,39 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
         rows,
         not_reporting: console.members.reports.not_reporting(),
     }))
+}
+
+impl MemberActivity {
+    fn new(traffic: &TrafficHistory, started: SystemTime) -> Self {
+        Self {
+            uptime_s: elapsed_since(started).as_secs(),
+            queries: traffic.recent_queries(),
+        }
+    }
+
+    fn of(member: &MemberStatus, own: &StatusCollector, others: &MemberReplies) -> Option<Self> {
+        if member.state == "self" {
+            return Some(Self::new(&own.traffic, own.started));
+        }
+        let reply = others
+            .replies
+            .iter()
+            .find(|reply| reply.member.id == member.id)?;
+        serde_json::from_slice(&reply.body).ok()
+    }
+
+    fn uptime(&self) -> String {
+        age(Duration::from_secs(self.uptime_s))
+    }
+}
+
+fn count_names(member: &MemberStatus, counts: &NameCounts) -> usize {
+    let origins = counts.origins.iter().filter(|(origin, _)| match origin {
+        RecordSourceGroup::Engine(_) => member.state == "self",
+        RecordSourceGroup::Member(id) => **id == member.id,
+        _ => false,
+    });
+    origins.map(|(_, names)| names).sum()
 }
 
 fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'static str> {

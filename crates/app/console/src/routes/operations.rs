@@ -6,12 +6,14 @@ use portolan_admin::accounts::tokens::{
 };
 use portolan_backup::{Backup, RestoreReport};
 use portolan_cluster::MemberStatus;
+use portolan_inspection::containers::ContainerList;
 use portolan_inspection::{
     AddressPoolItem, ClientItem, NameChangeItem, QueryExplanation, RecordItem, RecordSourceItem,
     ServerStatus, UpstreamItem,
 };
 use serde_json::json;
 
+use super::containers::ContainerSearch;
 use super::wan::WanReport;
 use crate::console::Console;
 use crate::openapi::Operation;
@@ -26,6 +28,8 @@ fn built_in() -> Vec<Operation> {
             .parameters::<ExplainParameters>(),
         Operation::list::<RecordItem>("/records", "The local records by name, forward names first")
             .parameters::<RecordParameters>(),
+        Operation::new::<ContainerList>("get", "/containers", "The containers of all members")
+            .parameters::<ContainerSearch>(),
         Operation::new::<PasswordChange>(
             "post",
             "/password",

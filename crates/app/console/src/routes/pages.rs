@@ -31,7 +31,8 @@ const MAX_MARKERS: usize = 64;
 /// The maximum number of files and zones listed individually on the home page.
 const MAX_SOURCE_LINES: usize = 12;
 
-pub(crate) async fn show_home(console: &Console, request: &AdminRequest) -> AdminResponse {
+/// Renders the overview.
+pub async fn show_home(console: &Console, request: &AdminRequest) -> AdminResponse {
     let (status, name_counts, upstreams) = status_with_details(console, Some(request)).await;
     let frame = console.page_layout(request);
     let changes = console

@@ -1,0 +1,74 @@
+//! `portolan containers`: lists the containers of all members.
+
+use portolan_daemon::ServerOptions;
+use portolan_inspection::containers::{ContainerItem, ContainerList};
+
+use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
+use crate::show::columns::table;
+
+/// The arguments of `portolan containers`.
+#[derive(Debug, clap::Args)]
+pub(super) struct ContainersArgs {
+    /// Text to search for in the host, project, container, names, addresses, ports or state
+    text: Option<String>,
+    #[command(flatten)]
+    server: ServerConnectionArgs,
+}
+
+/// Runs `portolan containers`.
+pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Result<u8> {
+    let path = api_path("containers", &[("q", args.text.as_ref())]);
+    let body = fetch(options, &args.server, &path)?;
+    let ContainerList { items, notes } = parse_response(&body)?;
+    let head = [
+        "HOST",
+        "PROJECT",
+        "CONTAINER",
+        "STATE",
+        "NAME",
+        "ADDRESS",
+        "PORTS",
+    ]
+    .map(str::to_owned);
+    let mut lines = table(&Vec::from_iter(
+        [head].into_iter().chain(items.iter().map(cells)),
+    ));
+    for remark in items.iter().filter_map(missing_name).chain(notes) {
+        lines.extend([String::new(), remark]);
+    }
+    show(&args.server, &body, lines);
+    Ok(0)
+}
+
+fn cells(item: &ContainerItem) -> [String; 7] {
+    let name = match &item.names[..] {
+        [main, others @ ..] if !others.is_empty() => format!("{main} (+{})", others.len()),
+        names => names.concat(),
+    };
+    let (addresses, ports) = (item.addresses.join(" "), item.ports.join(" "));
+    let project = item.project.as_deref().unwrap_or_default();
+    [
+        &*item.host,
+        project,
+        &item.container,
+        &item.state,
+        &name,
+        &addresses,
+        &ports,
+    ]
+    .map(|cell| if cell.is_empty() { "-" } else { cell }.to_owned())
+}
+
+fn missing_name(item: &ContainerItem) -> Option<String> {
+    let remedy = item
+        .label
+        .as_ref()
+        .map(|label| format!(" To name it, recreate it with the label {label}"));
+    Some(format!(
+        "{} on {} has no name. {}{}",
+        item.container,
+        item.host,
+        item.reason.as_ref()?,
+        remedy.unwrap_or_default()
+    ))
+}

@@ -1,0 +1,68 @@
+//! Asks the other members for the details of their containers.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use portolan_inspection::containers::{ContainerList, EngineContainers};
+use portolan_runtime::clock::now;
+use portolan_state::MemberReplies;
+use tokio::sync::Mutex;
+
+use crate::reporter::MemberReporter;
+use crate::requests::describe_failures;
+
+/// The topic of a request whose reply is a list of [`EngineContainers`] as JSON.
+pub(crate) const TOPIC: &str = "containers/1";
+
+/// The time to wait for the replies, which leaves a page the rest of a second.
+const REPLY_TIMEOUT: Duration = Duration::from_millis(900);
+
+/// The latest replies and their time of arrival. Readers who come during a request share its result, so
+/// that they cannot keep the members busy.
+#[derive(Debug, Default)]
+pub struct ContainerReplies(Mutex<Option<(Instant, MemberReplies)>>);
+
+impl MemberReporter {
+    /// Returns the containers of all members that match `search`.
+    pub async fn containers(&self, search: &str, is_authorized: bool) -> ContainerList {
+        let (mut engines, others) =
+            tokio::join!(self.view.ask_engines(), self.ask_for_containers());
+        for reply in others.replies {
+            let told = serde_json::from_slice(&reply.body)
+                .unwrap_or_else(|_| vec![EngineContainers::default()]);
+            // The records of a member do not say which of its engines they come from.
+            engines.extend(told.into_iter().map(|engine| EngineContainers {
+                host: reply.member.name.clone(),
+                ..engine
+            }));
+        }
+        let start = |hosts: &str| format!("Only the records of {hosts} are known");
+        // After a restart, the former process of a member is among the failures.
+        let failures = others
+            .failures
+            .iter()
+            .map(|failure| (&*failure.member.name, &failure.reason));
+        let mut notes = describe_failures(
+            failures.filter(|(name, _)| engines.iter().all(|engine| engine.host != *name)),
+            start,
+        );
+        let silent = engines.iter().filter(|engine| engine.containers.is_none());
+        notes.extend(BTreeSet::from_iter(silent.map(|engine| {
+            format!("{} (no reply from its engine).", start(&engine.host))
+        })));
+        let mut items = self.view.containers(engines, is_authorized).await;
+        items.retain(|item| item.matches(search));
+        ContainerList { items, notes }
+    }
+
+    async fn ask_for_containers(&self) -> MemberReplies {
+        let asked = now();
+        let mut latest = self.container_replies.0.lock().await;
+        if let Some((_, replies)) = latest.as_ref().filter(|(arrived, _)| *arrived > asked) {
+            return replies.clone();
+        }
+        let replies = self.requests.send(TOPIC, &[], REPLY_TIMEOUT).await;
+        *latest = Some((now(), replies.clone()));
+        replies
+    }
+}
