@@ -2,11 +2,12 @@
 
 use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields::{Fields, Parsed, Switch};
-use portolan_admin::url::{form_field, link, local_page};
+use portolan_admin::url::{form_field, link};
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_clients::ClientName;
 use portolan_console::page::notice::{Notice, UndoForm};
 use portolan_console::routes::clients::{client_page, clients_page};
+use portolan_console::routes::show_home;
 use portolan_namespace::SensitiveNameKind;
 use portolan_proto::Name;
 use schemars::JsonSchema;
@@ -135,15 +136,8 @@ impl BlockingConsole {
         }
         let report = done.unwrap_or_default();
         let next = match route.action {
-            // The banner of a pause confirms it.
-            BlockAction::Pause if report.warning.is_none() => {
-                return Ok(AdminResponse::Redirect {
-                    location: local_page(here),
-                    cookie: None,
-                });
-            }
             BlockAction::SetClient => link("client", &[("client", &simplified(&name))]),
-            BlockAction::SetGroup => link("group", &[("name", &name)]),
+            BlockAction::SetGroup if page_of(here) != "group" => link("group", &[("name", &name)]),
             BlockAction::RemoveClient | BlockAction::RemoveGroup => "clients".to_owned(),
             BlockAction::RemoveList => "block".to_owned(),
             _ => here.to_owned(),
@@ -175,14 +169,12 @@ impl BlockingConsole {
             is_problem: true,
             undo: None,
         };
-        let has_fields = matches!(
-            here.split('?').next(),
-            Some("client" | "clients" | "group" | "lists")
-        );
+        let can_return = matches!(page_of(here), "" | "client" | "clients" | "group" | "lists");
         let request =
             self.console
-                .leave_notice(request, if has_fields { here } else { "block" }, notice);
+                .leave_notice(request, if can_return { here } else { "block" }, notice);
         let response = match &*request.path {
+            "/" => show_home(&self.console, &request).await,
             "/client" => client_page(&self.console, &request).await,
             "/clients" => clients_page(&self.console, &request).await,
             "/group" => self.group_page(&request).await,
@@ -208,6 +200,11 @@ impl std::str::FromStr for &'static ActionRoute {
                 format!("the action must be one of {known}")
             })
     }
+}
+
+/// Returns a relative URL without its query.
+fn page_of(url: &str) -> &str {
+    url.split_once('?').map_or(url, |(page, _)| page)
 }
 
 /// Returns a copy of a form for each of the names or URLs that were pasted into it.

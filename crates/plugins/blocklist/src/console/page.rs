@@ -119,6 +119,8 @@ fn title(service: &BlocklistService) -> &'static str {
         "Blocking is paused"
     } else if are_lists_off(service) {
         "The lists are switched off"
+    } else if service.lists().is_empty() {
+        "No ads are blocked yet"
     } else {
         "Blocking is on"
     }
@@ -289,9 +291,8 @@ impl BlockPage {
         }
         let rules: usize = enabled().map(|list| list.rules).sum();
         format!(
-            "{} {} in {}.",
-            grouped(rules),
-            if rules == 1 { "rule" } else { "rules" },
+            "{} in {}.",
+            count(rules, "rule"),
             count(enabled().count(), "list")
         )
     }

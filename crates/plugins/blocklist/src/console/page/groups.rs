@@ -6,6 +6,7 @@ use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
 use portolan_household::Audience;
+use portolan_household::catalog::CATALOG;
 use portolan_household::group::DEFAULT_GROUP;
 use portolan_inspection::text::{count, grouped};
 use portolan_runtime::clock::now;
@@ -36,10 +37,35 @@ struct GroupPage {
     services: ServiceRows,
     /// The time zone of the group; empty if it has none.
     time_zone: String,
-    /// Each list, and whether it applies to the group.
+    protections: Vec<ProtectionSwitch>,
+    /// Each other list, and whether it applies to the group.
     lists: Vec<(BlockListItem, bool)>,
     rules: RuleTable,
 }
+
+/// The switch for a list of the catalog, which adds the list when it is first turned on.
+struct ProtectionSwitch {
+    label: &'static str,
+    hint: &'static str,
+    /// The name in the catalog.
+    source: &'static str,
+    /// The list if it has been added, and whether it applies to the group.
+    added: Option<(BlockListItem, bool)>,
+}
+
+/// The name in the catalog, the label and the hint of each [`ProtectionSwitch`].
+const PROTECTIONS: [[&str; 3]; 2] = [
+    [
+        "hagezi-adult",
+        "Block adult sites",
+        "Sites with adult content",
+    ],
+    [
+        "hagezi-bypass",
+        "Block bypassing",
+        "Encrypted DNS, proxies and VPNs, also those for work",
+    ],
+];
 
 pub(in crate::console) fn cards(index: &HouseholdIndex, frame: &PageLayout) -> String {
     let groups = index.groups().map(|group| GroupItem::new(index, group));
@@ -66,6 +92,22 @@ impl BlockingConsole {
                 added.is_none_or(|added| added.applies_to(group.settings.name)),
             )
         });
+        let mut lists = Vec::from_iter(lists);
+        let protections = PROTECTIONS.map(|[source, label, hint]| {
+            let is_it = |list: &BlockListItem| {
+                list.kind == "blocklist"
+                    && CATALOG
+                        .iter()
+                        .any(|entry| entry.name == source && entry.url == list.source)
+            };
+            let added = lists.extract_if(.., |(list, _)| is_it(list)).next();
+            ProtectionSwitch {
+                label,
+                hint,
+                source,
+                added,
+            }
+        });
         let services = self
             .service_rows(
                 group.settings.name,
@@ -90,7 +132,8 @@ impl BlockingConsole {
             frame: frame.with_title(&format!("Group {name}")),
             group: GroupItem::new(&index, group),
             time_zone: group.settings.time_zone.clone().unwrap_or_default(),
-            lists: lists.collect(),
+            protections: protections.into(),
+            lists,
             rules: RuleTable {
                 exceptions,
                 ..RuleTable::new(&index, |rule| {

@@ -1,10 +1,13 @@
 //! The page that adds a list, and the page of one list.
 
+use std::sync::Arc;
+
 use askama::Template;
 use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
+use portolan_household::Household;
 use portolan_household::catalog::{CATALOG, CatalogEntry};
 use portolan_inspection::text::grouped;
 
@@ -19,6 +22,7 @@ struct CatalogPage {
     /// The group for which lists are added; empty for all.
     group: String,
     lists: Vec<BlockListItem>,
+    household: Arc<Household>,
 }
 
 #[derive(Template)]
@@ -40,6 +44,7 @@ impl BlockingConsole {
             group: frame.parameter("group"),
             frame,
             lists: self.block_lists(true),
+            household: self.console.view.household(),
         }))
     }
 
@@ -63,10 +68,15 @@ impl BlockingConsole {
 }
 
 impl CatalogPage {
-    /// Returns whether the page is for a group to which a list does not apply yet.
-    fn is_lacking(&self, list: &BlockListItem) -> bool {
-        !self.group.is_empty()
-            && (list.disabled || !list.groups.is_empty() && !list.groups.contains(&self.group))
+    /// Returns the groups of this page to which a list does not apply yet.
+    fn lacking(&self, list: &BlockListItem) -> Vec<String> {
+        let added = self.household.list(&list.name);
+        let groups = self.household.groups().map(|group| group.name);
+        groups
+            .filter(|group| self.group.is_empty() || group.as_str() == self.group)
+            .filter(|group| added.is_some_and(|list| !list.applies_to(*group)))
+            .map(|group| group.to_string())
+            .collect()
     }
 
     fn added(&self, entry: &CatalogEntry) -> Option<&BlockListItem> {
