@@ -1,6 +1,7 @@
 //! The cost of the console: the time of its pages on servers of three sizes, and the CPU time of
 //! queries with and without an open page and `top`.
 
+mod containers;
 mod dashboards;
 mod household;
 
@@ -24,7 +25,8 @@ use crate::{load, names};
 
 type Measurement = fn(&PortolanBuild, &Options) -> anyhow::Result<()>;
 
-const PARTS: [(&str, Measurement); 4] = [
+const PARTS: [(&str, Measurement); 5] = [
+    ("containers", containers::measure),
     ("sizes", measure_pages),
     ("watched", measure_queries),
     ("household", household::measure),

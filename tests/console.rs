@@ -6,6 +6,7 @@ mod blocking;
 pub(crate) mod browser;
 mod causes;
 mod container;
+mod containers;
 mod directives;
 pub(crate) mod dynamic;
 mod events;

@@ -6,6 +6,7 @@ mod behind_router;
 mod churn;
 mod clients;
 mod container_return;
+mod containers_page;
 pub(crate) mod dockerd;
 pub(crate) mod engine;
 mod engines;

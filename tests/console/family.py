@@ -1,6 +1,7 @@
 """Does a parent's jobs on a phone, and counts the taps.
 
 family.py jobs URL TOKEN     does a job for each line on standard input, and reports it
+family.py place URL TOKEN    checks that switches and buttons keep the page, the place and the focus
 family.py outage URL TOKEN   prints the text of the overview, and again once the page has noticed that its server is gone
 """
 
@@ -17,6 +18,15 @@ JOBS = {
     "offline": [KIDS, TABLET, ("button", "Take offline until I end it")],
     "online": [("button", "Bring online: 小明的平板")],
     "more time": [KIDS, TABLET, ("button", "30 more minutes for 小明的平板")],
+}
+# The controls to tap on each page, and what keeps the focus: the control, or its row or section if its job removes it.
+PLACES = {
+    "": [("button", "Take offline: kids", "tr"), ("button", "Bring online: kids", "tr")]
+    + [("button", "Pause for 5 min", "section"), ("button", "Resume blocking", "section")],
+    "group?name=kids&service=tube": [("switch", name, "button") for name in ["Safe search", "Block YouTube", "Use lists", "Block adult sites"]]
+    + [("summary", "YouTube", None), ("button", "Block at these times: YouTube", "button"), ("button", "Add offline time", "button")],
+    "client?client=xiao-ming-de-ping-ban": [("button", "Pause for 30 min", "button"), ("button", "Save", "button")]
+    + [("button", "Take offline for 2 hours", "section")],
 }
 
 
@@ -59,4 +69,31 @@ def outage(browser, base, token):
     return page.locator("main").inner_text()
 
 
-run(jobs, outage)
+def place(browser, base, token):
+    page = open_phone(browser, base, token)
+    for path, steps in PLACES.items():
+        page.goto(base + path)
+        for number, (role, name, focused) in enumerate(steps):
+            if role == "summary":
+                page.locator(role, has_text=name).tap()
+                continue
+            control = page.get_by_role(role, name=name, exact=True)
+            # The confirmation must not cover a control at either end of the screen.
+            control.evaluate("(control, top) => scrollBy(0, control.getBoundingClientRect().top - top)", [100, 700][number % 2])
+            before = control.evaluate("(control, outer) => control.closest(outer).getBoundingClientRect().top", focused)
+            with page.expect_navigation():
+                control.tap()
+            assert page.url == base + path, f"{name} leads to {page.url}"
+            after, result = page.locator(f"{focused}:focus").bounding_box(), page.locator("#result").bounding_box()
+            # If a banner goes away, a page that is already at its top cannot make up for that.
+            has_lost_banner = name == "Resume blocking" and page.evaluate("scrollY") == 0
+            assert abs(after["y"] - before) < 2 or has_lost_banner, f"{name} moves from {before} to {after}"
+            assert 0 <= result["y"] <= 844 - result["height"], f"{name}: {result}"
+            if focused == "button":
+                assert control.evaluate("control => control === document.activeElement"), name
+                assert not -after["height"] < after["y"] - result["y"] < result["height"], f"{name} is covered"
+            page.get_by_role("button", name="Close").tap()
+    return "done"
+
+
+run(jobs, outage, place)

@@ -48,7 +48,7 @@ SERVICES = ["YouTube", "TikTok", "Roblox", "Minecraft"]
 DEVICES = ["television", "laptop", "kids-tablet", "phone", "game-console", "speaker", None, None]
 # The relative number of queries in each hour of the day.
 DAY = [3, 2, 2, 2, 2, 3, 6, 12, 10, 7, 6, 7, 9, 8, 9, 12, 15, 17, 20, 23, 21, 15, 9, 5]
-PAGES = ["", "clients", "block", "lists", "group?name=default", "queries?limit=15", "records", "cluster", "backup", "tokens", "api", "a/b"]
+PAGES = ["", "containers", "clients", "block", "lists", "group?name=default", "queries?limit=15", "records", "cluster", "backup", "tokens", "api", "a/b"]
 FULL_PAGES = PAGES[:-3] + ["?period=10m", "?period=7d", "?period=90d", "client?client=television", "client?client=192.168.1.26"]
 FULL_PAGES += ["group?name=kids", "list?name=ads", "explain?name=ads.example.net&client=television"]
 
@@ -134,22 +134,8 @@ def save_pages(page, state, paths):
             print(fault, file=sys.stderr)
 
 
-def save_quick_start(page, picture):
-    """Follows the README's steps for a machine without Docker."""
-    variables = {"DOCKER_SOCKET": "off", "STATE_DIRECTORY": os.path.abspath("quick-start")}
-    with tempfile.TemporaryDirectory() as empty, subprocess.Popen([BINARY, "-dns.port", "5354"], env=variables, cwd=empty) as server:
-        try:
-            subprocess.run([BINARY, *"record set nas.home.arpa A 192.168.1.20".split()], check=True)
-            page.set_viewport_size({"width": 1000, "height": 640})
-            page.goto(CONSOLE + "explain?name=nas.home.arpa")
-            page.screenshot(path=picture)
-        finally:
-            server.terminate()
-
-
 def main(stack):
     picture = Path("docs/reference/console.png").absolute()
-    quick_start_picture = Path("docs/start/explain.png").absolute()
     os.environ["PICTURES"] = os.path.abspath(FOLDER[0]) if FOLDER else ""
     os.chdir(stack.enter_context(tempfile.TemporaryDirectory()))
     lists = http.server.HTTPServer(("127.0.0.1", 8000), http.server.SimpleHTTPRequestHandler)
@@ -158,7 +144,6 @@ def main(stack):
     services = [{"id": name.lower(), "name": name, "rules": [f"||{name.lower()}.example^"]} for name in SERVICES]
     Path("services.json").write_text(json.dumps({"blocked_services": services}))
     browser = stack.enter_context(chromium())
-    save_quick_start(new_context(browser).new_page(), quick_start_picture)
     set_clock(168)
     start(stack, 0, "nas")
     start(stack, 1, "attic")
@@ -179,7 +164,7 @@ def main(stack):
     page.goto(CONSOLE)
     # The servers have noticed that their week passed in a minute.
     page.get_by_role("heading", name="Blocking is on.").wait_for(timeout=90_000)
-    page.locator(".notice", has_text="The clock of this host").evaluate_all("notices => notices.forEach(notice => notice.remove())")
+    page.locator("#infos details", has_text="The clock of this host").evaluate_all("notices => notices.forEach(notice => notice.remove())")
     page.screenshot(path=picture)
     command("block pause 30m --client laptop")
     save_pages(page, "full", FULL_PAGES)

@@ -120,6 +120,23 @@ fn a_release_serves_the_names_of_an_absent_engine_with_a_short_ttl() -> anyhow::
     })
 }
 
+#[test]
+#[ignore = "needs the released versions: just old-member"]
+fn the_containers_of_a_release_are_listed_from_its_records() -> anyhow::Result<()> {
+    with_each_release(|release| {
+        let (mut cluster, _programs) = with_old(release, 2, &[1])?;
+        cluster.start()?;
+        let name = TestCluster::own_name(1);
+        await_ttl(cluster.node(0), &name, 60)?;
+        let (_, page) = cluster.node(0).get("/containers")?;
+        ensure!(
+            page.contains(name.trim_end_matches('.')) && page.contains("Only the records of"),
+            "{page}"
+        );
+        Ok(())
+    })
+}
+
 fn upgrade_a_mixed_cluster(release: &Release) -> anyhow::Result<()> {
     let (mut cluster, programs) = with_old(release, 4, &OLD)?;
     // Without a linger time, a restarting container's name would not be kept.

@@ -67,6 +67,8 @@ impl FamilyFixture {
                     "STATE_DIRECTORY",
                     &state.path().join(name).to_string_lossy(),
                 )
+                // The lists of the catalog must not be downloaded.
+                .env("HTTPS_PROXY", &format!("http://127.0.0.1:{}", free_port()))
                 .file("token", TOKEN)
                 .file("ads.txt", "||ads.example.net^\n")
                 .file("services.json", SERVICES);

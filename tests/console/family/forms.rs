@@ -237,3 +237,26 @@ fn the_page_of_a_group_names_the_rule_that_wins_and_offers_to_override_it() -> a
     );
     Ok(())
 }
+
+#[test]
+#[ignore = "needs faketime"]
+fn the_adult_list_of_one_group_is_offered_to_the_others() -> anyhow::Result<()> {
+    const SWITCHED_ON: &str = r#"aria-checked="true" aria-label="Block adult sites""#;
+    let family = FamilyFixture::start(&["nas"])?;
+    let page = |path| family.page(path, &[BEARER]);
+    family.submit("action=lists/add&groups=kids&source=hagezi-adult", 303)?;
+    let (kids, catalog) = (page("/group?name=kids")?, page("/lists")?);
+    ensure!(
+        kids.contains(SWITCHED_ON) && kids.contains("The list is not loaded"),
+        "{kids}"
+    );
+    ensure!(!page("/group?name=default")?.contains(SWITCHED_ON));
+    ensure!(
+        catalog.contains("Blocks for kids") && catalog.contains("Add for default"),
+        "{catalog}"
+    );
+    family.submit("action=lists/assign&name=hagezi-adult&group=default", 303)?;
+    ensure!(page("/group?name=default")?.contains(SWITCHED_ON));
+    ensure!(!page("/lists")?.contains("Add for"));
+    Ok(())
+}

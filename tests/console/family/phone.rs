@@ -51,6 +51,15 @@ fn each_job_of_a_parent_takes_at_most_four_taps_and_reaches_the_other_member() -
     Ok(())
 }
 
+#[test]
+#[ignore = "needs chromium, faketime, playwright"]
+fn a_tap_keeps_the_page_the_place_and_the_focus() -> anyhow::Result<()> {
+    let family = FamilyFixture::start(&["nas"])?;
+    let phone = BrowserSession::start_script("family.py", &["place", &family.url(), TOKEN])?;
+    ensure!(phone.finish()? == "done");
+    Ok(())
+}
+
 /// Lets the script do its next job, which must end on a page that contains `text`.
 fn do_job(phone: &mut BrowserSession, job: &str, text: &str) -> anyhow::Result<()> {
     phone.proceed()?;
