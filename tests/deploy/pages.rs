@@ -121,13 +121,16 @@ fn has_anchor(page: &str, anchor: &str) -> bool {
 #[test]
 fn documented_log_lines_are_in_the_sources() -> anyhow::Result<()> {
     let sources = sources()?;
-    let page = page("reference/logs.md")?;
+    let pages = [
+        page("reference/logs.md")?,
+        page("../internals/log-lines.md")?,
+    ];
     let mut count = 0;
-    for line in lines_of(&page) {
+    for line in pages.iter().flat_map(|page| lines_of(page)) {
         ensure!(sources.contains(line), "nothing says {line:?}");
         count += 1;
     }
-    ensure!(count > 50, "{count} lines");
+    ensure!(count > 200, "{count} lines");
     Ok(())
 }
 
