@@ -27,7 +27,7 @@ with chromium(f"--host-resolver-rules={RULE}") as browser:
         application.value.close()
         assert page.evaluate("document.documentElement.scrollHeight") <= 2 * HEIGHT
         page.get_by_role("link", name="1 container without a name").click()
-        reason = page.get_by_text("Its label coredns.hostname is not read.")
+        reason = page.get_by_text("Its label coredns.hostname is not read")
         assert "coredns.host.name=wiki.home.arpa" in reason.inner_text()
         assert 0 < reason.bounding_box()["y"] < HEIGHT - 100
     page.goto(BASE + "containers")

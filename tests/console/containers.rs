@@ -79,6 +79,28 @@ fn each_container_without_a_name_has_its_reason_and_a_label_that_works() -> anyh
 }
 
 #[test]
+fn a_faulty_label_is_shown_after_a_login_although_a_pattern_names_the_container()
+-> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
+    let server = serve(&engine, "names {container}.test")?;
+    engine.run_with("my_web", &[("coredns.hostname", "a.test")]);
+    await_field(
+        &server,
+        "my_web",
+        "names",
+        &json!(["my-web.test", "my_web.test"]),
+    )?;
+    let fault = "Its label coredns.hostname is not read, but coredns.host.name would be.";
+    await_field(&server, "my_web", "reason", &json!(fault))?;
+    let (_, public) = http::get(server.ports.health, "/containers")?;
+    ensure!(
+        public.contains("my-web.test") && !public.contains(fault),
+        "{public}"
+    );
+    Ok(())
+}
+
+#[test]
 fn the_labels_of_a_proxy_decide_the_link() -> anyhow::Result<()> {
     let engine = EngineFixture::start()?;
     let server = serve(&engine, "names_of traefik caddy nginx-proxy")?;
@@ -133,6 +155,8 @@ fn the_state_follows_the_container_and_its_engine() -> anyhow::Result<()> {
         item["reason"].to_string().contains("healthy_only"),
         "{item}"
     );
+    control.pause("1");
+    await_field(&server, "name-1", "state", &json!("paused"))?;
     control.stop("1");
     await_field(&server, "name-1", "state", &json!("stopped"))?;
     await_field(&server, "web", "names", &json!(["web.test"]))?;
@@ -203,7 +227,9 @@ fn timing_a_silent_member_is_shown_with_its_records_within_a_second() -> anyhow:
     let list = api(&nas, "GET", "containers")?;
     ensure!(begin.elapsed() < time_limit(Duration::from_secs(1)));
     ensure!(
-        list["items"][0]["host"] == "attic" && list["items"][0]["names"] == json!(["web.test"]),
+        list["items"][0]["host"] == "attic"
+            && list["items"][0]["state"] != "running"
+            && list["items"][0]["names"] == json!(["web.test"]),
         "{list}"
     );
     ensure!(

@@ -81,7 +81,7 @@ fn an_application_on_another_host_and_the_reason_for_a_missing_name_are_two_taps
     })?;
     let table = command(&["containers"])?;
     for text in [
-        "7359:7359/udp 8096:8096",
+        "8096:8096 7359:7359/udp",
         "waiting",
         "wiki on nas has no name.",
     ] {

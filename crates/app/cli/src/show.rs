@@ -153,8 +153,7 @@ pub fn show_status(status: &ServerStatus) -> Vec<String> {
     // Names of zone files are not counted, so a zero would mislead.
     let names = match status.names {
         0 => String::new(),
-        1 => "1 name  ".to_owned(),
-        names => format!("{names} names  "),
+        names => format!("{}  ", count(names, "name")),
     };
     lines.push(format!(
         "{names}Portolan {} on {}",

@@ -7,7 +7,7 @@ mod item;
 
 use std::collections::BTreeMap;
 
-use portolan_docker::ContainerSummary;
+use portolan_docker::WorkloadSummary;
 use portolan_proto::Name;
 use portolan_table::{
     HiddenRecordReason, RecordSource, TableRecordListing, TableSnapshot, is_reverse,
@@ -31,7 +31,7 @@ pub struct EngineContainers {
     /// The name under which the engine's host is listed.
     pub host: String,
     /// The containers, or `None` if the engine has not replied.
-    pub containers: Option<Vec<ContainerSummary>>,
+    pub containers: Option<Vec<WorkloadSummary>>,
 }
 
 /// The host, the name and the short ID of a container. Cloned machines have the same IDs.
@@ -56,20 +56,25 @@ impl ServerView {
         requests.join_all().await
     }
 
-    /// Joins the replies of `engines` with the records. Without `is_authorized`, the list has no
-    /// ports and no containers without a name.
+    /// Joins the replies of `engines` with the records, which are read meanwhile. Without
+    /// `is_authorized`, the list has no ports and no containers without a name.
     pub async fn containers(
         &self,
-        engines: Vec<EngineContainers>,
+        engines: impl Future<Output = Vec<EngineContainers>>,
         is_authorized: bool,
     ) -> Vec<ContainerItem> {
-        let Some(listing) = self.builder.list_rows().await else {
-            return Vec::new();
+        let records = async {
+            let listing = self.builder.list_rows().await?;
+            let (config, host) = (self.active_config.load().clone(), self.host());
+            let snapshot = self.server.table().load_full();
+            scan::run(move || read_records(&listing, &snapshot, &config, &host))
+                .await
+                .ok()
         };
-        let (config, host) = (self.active_config.load().clone(), self.host());
-        let snapshot = self.server.table().load_full();
+        let (records, engines) = tokio::join!(records, engines);
+        // The records are missing only while the server stops.
+        let (mut all, host) = (records.unwrap_or_default(), self.host());
         let items = scan::run(move || {
-            let mut all = read_records(&listing, &snapshot, &config, &host);
             for engine in engines {
                 for summary in engine.containers.into_iter().flatten() {
                     let key = (

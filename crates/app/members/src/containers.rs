@@ -18,41 +18,50 @@ pub(crate) const TOPIC: &str = "containers/1";
 const REPLY_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// The latest replies and their time of arrival. Readers who come during a request share its result, so
-/// that they cannot keep the members busy.
+/// that only one request is under way.
 #[derive(Debug, Default)]
 pub struct ContainerReplies(Mutex<Option<(Instant, MemberReplies)>>);
 
 impl MemberReporter {
     /// Returns the containers of all members that match `search`.
     pub async fn containers(&self, search: &str, is_authorized: bool) -> ContainerList {
+        let mut notes = Vec::new();
+        let mut items = self
+            .view
+            .containers(self.ask_all_engines(&mut notes), is_authorized)
+            .await;
+        items.retain(|item| item.matches(search));
+        ContainerList { items, notes }
+    }
+
+    /// Asks the engines of all members, and adds `notes` about those that do not reply.
+    async fn ask_all_engines(&self, notes: &mut Vec<String>) -> Vec<EngineContainers> {
         let (mut engines, others) =
             tokio::join!(self.view.ask_engines(), self.ask_for_containers());
         for reply in others.replies {
-            let told = serde_json::from_slice(&reply.body)
+            let of_member = serde_json::from_slice(&reply.body)
                 .unwrap_or_else(|_| vec![EngineContainers::default()]);
             // The records of a member do not say which of its engines they come from.
-            engines.extend(told.into_iter().map(|engine| EngineContainers {
+            engines.extend(of_member.into_iter().map(|engine| EngineContainers {
                 host: reply.member.name.clone(),
                 ..engine
             }));
         }
-        let start = |hosts: &str| format!("Only the records of {hosts} are known");
+        let note_prefix = |hosts: &str| format!("Only the records of {hosts} are known");
         // After a restart, the former process of a member is among the failures.
         let failures = others
             .failures
             .iter()
             .map(|failure| (&*failure.member.name, &failure.reason));
-        let mut notes = describe_failures(
+        notes.extend(describe_failures(
             failures.filter(|(name, _)| engines.iter().all(|engine| engine.host != *name)),
-            start,
-        );
+            note_prefix,
+        ));
         let silent = engines.iter().filter(|engine| engine.containers.is_none());
         notes.extend(BTreeSet::from_iter(silent.map(|engine| {
-            format!("{} (no reply from its engine).", start(&engine.host))
+            format!("{} (no reply from its engine).", note_prefix(&engine.host))
         })));
-        let mut items = self.view.containers(engines, is_authorized).await;
-        items.retain(|item| item.matches(search));
-        ContainerList { items, notes }
+        engines
     }
 
     async fn ask_for_containers(&self) -> MemberReplies {

@@ -24,7 +24,7 @@ use tokio::time::timeout;
 
 pub use self::container_match::{ContainerMatchReason, ContainerNameMatch};
 pub use self::missing_name::MissingName;
-pub use self::summary::{ContainerState, ContainerSummary};
+pub use self::summary::{ContainerState, WebPort, WorkloadSummary};
 use crate::client::EngineClient;
 use crate::config::DockerConfig;
 use crate::details::ContainerDetails;
@@ -47,11 +47,11 @@ pub struct DockerExplainer(Arc<DockerExplainerState>);
 struct DockerExplainerState {
     config: Arc<DockerConfig>,
     tasks: Tasks,
-    /// The cached container list. The lock is held during a fetch, so
+    /// The cached container list and its arrival time. The lock is held during a fetch, so
     /// concurrent callers share one request.
-    list: Mutex<Option<CachedList>>,
-    /// The latest summaries and their time, or `None` after a failure.
-    summaries: watch::Sender<Option<(Instant, Vec<ContainerSummary>)>>,
+    list: Mutex<Option<(Instant, Arc<Vec<ObservedContainer>>)>>,
+    /// The latest summaries, or `None` after a failure.
+    summaries: watch::Sender<Option<CachedSummaries>>,
     /// The permit of the one task that renews `summaries`.
     renewal: Arc<Semaphore>,
     /// The runtime for that task, which must not hold up the thread of the console or the cluster.
@@ -63,8 +63,8 @@ struct DockerExplainerState {
 }
 
 #[derive(Debug)]
-struct CachedList {
-    containers: Arc<Vec<ObservedContainer>>,
+struct CachedSummaries {
+    all: Vec<WorkloadSummary>,
     arrived: Instant,
     changes: watch::Receiver<()>,
 }
@@ -75,7 +75,10 @@ const SUMMARY_TIMEOUT: Duration = Duration::from_millis(600);
 /// The time for which earlier summaries stand in for those of a slow engine.
 const MAX_SUMMARY_AGE: Duration = Duration::from_secs(30);
 
-/// The time for which a container list is cached, unless a container changes.
+/// The time for which summaries are cached, unless a container changes. A change of health does not count.
+const SUMMARY_CACHE_TTL: Duration = Duration::from_secs(5);
+
+/// The time for which a container list is cached.
 const LIST_CACHE_TTL: Duration = Duration::from_secs(2);
 
 /// The capacity of the request channel.
@@ -171,44 +174,49 @@ impl DockerExplainer {
 
     /// Returns a summary of each container and service, or `None` if the engine does not respond in
     /// time. The request then continues, so that a later call gets its result.
-    pub async fn summaries(&self) -> Option<Vec<ContainerSummary>> {
+    pub async fn summaries(&self) -> Option<Vec<WorkloadSummary>> {
         let mut latest = self.0.summaries.subscribe();
+        if let Some(cached) = &*latest.borrow()
+            && now() < cached.arrived + SUMMARY_CACHE_TTL
+            && !cached.changes.has_changed().unwrap_or_default()
+        {
+            return Some(cached.all.clone());
+        }
         if let Ok(permit) = Arc::clone(&self.0.renewal).try_acquire_owned() {
             let (explainer, _runtime) = (self.clone(), self.0.runtime.enter());
             self.0.tasks.spawn(async move {
                 let summaries = explainer.summarize().await;
                 drop(permit);
-                explainer
-                    .0
-                    .summaries
-                    .send_replace(summaries.map(|all| (now(), all)));
+                explainer.0.summaries.send_replace(summaries);
             });
         }
         let _ = timeout(SUMMARY_TIMEOUT, latest.changed()).await;
-        let (time, summaries) = latest.borrow().clone()?;
-        (now() < time + MAX_SUMMARY_AGE).then_some(summaries)
+        let latest = latest.borrow();
+        let cached = latest.as_ref()?;
+        (now() < cached.arrived + MAX_SUMMARY_AGE).then(|| cached.all.clone())
     }
 
-    async fn summarize(&self) -> Option<Vec<ContainerSummary>> {
-        let list = self.list().await?;
+    async fn summarize(&self) -> Option<CachedSummaries> {
+        let changes = self.0.config.container_changes.subscribe();
+        let list = self.fetch_list().await?;
         let details = self.call(WatcherRequest::Details).await?;
         let (config, services) = (&self.0.config, self.0.services.borrow());
         let for_services = config.for_services();
         let mut summaries = Vec::new();
-        for observed in list.iter() {
+        for observed in &list {
             // The names of a task are usually those of its service.
             let has_service = is_task(&observed.labels) && !services.is_empty();
-            let summary = ContainerSummary::new(observed, details.get(&observed.id), config);
+            let summary = WorkloadSummary::new(observed, details.get(&observed.id), config);
             summaries.extend(summary.filter(|summary| !has_service || summary.missing.is_none()));
         }
         for service in services.iter() {
-            summaries.extend(ContainerSummary::new(
-                &service.observed,
-                None,
-                &for_services,
-            ));
+            summaries.extend(WorkloadSummary::new(&service.observed, None, &for_services));
         }
-        Some(summaries)
+        Some(CachedSummaries {
+            all: summaries,
+            arrived: now(),
+            changes,
+        })
     }
 
     /// Returns the key of the first container label that is configured to hold DNS names, for use in
@@ -287,23 +295,21 @@ impl DockerExplainer {
     /// Returns all containers of the engine, from the cache if it is fresh.
     async fn list(&self) -> Option<Arc<Vec<ObservedContainer>>> {
         let mut last = self.0.list.lock().await;
-        if let Some(list) = &*last
-            && now() < list.arrived + LIST_CACHE_TTL
-            && !list.changes.has_changed().unwrap_or_default()
+        if let Some((at, list)) = &*last
+            && now().saturating_duration_since(*at) < LIST_CACHE_TTL
         {
-            return Some(Arc::clone(&list.containers));
+            return Some(Arc::clone(list));
         }
+        let list = Arc::new(self.fetch_list().await?);
+        *last = Some((now(), Arc::clone(&list)));
+        Some(list)
+    }
+
+    async fn fetch_list(&self) -> Option<Vec<ObservedContainer>> {
         let DockerExplainerState { config, tasks, .. } = &*self.0;
         config.wait_until_may_connect().await;
         let client = EngineClient::new(&config.endpoint, tasks).ok()?;
-        let changes = config.container_changes.subscribe();
-        let list = Arc::new(client.list_all().await.ok()?);
-        *last = Some(CachedList {
-            containers: Arc::clone(&list),
-            arrived: now(),
-            changes,
-        });
-        Some(list)
+        client.list_all().await.ok()
     }
 }
 

@@ -52,6 +52,7 @@ pub(crate) fn convert(
         labels,
         process: process_state(&state),
         ports: Vec::new(),
+        is_paused: false,
         checked_at: state.health.as_ref().and_then(last_check_end),
         health: match state.health.map(|health| health.status) {
             None | Some(Some(HealthStatusEnum::EMPTY)) => HealthStatus::Unchecked,

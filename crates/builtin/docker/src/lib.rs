@@ -71,8 +71,8 @@ pub use container_addresses::{ContainerAddress, ContainerAddressReader};
 pub use endpoint::{EndpointError, EngineEndpoint};
 pub use engines::EngineSettingError;
 pub use explain::{
-    ContainerMatchReason, ContainerNameMatch, ContainerState, ContainerSummary, DockerExplainer,
-    MissingName,
+    ContainerMatchReason, ContainerNameMatch, ContainerState, DockerExplainer, MissingName,
+    WebPort, WorkloadSummary,
 };
 pub use failing_check::FailingContainerCheck;
 pub use host_ip::{

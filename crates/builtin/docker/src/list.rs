@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bollard::models::ContainerSummary;
+use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
 
 use crate::model::{HealthStatus, ObservedContainer, ProcessState, strip_leading_slash};
 use crate::network::{ContainerNetworks, network_host};
@@ -40,6 +40,7 @@ fn convert_entry(summary: ContainerSummary) -> Option<ObservedContainer> {
         image: summary.image.unwrap_or_default(),
         details: None,
         checked_at: None,
+        is_paused: summary.state == Some(ContainerSummaryStateEnum::PAUSED),
         ports: port_mappings(summary.ports.as_deref().unwrap_or_default()),
         networks: own_networks.map(|settings| {
             ContainerNetworks::new(settings.networks)

@@ -135,6 +135,8 @@ pub(crate) struct ObservedContainer {
     pub(crate) networks: Option<ContainerNetworks>,
     /// The published ports that a list shows for a running container.
     pub(crate) ports: Vec<PortMapping>,
+    /// Whether a list shows it as paused.
+    pub(crate) is_paused: bool,
     pub(crate) process: ProcessState,
     /// The health status, which may be `Unknown` in a list.
     pub(crate) health: HealthStatus,

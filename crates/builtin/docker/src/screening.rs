@@ -200,6 +200,7 @@ mod tests {
             image: String::new(),
             details: None,
             ports: Vec::new(),
+            is_paused: false,
             checked_at: None,
             networks: None,
             process: ProcessState::Running,

@@ -128,6 +128,7 @@ impl SwarmService {
                 image: String::new(),
                 details: None,
                 ports: Vec::new(),
+                is_paused: false,
                 checked_at: None,
                 networks: None,
                 process: ProcessState::Stopped,

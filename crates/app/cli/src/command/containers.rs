@@ -5,6 +5,7 @@ use portolan_inspection::containers::{ContainerItem, ContainerList};
 
 use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
 use crate::show::columns::table;
+use crate::terminal::print_error;
 
 /// The arguments of `portolan containers`.
 #[derive(Debug, clap::Args)]
@@ -33,10 +34,13 @@ pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Res
     let mut lines = table(&Vec::from_iter(
         [head].into_iter().chain(items.iter().map(cells)),
     ));
-    for remark in items.iter().filter_map(missing_name).chain(notes) {
+    for remark in items.iter().filter_map(describe_fault).chain(notes) {
         lines.extend([String::new(), remark]);
     }
     show(&args.server, &body, lines);
+    if items.is_empty() && !args.server.json {
+        print_error("No containers found. portolan status shows whether an engine is connected.");
+    }
     Ok(0)
 }
 
@@ -59,13 +63,18 @@ fn cells(item: &ContainerItem) -> [String; 7] {
     .map(|cell| if cell.is_empty() { "-" } else { cell }.to_owned())
 }
 
-fn missing_name(item: &ContainerItem) -> Option<String> {
+fn describe_fault(item: &ContainerItem) -> Option<String> {
     let remedy = item
         .label
         .as_ref()
         .map(|label| format!(" To name it, recreate it with the label {label}"));
+    let verdict = if item.names.is_empty() {
+        "has no name"
+    } else {
+        "has a faulty label"
+    };
     Some(format!(
-        "{} on {} has no name. {}{}",
+        "{} on {} {verdict}. {}{}",
         item.container,
         item.host,
         item.reason.as_ref()?,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_docker::{ContainerState, ContainerSummary, MissingName};
+use portolan_docker::{ContainerState, MissingName, WebPort, WorkloadSummary};
 use portolan_proto::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -34,17 +34,17 @@ pub struct ContainerItem {
     pub id: String,
     /// The state, where `held` means that its last known records are served, and `waiting` that its
     /// health check has not passed yet.
-    #[schemars(extend("enum" = ["running", "held", "waiting", "unhealthy", "restarting", "stopped"]))]
+    #[schemars(extend("enum" = ["running", "held", "waiting", "unhealthy", "paused", "restarting", "stopped", "unknown"]))]
     pub state: String,
     /// The DNS names that this server answers for it, without final dots. The first is the main name.
     pub names: Vec<String>,
     /// The addresses of the main name, or the target of that alias.
     pub addresses: Vec<String>,
-    /// The first 16 published ports, written as in a Compose file. Only authorized requests receive them.
+    /// The first 16 published ports or ranges, written as in a Compose file. Only authorized requests receive them.
     pub ports: Vec<String>,
     /// The probable URL of its web application, at the main name.
     pub url: Option<String>,
-    /// The reason why it has no name.
+    /// The reason why it has no name, or a fault in the labels of one that has. Only authorized requests receive it.
     pub reason: Option<String>,
     /// The label that would give it a name, as `KEY=VALUE`.
     pub label: Option<String>,
@@ -57,7 +57,7 @@ pub(super) struct ContainerFacts {
     /// A sentence about one of its records that is not served.
     hidden: Option<String>,
     has_active_record: bool,
-    summary: Option<ContainerSummary>,
+    summary: Option<WorkloadSummary>,
 }
 
 #[derive(Default)]
@@ -103,7 +103,7 @@ impl ContainerFacts {
     }
 
     /// Adds the view of one directive. Of several that watch an engine, one that names the container counts.
-    pub(super) fn add_summary(&mut self, summary: ContainerSummary) {
+    pub(super) fn add_summary(&mut self, summary: WorkloadSummary) {
         self.summary = self
             .summary
             .take()
@@ -119,7 +119,7 @@ impl ContainerFacts {
     ) -> ContainerItem {
         let mut summary = self.summary.unwrap_or_default();
         if !is_authorized {
-            (summary.ports, summary.web_port) = (Vec::new(), None);
+            (summary.ports, summary.web_port, summary.warning) = (Vec::new(), None, None);
         }
         let mut names = Vec::from_iter(self.names);
         // The main name should lead a browser to this very container.
@@ -129,6 +129,8 @@ impl ContainerFacts {
                 name.starts_with('*'),
                 !summary.sites.contains_key(name),
                 served.is_shared,
+                // Some web servers refuse such a host.
+                name.contains('_'),
                 priority.unwrap_or(usize::MAX),
                 name.len(),
             )
@@ -136,6 +138,8 @@ impl ContainerFacts {
         let state = match summary.state {
             ContainerState::Restarting => "restarting",
             _ if !names.is_empty() && !self.has_active_record => "held",
+            ContainerState::Unknown => "unknown",
+            ContainerState::Paused => "paused",
             ContainerState::Running => "running",
             ContainerState::Waiting => "waiting",
             ContainerState::Unhealthy => "unhealthy",
@@ -151,29 +155,35 @@ impl ContainerFacts {
             .map(|missing| (missing.reason, missing.label))
             .unzip();
         let values = names.iter().take(1).flat_map(|(_, served)| &served.values);
+        let addresses = Vec::from_iter(values.map(|(_, value)| without_dot(value)));
         ContainerItem {
             host,
             container,
             id,
             state: state.to_owned(),
             names: names.iter().map(|(name, _)| without_dot(name)).collect(),
-            addresses: values.map(|(_, value)| without_dot(value)).collect(),
-            url: names.first().and_then(|(name, _)| url(name, &summary)),
+            url: names
+                .first()
+                .and_then(|(name, _)| url(name, &addresses, &summary)),
+            addresses,
             project: summary.project,
             ports: summary.ports,
-            reason,
+            reason: reason.or(summary.warning),
             label: label.flatten(),
         }
     }
 }
 
 /// Builds a link from a valid host name and a number, so that neither a label nor a member can put anything else into it.
-fn url(name: &str, summary: &ContainerSummary) -> Option<String> {
-    let (port, is_https) = match summary.sites.get(name) {
-        Some(true) => (443, true),
-        Some(false) => (80, false),
-        None => summary.web_port?,
-    };
+fn url(name: &str, addresses: &[String], summary: &WorkloadSummary) -> Option<String> {
+    let WebPort {
+        number: port,
+        is_https,
+        address,
+    } = summary.sites.get(name).copied().or(summary.web_port)?;
+    if address.is_some_and(|address| !addresses.contains(&address.to_string())) {
+        return None;
+    }
     let host = display_name(
         &Name::from_host(name)
             .ok()
@@ -199,13 +209,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_host_name_gets_a_link() {
-        let summary = ContainerSummary {
-            web_port: Some((8080, false)),
-            ..ContainerSummary::default()
+    fn only_a_host_name_with_the_address_of_the_port_gets_a_link() {
+        let summary = WorkloadSummary {
+            web_port: Some(WebPort {
+                number: 8080,
+                is_https: false,
+                address: Some([192, 0, 2, 1].into()),
+            }),
+            ..WorkloadSummary::default()
         };
+        let addresses = ["192.0.2.1".to_owned()];
         assert_eq!(
-            url("app.example.org.", &summary).unwrap(),
+            url("app.example.org.", &["192.0.2.2".to_owned()], &summary),
+            None
+        );
+        assert_eq!(
+            url("app.example.org.", &addresses, &summary).unwrap(),
             "http://app.example.org:8080/"
         );
         for name in [
@@ -216,7 +235,7 @@ mod tests {
             "192.0.2.1.",
             "0xc0000201.",
         ] {
-            assert_eq!(url(name, &summary), None, "{name}");
+            assert_eq!(url(name, &addresses, &summary), None, "{name}");
         }
     }
 }

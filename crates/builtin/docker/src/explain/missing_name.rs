@@ -8,7 +8,7 @@ use super::near_miss::{host_of, lacks_address};
 use super::summary::ContainerState;
 use crate::config::DockerConfig;
 use crate::escape::escape_for_log;
-use crate::labels::{self, LabelParseOptions, NAMES_LABEL, proxied_names};
+use crate::labels::{self, LabelParseOptions, NAMES_LABEL, ParsedContainerLabels, proxied_names};
 use crate::model::ObservedContainer;
 use crate::pattern::is_task;
 use crate::screening;
@@ -38,7 +38,9 @@ impl MissingName {
             ContainerState::Stopped | ContainerState::Restarting => {
                 "It gets its name when it runs."
             }
-            ContainerState::Waiting | ContainerState::Unhealthy if is_checked => {
+            ContainerState::Waiting | ContainerState::Paused | ContainerState::Unhealthy
+                if is_checked =>
+            {
                 "It gets its name when its health check passes, because of healthy_only."
             }
             _ if config.host_ips.borrow().is_empty() && lacks_address(observed, config) => {
@@ -53,9 +55,14 @@ impl MissingName {
     }
 
     /// Explains why a container's labels yield no name.
-    pub(super) fn from_labels(observed: &ObservedContainer, config: &DockerConfig) -> Self {
+    pub(super) fn from_labels(
+        observed: &ObservedContainer,
+        request: &ParsedContainerLabels,
+        config: &DockerConfig,
+    ) -> Self {
         let zones = &config.settings.allowed_zones;
-        let (reason, intended) = diagnose(observed, config);
+        let (reason, intended) = label_fault(observed, request, config)
+            .unwrap_or_else(|| unused_source(observed, config));
         let name = intended
             .filter(|name| !screening::is_outside(name, zones))
             .or_else(|| {
@@ -63,7 +70,7 @@ impl MissingName {
                 let zone = zone.map_or_else(|| "home.arpa".to_owned(), Name::to_string);
                 Name::from_host(&format!(
                     "{:.63}.{zone}",
-                    observed.name.replace(['.', '_'], "-")
+                    observed.name.replace(['.', '_'], "-").trim_matches('-')
                 ))
                 .ok()
             });
@@ -76,47 +83,53 @@ impl MissingName {
     }
 }
 
-/// Returns the reason, and the name that was probably intended. Variables are not read, so no reason quotes one.
-fn diagnose(observed: &ObservedContainer, config: &DockerConfig) -> (String, Option<Name>) {
-    let mut facts = observed.facts();
-    facts.details = None;
-    let (request, options) = (screening::read(facts, config), config.label_options());
+/// Returns the first fault in a container's labels, and the name that was probably intended.
+pub(super) fn label_fault(
+    observed: &ObservedContainer,
+    request: &ParsedContainerLabels,
+    config: &DockerConfig,
+) -> Option<(String, Option<Name>)> {
+    let (labels, keys) = (&observed.labels, &config.settings.labels);
     let name_in = |key: &String| {
-        words(facts.labels.get(key)?).find_map(|word| Name::from_host(host_of(word)?).ok())
+        words(labels.get(key)?).find_map(|word| Name::from_host(host_of(word)?).ok())
     };
     for flagged in &request.flagged {
         if let Some((cause, remedy)) = flagged.verdict.refusal() {
-            return (
+            return Some((
                 format!("{} is rejected because {cause}. {remedy}", flagged.text()),
                 None,
-            );
+            ));
         }
     }
-    if let Some(problem) = request.problems.descriptions.first() {
-        return (
+    if let Some(problem) = request.problems.first_of_labels() {
+        return Some((
             format!("A label is invalid: {problem}."),
-            options.keys.iter().find_map(name_in),
-        );
+            keys.iter().find_map(name_in),
+        ));
     }
-    if let Some(key) = options
-        .keys
-        .iter()
-        .find(|key| facts.labels.contains_key(*key))
-    {
-        return (format!("Its label {key} is empty."), None);
+    if let Some(key) = keys.iter().find(|key| labels.contains_key(*key)) {
+        return (request.explicit_count == 0).then(|| (format!("Its label {key} is empty."), None));
     }
-    let is_misspelled = |key: &&String| {
-        options.keys.iter().any(|read| {
-            key.len().abs_diff(read.len()) <= MAX_TYPOS
-                && strsim::osa_distance(&key.to_lowercase(), read) <= MAX_TYPOS.min(read.len() / 4)
-        })
+    let resembles = |key: &str, read: &str| {
+        key.len().abs_diff(read.len()) <= MAX_TYPOS
+            && strsim::osa_distance(&key.to_lowercase(), read) <= MAX_TYPOS.min(read.len() / 4)
     };
-    if let Some(key) = facts.labels.keys().filter(is_misspelled).min() {
-        return (
-            format!("Its label {} is not read.", escape_for_log(key)),
-            name_in(key),
-        );
-    }
+    let (key, read) = labels
+        .keys()
+        .filter_map(|key| Some((key, keys.iter().find(|read| resembles(key, read))?)))
+        .min()?;
+    Some((
+        format!(
+            "Its label {} is not read, but {read} would be.",
+            escape_for_log(key)
+        ),
+        name_in(key),
+    ))
+}
+
+/// Says which source of names is not used for a container, and returns the name that it would give.
+fn unused_source(observed: &ObservedContainer, config: &DockerConfig) -> (String, Option<Name>) {
+    let (facts, options) = (observed.facts(), config.label_options());
     let unselected = labels::read(
         facts,
         LabelParseOptions {

@@ -1,12 +1,13 @@
 //! The facts about a container that its records do not tell.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_proto::Name;
 use serde::{Deserialize, Serialize};
 
-use super::missing_name::MissingName;
+use super::missing_name::{MissingName, label_fault};
 use crate::config::DockerConfig;
 use crate::details::ContainerDetails;
 use crate::escape::escape_for_log;
@@ -20,7 +21,7 @@ use crate::screening;
 /// A container or a Swarm service as its engine lists it. Members send it to each other as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct ContainerSummary {
+pub struct WorkloadSummary {
     /// The first 12 characters of the ID.
     pub id: String,
     /// The name of the container.
@@ -31,14 +32,28 @@ pub struct ContainerSummary {
     pub state: ContainerState,
     /// The first DNS names that it requests, in order of priority and with their final dots.
     pub names: Vec<String>,
-    /// The ones of `names` that a reverse proxy serves, and whether it uses HTTPS.
-    pub sites: BTreeMap<String, bool>,
-    /// The port at which its names probably reach a web application, and whether that uses HTTPS.
-    pub web_port: Option<(u16, bool)>,
+    /// The ones of `names` that a reverse proxy serves, with its port.
+    pub sites: BTreeMap<String, WebPort>,
+    /// The port at which its names probably reach a web application.
+    pub web_port: Option<WebPort>,
     /// The published ports, written as in a Compose file.
     pub ports: Vec<String>,
     /// The reason why it has no DNS name, if it has none.
     pub missing: Option<MissingName>,
+    /// The fault in a label of a container that has other names.
+    pub warning: Option<String>,
+}
+
+/// The port of a web application.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WebPort {
+    /// The number of the port.
+    pub number: u16,
+    /// Whether it expects HTTPS.
+    pub is_https: bool,
+    /// The only address at which it is published, if it is not at all of them.
+    pub address: Option<IpAddr>,
 }
 
 /// The state of a container.
@@ -53,28 +68,32 @@ pub enum ContainerState {
     Restarting,
     /// It does not run.
     Stopped,
+    /// Its processes are frozen.
+    Paused,
     /// It runs.
+    Running,
+    /// Its engine has not said, or a later release has sent another state.
     #[default]
     #[serde(other)]
-    Running,
+    Unknown,
 }
 
-/// The number of names and of ports in a summary.
+/// The number of names and of ranges of ports in a summary.
 const MAX_LISTED: usize = 16;
 
 const HTTPS_PORTS: [u16; 3] = [443, 8443, 9443];
 
 /// The ports that are preferred for a link, in this order. Port 81 is the interface of Nginx Proxy Manager.
-const WEB_PORTS: [u16; 8] = [81, 80, 8080, 3000, 9000, 443, 8443, 9443];
+const WEB_PORTS: [u16; 11] = [81, 80, 8080, 3000, 8096, 8123, 32400, 9000, 443, 8443, 9443];
 
 /// The ports of common databases, brokers, games and other services that a browser cannot use. Web
 /// applications choose too many different ports for a list of those.
-const OTHER_PORTS: [u16; 24] = [
+const NON_WEB_PORTS: [u16; 24] = [
     1080, 1433, 1883, 1935, 2049, 2222, 2375, 2376, 3306, 3389, 4222, 5432, 5672, 5900, 6379, 6881,
     8554, 8883, 9092, 11211, 22000, 25565, 27017, 51413,
 ];
 
-impl ContainerSummary {
+impl WorkloadSummary {
     /// Summarizes a container. Returns `None` for one that is not expected to have a name, such as
     /// that of a finished `docker run`.
     pub(super) fn new(
@@ -100,6 +119,7 @@ impl ContainerSummary {
             return None;
         }
         let state = match (observed.process, observed.health) {
+            _ if observed.is_paused => ContainerState::Paused,
             (ProcessState::Running, HealthStatus::Starting) => ContainerState::Waiting,
             (ProcessState::Running, HealthStatus::Unhealthy) => ContainerState::Unhealthy,
             (ProcessState::Running, _) => ContainerState::Running,
@@ -118,13 +138,25 @@ impl ContainerSummary {
             state,
             names: names().map(Name::to_string).collect(),
             sites: names()
-                .filter_map(|name| Some((name.to_string(), *sites.get(name)?)))
+                .filter_map(|name| {
+                    let is_https = *sites.get(name)?;
+                    let number = if is_https { 443 } else { 80 };
+                    Some((
+                        name.to_string(),
+                        WebPort {
+                            number,
+                            is_https,
+                            address: None,
+                        },
+                    ))
+                })
                 .collect(),
             web_port: web_port(&observed.ports, records.own_networks(config).is_some())
                 .filter(|_| records.follows_host()),
             ports: describe_ports(&observed.ports),
+            warning: label_fault(observed, &request, config).map(|(fault, _)| fault),
             missing: match request.names.is_empty() {
-                true => Some(MissingName::from_labels(observed, config)),
+                true => Some(MissingName::from_labels(observed, &request, config)),
                 false => MissingName::from_state(state, observed, config),
             },
         })
@@ -132,9 +164,9 @@ impl ContainerSummary {
 }
 
 /// Chooses the port for a link. With `is_direct`, the names point to the container instead of its host.
-fn web_port(ports: &[PortMapping], is_direct: bool) -> Option<(u16, bool)> {
+fn web_port(ports: &[PortMapping], is_direct: bool) -> Option<WebPort> {
     let rank = |port: u16| {
-        let is_possible = port >= 1024 && !OTHER_PORTS.contains(&port);
+        let is_possible = port >= 1024 && !NON_WEB_PORTS.contains(&port);
         WEB_PORTS
             .iter()
             .position(|web| *web == port)
@@ -144,33 +176,46 @@ fn web_port(ports: &[PortMapping], is_direct: bool) -> Option<(u16, bool)> {
         .iter()
         .filter(|port| port.is_tcp() && (is_direct || !port.host.ip().is_loopback()));
     let (_, container, host) = reachable
-        .filter_map(|port| Some((rank(port.container)?, port.container, port.host.port())))
+        .filter_map(|port| Some((rank(port.container)?, port.container, port.host)))
         .min()?;
-    Some((
-        if is_direct { container } else { host },
-        HTTPS_PORTS.contains(&container),
-    ))
+    Some(WebPort {
+        number: if is_direct { container } else { host.port() },
+        is_https: HTTPS_PORTS.contains(&container),
+        address: Some(host.ip()).filter(|address| !is_direct && !address.is_unspecified()),
+    })
 }
 
 fn describe_ports(ports: &[PortMapping]) -> Vec<String> {
-    // An engine lists a port once for IPv4 and once for IPv6.
+    // An engine lists each port of a range, once for IPv4 and once for IPv6.
     let distinct = BTreeSet::from_iter(ports.iter().map(|port| {
-        let numbers = match port.host.ip().is_unspecified() {
-            true => format!("{}:{}", port.host.port(), port.container),
-            false => format!("{}:{}", port.host, port.container),
+        let address = match port.host.ip() {
+            address if address.is_unspecified() => String::new(),
+            IpAddr::V4(address) => format!("{address}:"),
+            IpAddr::V6(address) => format!("[{address}]:"),
         };
-        match port.is_tcp() {
-            true => (port.host.port(), numbers),
-            false => (port.host.port(), format!("{numbers}/{}", port.protocol)),
-        }
+        let protocol = if port.is_tcp() {
+            String::new()
+        } else {
+            format!("/{}", port.protocol)
+        };
+        (
+            (protocol, address),
+            [port.host.port(), port.container].map(usize::from),
+        )
     }));
-    let more = (distinct.len() > MAX_LISTED).then(|| "...".to_owned());
-    distinct
-        .into_iter()
-        .take(MAX_LISTED)
-        .map(|(_, text)| text)
-        .chain(more)
-        .collect()
+    let sorted = Vec::from_iter(distinct);
+    let ranges = sorted.chunk_by(|(kind, numbers), (next_kind, next)| {
+        kind == next_kind && numbers.map(|number| number + 1) == *next
+    });
+    let texts = ranges.take(MAX_LISTED).filter_map(|range| {
+        let ((protocol, address), numbers) = range.first()?;
+        let [host, container] = numbers.map(|first| match range.len() {
+            1 => first.to_string(),
+            length => format!("{first}-{}", first + length - 1),
+        });
+        Some(format!("{address}{host}:{container}{protocol}"))
+    });
+    texts.collect()
 }
 
 #[cfg(test)]
@@ -212,11 +257,18 @@ mod tests {
                 None,
             ),
         ] {
-            assert_eq!(web_port(&ports, false), expected, "{ports:?}");
+            assert_eq!(
+                web_port(&ports, false).map(|port| (port.number, port.is_https)),
+                expected,
+                "{ports:?}"
+            );
         }
         assert_eq!(
             web_port(&[tcp("127.0.0.1:8080", 80)], true),
-            Some((80, false))
+            Some(WebPort {
+                number: 80,
+                ..WebPort::default()
+            })
         );
     }
 
@@ -228,9 +280,11 @@ mod tests {
         };
         assert_eq!(
             describe_ports(&[tcp("0.0.0.0:8080", 80), tcp("[::]:8080", 80), dns]),
-            ["127.0.0.1:53:53/udp", "8080:80"]
+            ["8080:80", "127.0.0.1:53:53/udp"]
         );
         let range = Vec::from_iter((1..1000).map(|port| tcp(&format!("0.0.0.0:{port}"), port)));
-        assert_eq!(describe_ports(&range)[MAX_LISTED - 1..], ["16:16", "..."]);
+        assert_eq!(describe_ports(&range), ["1-999:1-999"]);
+        let scattered = Vec::from_iter(range.into_iter().step_by(2));
+        assert_eq!(describe_ports(&scattered).len(), MAX_LISTED);
     }
 }

@@ -899,6 +899,7 @@ fn observed(id: &str, names: &str) -> ObservedContainer {
         image: String::new(),
         details: None,
         ports: Vec::new(),
+        is_paused: false,
         checked_at: None,
         networks: None,
         process: ProcessState::Running,

@@ -22,9 +22,14 @@ pub(super) const MAX_PROBLEMS: usize = 3;
 impl IgnoredLabelValues {
     /// Returns whether all descriptions are about environment variables rather than labels.
     pub(crate) fn are_all_variables(&self) -> bool {
+        self.first_of_labels().is_none()
+    }
+
+    /// Returns the first description that is not about an environment variable.
+    pub(crate) fn first_of_labels(&self) -> Option<&String> {
         self.descriptions
             .iter()
-            .all(|it| it.starts_with("VIRTUAL_HOST"))
+            .find(|description| !description.starts_with("VIRTUAL_HOST"))
     }
 
     /// Records an ignored value and the reason.

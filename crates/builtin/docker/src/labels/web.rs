@@ -45,7 +45,7 @@ pub(crate) fn sites(
             names(label.hosts).for_each(|name| add(name, is_https));
         }
     }
-    // If nginx-proxy has a certificate, it redirects to HTTPS.
+    // HTTP is always right for nginx-proxy, which redirects to HTTPS if it has a certificate.
     let hosts = facts
         .details
         .and_then(|details| details.variables.hosts().ok());
