@@ -125,9 +125,11 @@ async function refresh() {
     unfold(fresh, unfolded());
     for (const id of parts) {
       const [now, then] = [fresh.getElementById(id), document.getElementById(id)];
-      if (now && now.innerHTML !== then.innerHTML && !isInUse(then)) then.replaceChildren(...now.childNodes);
+      const isInUse = then.querySelector(".allow[open], :is(input, select, svg):focus");
+      if (now && now.innerHTML !== then.innerHTML && !isInUse) then.replaceChildren(...now.childNodes);
     }
-    if (!focused.isConnected) refocus(place);
+    const moved = focused.isConnected ? 0 : refocus(place);
+    if (moved && place[0].top > 0 && place[0].top < innerHeight) scrollBy(0, moved);
     document.title = fresh.title;
     const icon = (page) => page.querySelector("link[rel=icon]");
     if (icon(fresh).getAttribute("href") !== icon(document).getAttribute("href")) {
@@ -136,11 +138,6 @@ async function refresh() {
   } catch {
     // The server restarts, perhaps: the next time tells.
   }
-}
-
-function isInUse(part) {
-  const selection = getSelection();
-  return part.querySelector(".allow[open], :is(input, select, svg):focus") || (!selection.isCollapsed && part.contains(selection.anchorNode));
 }
 
 // Changes that come together are shown together.

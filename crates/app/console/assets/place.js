@@ -27,7 +27,7 @@ function placeOf(control) {
   });
 }
 
-// Returns the distance by which the place has moved on the screen, or null if it is gone.
+// Returns the distance by which the place has moved on the screen, or 0 if it is gone.
 function refocus(place) {
   for (const { selector, key, top } of place) {
     const distance = (element) => element.getBoundingClientRect().top - top;
@@ -37,7 +37,7 @@ function refocus(place) {
     nearest?.focus({ preventScroll: true });
     if (document.activeElement === nearest) return distance(nearest);
   }
-  return null;
+  return 0;
 }
 
 function unfolded() {
@@ -52,7 +52,11 @@ function returnTo({ place, open, scrolled }) {
   result.classList.add("floating");
   unfold(document, open);
   scrollTo(0, scrolled);
-  scrollBy(0, refocus(place) ?? 0);
+  const top = scrollY + refocus(place);
+  // The end of the page gets room for the result, and for rows that the change has removed.
+  document.body.style.minHeight = `${Math.max(document.body.offsetHeight + result.offsetHeight + 64, top + innerHeight)}px`;
+  scrollTo(0, top);
+  if (document.activeElement === document.body) result.lastElementChild.focus();
   const focused = document.activeElement;
   focused.setAttribute("aria-describedby", "result");
   result.classList.toggle("above", place[0]?.top + 60 > result.getBoundingClientRect().top && !result.contains(focused));
@@ -65,8 +69,8 @@ function returnTo({ place, open, scrolled }) {
 try {
   const before = JSON.parse(sessionStorage.getItem("place"));
   sessionStorage.removeItem("place");
-  // Other pages show their result at the top, such as a new token.
-  if (before?.pageName === pageName && result) returnTo(before);
+  // A new token is at the top of its page, and is shown only once.
+  if (before?.pageName === pageName && result && !document.querySelector(".secret")) returnTo(before);
   document.addEventListener("submit", ({ target, submitter }) => {
     const here = { pageName, place: placeOf(submitter ?? target), open: unfolded(), scrolled: scrollY };
     if (target.method === "post") sessionStorage.setItem("place", JSON.stringify(here));

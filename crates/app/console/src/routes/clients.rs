@@ -196,7 +196,7 @@ impl ClientsPage<'_> {
 }
 
 impl DeviceOrder {
-    /// Sorts devices that are in the order of their names. That order starts with the `new` ones.
+    /// Sorts devices that are in the order of their names. Sorting by name puts the `new` ones first.
     fn sort(self, devices: &mut [Device], new: &BTreeSet<String>) {
         match self {
             Self::Name => devices.sort_by_key(|device| !new.contains(&device.key)),

@@ -1,6 +1,7 @@
 //! Describes entries of the query log in words, for the terminal and the page.
 
 use portolan_cli::show::columns::table;
+use portolan_inspection::text::grouped;
 use portolan_server::UnlistedCause;
 
 use super::items::{LoggedQueryList, TopQueryList};
@@ -149,7 +150,11 @@ pub(super) fn result(item: &LoggedQuery) -> impl Iterator<Item = String> {
 
 /// Returns a number with the singular or the plural of its unit.
 pub(crate) fn counted(number: u64, singular: &str, plural: &str) -> String {
-    format!("{number} {}", if number == 1 { singular } else { plural })
+    format!(
+        "{} {}",
+        grouped(number),
+        if number == 1 { singular } else { plural }
+    )
 }
 
 /// Removes the final dot of a name other than the root.

@@ -58,7 +58,7 @@ const PROTECTIONS: [[&str; 3]; 2] = [
     [
         "hagezi-adult",
         "Block adult sites",
-        "Sites with adult content",
+        "Sites that are known for pornography",
     ],
     [
         "hagezi-bypass",
@@ -94,13 +94,15 @@ impl BlockingConsole {
         });
         let mut lists = Vec::from_iter(lists);
         let protections = PROTECTIONS.map(|[source, label, hint]| {
-            let is_it = |list: &BlockListItem| {
+            let is_catalog_list = |list: &BlockListItem| {
                 list.kind == "blocklist"
                     && CATALOG
                         .iter()
                         .any(|entry| entry.name == source && entry.url == list.source)
             };
-            let added = lists.extract_if(.., |(list, _)| is_it(list)).next();
+            let added = lists
+                .extract_if(.., |(list, _)| is_catalog_list(list))
+                .next();
             ProtectionSwitch {
                 label,
                 hint,
