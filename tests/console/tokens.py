@@ -16,7 +16,7 @@ def add_and_remove(browser, base, token):
 
     def submit(button):
         press(page, button)
-        seen["messages"] += page.locator("main > div.notice:visible").all_inner_texts()
+        seen["messages"] += page.locator("#result > p").all_inner_texts()
 
     def add():
         page.get_by_label("Program").fill("Home Assistant")
@@ -29,6 +29,7 @@ def add_and_remove(browser, base, token):
     log_in(page, token)
     add()
     secret = page.locator("#secret").inner_text()
+    page.locator("#secret").tap()
     seen["faults"] = inspect(page, "new token")
     page.set_viewport_size(PHONE)
     print(json.dumps({"secret": secret}), flush=True)
