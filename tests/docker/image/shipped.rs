@@ -49,7 +49,8 @@ fn each_compose_file_of_one_host_answers_for_its_containers() -> anyhow::Result<
         ensure!(health == "OK", "{file}: {health}");
         // The file of the first release has no volume for the state directory.
         if !file.starts_with("compose/") {
-            ensure_writable_state(machine).context(file)?;
+            let stored = writable_state(machine).context(file)?;
+            ensure!(stored.trim().is_empty(), "{file}: {stored}");
         }
         down(machine, directory.path(), file, &variables)?;
     }
@@ -90,15 +91,13 @@ fn the_compose_file_of_a_cluster_joins_hosts_by_their_own_addresses() -> anyhow:
     Ok(())
 }
 
-/// Fails unless user 1000 can write to the state directory of the container `portolan`, and the
-/// server has written nothing there but the names of containers.
-pub(super) fn ensure_writable_state(machine: &SimulatedHost) -> anyhow::Result<()> {
+/// Fails unless user 1000 can write to the state directory of the container `portolan`. Returns
+/// the files there, apart from those with the names of containers.
+pub(super) fn writable_state(machine: &SimulatedHost) -> anyhow::Result<String> {
     let script = "cd \"${STATE_DIRECTORY:?}\" && busybox touch test && busybox rm test \
                   && busybox find . -type f ! -path './recovery/containers*'";
     let command = ["exec", "--user=1000:1000", "portolan", "sh", "-c", script];
-    let files = machine.engine().docker(&command)?;
-    ensure!(files.trim().is_empty(), "{files}");
-    Ok(())
+    machine.engine().docker(&command)
 }
 
 #[test]

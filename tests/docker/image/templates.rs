@@ -11,7 +11,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::super::machine::SimulatedLan;
-use super::shipped::ensure_writable_state;
+use super::shipped::writable_state;
 use crate::deploy::python;
 use crate::deploy::python::items;
 use crate::support::portolan;
@@ -123,7 +123,9 @@ fn ensure_serving(site: &SimulatedLan, app: &Value, data: &Path) -> anyhow::Resu
         .engine()
         .docker(&["exec", "portolan", "sh", "-c", script])?;
     ensure!(process.contains("Uid:\t1000"), "{process}");
-    ensure_writable_state(&site.machines[0])
+    let stored = writable_state(&site.machines[0])?;
+    ensure!(stored.contains("settings.redb"), "{stored}");
+    Ok(())
 }
 
 /// Waits until a client on another host gets this address at port 53.
