@@ -50,7 +50,7 @@ pub struct ContainerItem {
     pub label: Option<String>,
 }
 
-/// What the record table and an engine know about a container.
+/// The records of a container, and the summary from its engine.
 #[derive(Default)]
 pub(super) struct ContainerFacts {
     names: BTreeMap<String, ServedName>,
