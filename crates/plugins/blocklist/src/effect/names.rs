@@ -148,6 +148,7 @@ pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool
     {
         choice.add_pattern(&rule.names, &catalog);
     }
+    choice.add_below_exact_rules(after);
     (choice.names, choice.is_partial)
 }
 
@@ -197,6 +198,18 @@ impl NameChoice<'_> {
             }
             NamePattern::Regex(_) => self.is_partial = true,
         }
+    }
+
+    /// Adds a name below each chosen name that has an exact rule. That rule hides what other settings
+    /// do, so the name cannot stand for its subdomains.
+    fn add_below_exact_rules(&mut self, index: &HouseholdIndex) {
+        let chosen = HashSet::from_iter(&self.names);
+        let rules = index.household.rules().iter();
+        let below = Vec::from_iter(rules.filter_map(|rule| match &rule.names {
+            NamePattern::Exact(name) if chosen.contains(name) => name.wildcard_child(),
+            _ => None,
+        }));
+        self.add(below, MAX_NAMES);
     }
 
     /// Adds the first `count` names that are in the scope.

@@ -19,6 +19,9 @@ use crate::filter::tests::filter;
 /// Noon on Thursday, 2026-12-31.
 const START: Duration = Duration::from_hours(499_644);
 
+/// A rare house, in which an exact rule hides that an allow list lifts a block list.
+const EXACT_RULE_SEED: u64 = 76;
+
 const COREFILES: [&[&[&str]]; 3] = [
     &[&[]],
     &[
@@ -36,7 +39,7 @@ fn a_reply_warns_exactly_if_a_device_misses_the_result_or_loses_a_restriction() 
         10
     };
     let mut replies = [0, 0];
-    for seed in 0..houses {
+    for seed in (0..houses).chain([EXACT_RULE_SEED]) {
         let (mut random, now) = (
             StdRng::seed_from_u64(seed),
             Moment {
