@@ -40,7 +40,7 @@ pub(crate) struct SharedList {
     pub(crate) is_allowlist: AtomicBool,
     /// Whether the first attempt to get a copy is still under way.
     is_loading: AtomicBool,
-    /// Cancelled when `is_loading` becomes false. Reading it takes a lock.
+    /// Cancelled once `progress` has the result of the first attempt. Reading it takes a lock.
     pub(crate) first_attempt_done: CancellationToken,
     /// Cancelled once the file or the stored copy has been read, or has turned out to be missing.
     pub(crate) local_read_done: CancellationToken,
@@ -119,7 +119,7 @@ impl SharedList {
         self.rules.store(Arc::new(rules));
         self.has_addresses.store(has_addresses, Ordering::Relaxed);
         self.has_badfilters.store(has_badfilters, Ordering::Relaxed);
-        self.finish_loading();
+        self.is_loading.store(false, Ordering::Relaxed);
     }
 
     #[inline]
@@ -137,6 +137,7 @@ impl SharedList {
         self.is_loading.load(Ordering::Relaxed)
     }
 
+    /// Wakes those who wait for the first attempt. They read its result, so record that first.
     pub(crate) fn finish_loading(&self) {
         self.is_loading.store(false, Ordering::Relaxed);
         self.first_attempt_done.cancel();
@@ -162,5 +163,18 @@ impl SharedList {
             blocked_queries: self.metrics.blocked.get(),
             ..ListStatus::default()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_rules_do_not_end_the_first_attempt_before_its_result_is_recorded() {
+        let location = ListLocation::File("ads.txt".into());
+        let running = RunningList::with_rules(&location, RuleSet::default());
+        assert!(!running.list.is_loading());
+        assert!(!running.list.first_attempt_done.is_cancelled());
     }
 }

@@ -139,6 +139,7 @@ impl ListUpdater {
         self.problems.replace(LIST_MISSING, None);
         self.problems.replace(LIST_STALE, None);
         self.backoff.reset();
+        self.list.finish_loading();
     }
 
     /// Reports a failed attempt, and returns the delay before the next.
@@ -148,10 +149,10 @@ impl ListUpdater {
             progress.error = Some(error.to_string());
             progress.last_success
         };
-        self.list.finish_loading();
         self.list.metrics.failures.inc();
         let problem = problems::update_failed(&self.list, error, last_success);
         self.problems.raise(problem);
+        self.list.finish_loading();
         let delay = self.backoff.next(rand::random());
         match error {
             ListLoadError::RetryLater(_, asked) => delay.max(*asked),
