@@ -36,10 +36,11 @@ lint-scripts:
     actionlint
     grep --recursive --files-with-matches --extended-regexp '^#(!.*| shellcheck shell=)bash' scripts .ci .github | xargs shellcheck --external-sources
 
-# Check the licences, sources and versions of dependencies against deny.toml.
+# Check the licences, sources and versions of dependencies against deny.toml, and that fuzz/Cargo.lock is current.
 [group('checks')]
 lint-dependencies:
     cargo deny --locked --all-features --workspace check licenses bans sources
+    cd fuzz && cargo update --workspace --locked --quiet
 
 # Run Clippy on all code, with warnings as errors.
 [group('checks')]
@@ -186,7 +187,7 @@ fuzz target seconds="600":
     set -euo pipefail
     # With an explicit target, the flags do not apply to build scripts.
     host="$(rustc --print host-tuple)"
-    RUSTFLAGS="{{ fuzz-flags }}" cargo build --release --target "$host" --target-dir target --bin {{ target }}
+    RUSTFLAGS="{{ fuzz-flags }}" cargo build --release --locked --target "$host" --target-dir target --bin {{ target }}
     mkdir -p corpus/{{ target }} artifacts/{{ target }}
     # Some targets write a file for each input, which is much faster in memory.
     scratch="$(mktemp --directory --tmpdir=/dev/shm)"
