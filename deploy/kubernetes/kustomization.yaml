@@ -14,7 +14,7 @@ resources:
 images:
   - name: portolan.invalid/portolan
     # newName: registry.example.org/portolan
-    # newTag: latest
+    # newTag: VERSION
 configMapGenerator:
   - name: portolan-corefile
     files: [Corefile]

@@ -71,7 +71,7 @@ fn each_kustomization_does_its_job() -> anyhow::Result<()> {
         cluster.set_ingress(A1)?;
         cluster.edit("hosts", "# 192.0.2.20   nas.", &format!("{A1} app."))?;
         for file in ["kustomization.yaml", "base/kustomization.yaml"] {
-            cluster.edit(file, "# newTag: latest", "newTag: test")?;
+            cluster.edit(file, "# newTag: VERSION", "newTag: test")?;
         }
         for (directory, kind, name) in [
             ("", "daemonset", "portolan"),

@@ -15,7 +15,7 @@ resources:
 images:
   - name: portolan.invalid/portolan
     # newName: registry.example.org/portolan
-    # newTag: latest
+    # newTag: VERSION
 configMapGenerator:
   - name: portolan-gateway
     files: [Corefile]
