@@ -1,6 +1,7 @@
 # Runs Portolan without direct access to the Docker socket, which is equivalent to root
 # access to the host. A proxy holds the socket and passes on the requests that Portolan
-# needs: GET for /_ping, /version, /events, /containers/json and /containers/{id}/json.
+# needs: GET for /_ping, /version, /events, /networks, /containers/json and
+# /containers/{id}/json.
 #
 #   HOSTIP=192.168.16.61 docker compose -f socket-proxy.yml up -d
 #
@@ -16,6 +17,8 @@ services:
     environment:
       # The proxy allows EVENTS, PING and VERSION by default. POST is denied.
       CONTAINERS: 1
+      # This tells Portolan which containers have their own address in the LAN.
+      NETWORKS: 1
       POST: 0
     read_only: true
     tmpfs: [/run, /tmp]
