@@ -26,7 +26,7 @@ jobs:
           - name: lint
             run: scripts/setup lint && just lint
           - name: packaged
-            run: scripts/setup packaged && just dist test-packaged
+            run: scripts/setup packaged && just dist && just test-packaged
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
