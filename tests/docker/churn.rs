@@ -184,7 +184,7 @@ fn check_answer(name: &str, answer: &LoadResponse) -> Result<(), String> {
 }
 
 /// Checks that the answers for `swing.example.org` never go back to an older generation or skip
-/// one. Returns the age of the stalest answer.
+/// one that still lingers. Returns the age of the stalest answer.
 fn check_order(
     report: &LoadReport,
     generations: &GenerationStartTimes,
@@ -199,11 +199,17 @@ fn check_order(
         let seen: Vec<usize> = answer.addresses.iter().filter_map(generation).collect();
         let (first, last) = (seen.iter().min(), seen.iter().max());
         let (first, last) = (*first.context("no address")?, *last.context("no address")?);
+        let arrived_at = sample.sent_at + answer.latency;
+        // Each container ends with its own inspection, so those that are overdue end in any order.
+        let is_overdue = |number: usize| {
+            let replaced_at = generations.get(number + 1);
+            replaced_at.is_some_and(|at| *at + LINGER <= arrived_at)
+        };
         ensure!(
-            last - first < seen.len(),
+            (first..last).all(|number| seen.contains(&number) || is_overdue(number)),
             "a generation is missing: {seen:?}"
         );
-        answers.push((sample.sent_at, sample.sent_at + answer.latency, first, last));
+        answers.push((sample.sent_at, arrived_at, first, last));
     }
     let mut arrived = answers.clone();
     arrived.sort_unstable_by_key(|(_, at, _, _)| *at);
