@@ -35,14 +35,15 @@ fn go_back(
     home.server.start_again()
 }
 
-/// Runs a command of the release against its server. The error has the command's output.
-fn run(release: &Release, server: &TestServer, line: &str) -> anyhow::Result<()> {
+/// Runs a command of the release against its server, and returns whether it has succeeded.
+fn succeeds(release: &Release, server: &TestServer, line: &str) -> anyhow::Result<bool> {
     let line = format!("{line} --at portolan/{}", server.ports.dns);
     let mut command = ProcessBuilder::new(&release.binary)
         .args(line.split(' '))
         .start()?;
-    ensure!(command.wait()?.success(), "{line}: {:?}", command.lines());
-    Ok(())
+    let status = command.wait()?;
+    eprintln!("{line}: {:?}", command.lines());
+    Ok(status.success())
 }
 
 #[test]
@@ -57,8 +58,12 @@ fn going_back_works_or_is_refused_and_loses_nothing() -> anyhow::Result<()> {
         ensure_sample(&home.server)?;
         go_back(home, release, |old| {
             ensure!(is_blocked(old, ADS)?);
-            run(release, old, "block deny old.example.net")?;
-            run(release, old, "record set old.example.org A 192.0.2.1")?;
+            ensure!(succeeds(release, old, "block deny old.example.net")?);
+            ensure!(succeeds(
+                release,
+                old,
+                "record set old.example.org A 192.0.2.1"
+            )?);
             Ok(())
         })?;
         ensure!(eventually(|| output(&home.server, "queries", "")
@@ -75,8 +80,8 @@ fn going_back_works_or_is_refused_and_loses_nothing() -> anyhow::Result<()> {
             if release.has_settings {
                 ensure!(is_blocked(old, "n7.example.net")?);
                 // The release then writes the file in version 2, which must open whole.
-                run(release, old, "block forget n7.example.net")?;
-                run(release, old, "block deny n7.example.net")?;
+                ensure!(succeeds(release, old, "block forget n7.example.net")?);
+                ensure!(succeeds(release, old, "block deny n7.example.net")?);
                 return Ok(());
             }
             await_raised(
@@ -86,7 +91,7 @@ fn going_back_works_or_is_refused_and_loses_nothing() -> anyhow::Result<()> {
             )?;
             ensure!(
                 !is_blocked(old, "n7.example.net")?
-                    && run(release, old, "block deny n7.example.net").is_err()
+                    && !succeeds(release, old, "block deny n7.example.net")?
             );
             Ok(())
         })?;
