@@ -36,6 +36,7 @@ fn go_back(
 }
 
 /// Runs a command of the release against its server, and returns whether it has succeeded.
+#[expect(clippy::print_stderr, reason = "the output explains a failure")]
 fn succeeds(release: &Release, server: &TestServer, line: &str) -> anyhow::Result<bool> {
     let line = format!("{line} --at portolan/{}", server.ports.dns);
     let mut command = ProcessBuilder::new(&release.binary)
