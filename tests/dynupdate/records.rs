@@ -102,6 +102,8 @@ fn adding_an_existing_record_changes_only_the_ttl_of_its_rrset() -> anyhow::Resu
     let serial = server.serial()?;
     let add = |ttl| Update::new(ZONE).add("a", ttl, "A", "192.0.2.1");
     add(300).apply(server.udp())?;
+    // A transfer waits for the first version, which comes up to a second after the start.
+    server.tcp().query(ZONE, RecordType::AXFR)?;
     ensure!(server.serial()? == serial, "nothing has changed");
     add(42).apply(server.udp())?;
     let response = server.udp().query(&absolute("a"), RecordType::A)?;

@@ -232,6 +232,7 @@ impl ZoneAssembler {
         }
         let mut replaced = Vec::new();
         if !touched.is_empty() {
+            self.reserve_first_serials(&touched, now);
             for apex in touched {
                 if let Some(zone) = self.zones.get_mut(&apex) {
                     if zone.has_changed {
@@ -470,6 +471,20 @@ impl ZoneAssembler {
             }
         }
         touched
+    }
+
+    /// Reserves the first serial of those `zones` that have loaded and that this host numbers alone.
+    fn reserve_first_serials(&self, zones: &BTreeSet<Name>, now: ClockReading) {
+        if !self.startup.is_over() || self.versions.is_some() {
+            return;
+        }
+        for apex in zones.difference(&self.names.loading()) {
+            if let Some(zone) = self.zones.get(apex)
+                && !self.shared.contains_key(apex)
+            {
+                self.serials.reserve_first(&zone.draft(), now);
+            }
+        }
     }
 
     /// Assigns new serials to the changed zones, and returns their apexes.

@@ -50,6 +50,8 @@ pub(crate) struct ZoneSerialAssigner {
 struct SerialAssignerState {
     /// The serial assigned to each zone, by apex.
     assigned: BTreeMap<Name, ZoneSerial>,
+    /// The serials that queries see for zones whose first version is not published yet.
+    reserved: BTreeMap<Name, SoaSerialAllocator>,
     /// The highest serial reported by a secondary for each zone, which the next version must
     /// exceed.
     secondary_serials: BTreeMap<Name, u32>,
@@ -133,12 +135,14 @@ impl ZoneSerialAssigner {
             .into_iter()
             .chain(earlier)
             .reduce(newest);
+        let reserved = state.reserved.remove(apex).filter(|_| versions.is_none());
         let entry = state.assigned.entry(apex.clone()).or_insert_with(|| {
             // To secondaries and members, a file's serial identifies the file's content alone. If
             // there are none, the first version uses it regardless of what is merged in.
             let is_shared = !self.secondaries.is_empty() || versions.is_some();
             ZoneSerial::new(match minimum {
-                Some(minimum) => SoaSerialAllocator::new(minimum.wrapping_sub(1), !content),
+                Some(minimum) => reserved
+                    .unwrap_or_else(|| SoaSerialAllocator::new(minimum.wrapping_sub(1), !content)),
                 None if is_shared && !is_stored => {
                     SoaSerialAllocator::new(origin_serial, zone.base.digest())
                 }
@@ -275,12 +279,33 @@ impl ZoneSerialAssigner {
         announce(versions, apex, serial, content);
     }
 
+    /// Chooses the serial of a transferred zone's first version before that can be published, so that
+    /// queries do not see the serial change while the content stays the same.
+    pub(super) fn reserve_first(&self, zone: &ZoneDraft<'_>, now: ClockReading) {
+        let (mut state, apex) = (self.state.lock(), zone.base.apex());
+        if !state.assigned.contains_key(apex)
+            && let Some(clock) = self.transferred_clock_serial(zone, now)
+        {
+            let is_first_second = state.started.seconds == now.seconds;
+            let mut first = SoaSerialAllocator::new(clock, zone.content());
+            for used in [is_first_second.then_some(clock), self.served.get(apex)]
+                .into_iter()
+                .flatten()
+            {
+                first.surpass(used);
+            }
+            state.reserved.entry(apex.clone()).or_insert(first);
+        }
+    }
+
     /// Returns the serial that queries see until the next version of a zone is published.
     pub(super) fn provisional(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> u32 {
         let (apex, origin_serial) = (zone.base.apex(), zone.origin_serial());
-        match self.state.lock().assigned.get(apex) {
+        let state = self.state.lock();
+        let assigned = state.assigned.get(apex).map(|entry| &entry.serials);
+        match assigned.or_else(|| state.reserved.get(apex)) {
             _ if zone.has_signed_serial() => origin_serial,
-            Some(entry) => entry.serials.serial(),
+            Some(serials) => serials.serial(),
             None => self
                 .transferred_clock_serial(zone, now)
                 .map_or(origin_serial, |clock| {
@@ -293,14 +318,21 @@ impl ZoneSerialAssigner {
     /// serial of the current second may already be in use. That includes the second in which this
     /// process started, since the previous process may have used it.
     pub(super) fn must_wait(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> bool {
-        let state = self.state.lock();
-        let entry = state.assigned.get(zone.base.apex());
-        let is_used = match entry {
+        let Some(clock) = self.transferred_clock_serial(zone, now) else {
+            return false;
+        };
+        let (state, apex) = (self.state.lock(), zone.base.apex());
+        let is_taken = |first: &SoaSerialAllocator| {
+            first.serial() == clock && first.content() != zone.content()
+        };
+        match state.assigned.get(apex) {
             Some(entry) if entry.serials.content() == zone.content() => false,
             Some(entry) => entry.changed_at == now.seconds,
-            None => state.started.seconds == now.seconds,
-        };
-        is_used && self.transferred_clock_serial(zone, now).is_some()
+            None => {
+                state.started.seconds == now.seconds
+                    || state.reserved.get(apex).is_some_and(is_taken)
+            }
+        }
     }
 
     /// Makes the next version of a zone advance its serial to the time-based value, if the zone has
@@ -450,6 +482,7 @@ impl ZoneSerialRegistry {
         let state = blocks.entry(block_id).or_insert_with(|| {
             Arc::new(Mutex::new(SerialAssignerState {
                 assigned: BTreeMap::new(),
+                reserved: BTreeMap::new(),
                 secondary_serials: BTreeMap::new(),
                 answered: BTreeSet::new(),
                 started: now,
