@@ -5,5 +5,5 @@
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|input: &[u8]| {
-    portolan_blocklist::fuzz_list(input);
+    portolan_filtering::fuzz::check(input);
 });

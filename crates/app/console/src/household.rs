@@ -7,18 +7,10 @@ use portolan_household::change::Draft;
 use portolan_household::{ChangeError, Household, Moment};
 use portolan_inspection::text::count;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
-use portolan_runtime::clock::{now, time_of_day};
+use portolan_runtime::clock::now;
 use portolan_state::{SettingsError, SharedSettings};
 
 const CHANGE_LOST: ProblemKind = ProblemKind::warning("change_lost");
-
-/// Reads both clocks.
-pub fn this_moment() -> Moment {
-    Moment {
-        instant: now(),
-        time: time_of_day(),
-    }
-}
 
 /// Checks and stores a change in the name of `author`, and returns its report. One that fails has no
 /// effect.
@@ -32,7 +24,7 @@ where
     E: From<ChangeError> + From<SettingsError> + Send + 'static,
 {
     let update = settings.update(author, |settings, edits| {
-        let now = this_moment();
+        let now = Moment::now();
         let changed = Household::of(settings, now.instant).change(now, request)?;
         changed
             .edits

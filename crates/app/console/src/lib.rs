@@ -34,7 +34,7 @@ pub use self::console::plugin::{
 };
 pub use self::console::{Console, ConsoleHandles};
 pub use self::flush::{ActiveCaches, CacheFlushReport, flush_path};
-pub use self::household::{change_household, this_moment};
+pub use self::household::change_household;
 pub use self::openapi::Operation;
 pub use self::page::view::{OverviewLead, OverviewSection, PageLink};
 pub use self::routes::dismiss::DismissalReport;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use jiff::tz::TimeZone;
 use portolan_clients::ClientIdentity;
-use portolan_runtime::clock::TimeOfDay;
+use portolan_runtime::clock::{self, TimeOfDay};
 
 use crate::exception::{ExtraTime, OfflineException};
 use crate::group::{Group, GroupOverride};
@@ -43,6 +43,14 @@ struct OfflinePeriod {
 const WEEK: Duration = Duration::from_hours(7 * 24 + 1);
 
 impl Moment {
+    /// Reads both clocks.
+    pub fn now() -> Self {
+        Self {
+            instant: clock::now(),
+            time: clock::time_of_day(),
+        }
+    }
+
     /// Returns a later moment.
     #[must_use]
     pub fn after(self, delay: Duration) -> Self {

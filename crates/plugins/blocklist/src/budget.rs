@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-
-use crate::load::{ListLoadError, MAX_PATTERNS};
-use crate::rule_set::RuleSetSize;
+use portolan_filtering::load::{ListLoadError, MAX_PATTERNS};
+use portolan_filtering::rule_set::RuleSetSize;
 
 /// The memory and the number of patterns that no list uses yet. Clones share the same state.
 #[derive(Clone, Debug)]

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_clients::ClientPattern;
@@ -16,6 +17,8 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
+use portolan_filtering::filter::{BlockFilter, FilterDirective, FilterSettings};
+use portolan_filtering::list::SharedList;
 use portolan_household::rule::rule_name;
 use portolan_household::{ListLocation, ListUrl};
 use portolan_proto::Name;
@@ -47,24 +50,8 @@ pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("blocklist [SOURCE
 /// The settings of one `blocklist` directive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlocklistSettings {
-    /// The lists whose rules block.
-    pub blocklists: Vec<Located<ListLocation>>,
-    /// The lists whose rules all allow.
-    pub allowlists: Vec<Located<ListLocation>>,
-    /// The domains that are never blocked.
-    pub allow: Vec<Located<Name>>,
-    /// The domains that are always blocked.
-    pub deny: Vec<Located<Name>>,
-    /// The clients to which the directive applies; empty for all.
-    pub clients: Vec<ClientPattern>,
-    /// The clients to which the directive does not apply.
-    pub except_clients: Vec<ClientPattern>,
-    /// Whether bare names and hosts lines include their subdomains.
-    pub match_subdomains: bool,
-    /// The response to a blocked query.
-    pub response: BlockResponseKind,
-    /// The domains that may have private addresses, or `None` if all may.
-    pub rebind_protection: Option<Vec<Name>>,
+    /// The settings that decide about queries.
+    pub filter: FilterSettings,
     /// The catalog of services, or `None` for AdGuard's.
     pub services: Option<ListLocation>,
     /// The interval between downloads.
@@ -110,12 +97,12 @@ impl Directive for BlocklistSettings {
             1 => Some(format!("1 {what}")),
             _ => Some(format!("{count} {what}s")),
         };
-        let rebinding = self.rebind_protection.as_ref();
+        let rebinding = self.filter.rebind_protection.as_ref();
         let parts = [
-            count(self.blocklists.len(), "block list"),
-            count(self.allowlists.len(), "allow list"),
-            count(self.deny.len(), "denied name"),
-            count(self.allow.len(), "allowed name"),
+            count(self.filter.blocklists.len(), "block list"),
+            count(self.filter.allowlists.len(), "allow list"),
+            count(self.filter.deny.len(), "denied name"),
+            count(self.filter.allow.len(), "allowed name"),
             rebinding.map(|_| "rebinding protection".to_owned()),
         ];
         let mut note = match Vec::from_iter(parts.into_iter().flatten()).join(", ") {
@@ -125,8 +112,8 @@ impl Directive for BlocklistSettings {
             parts => format!("filters forwarded names with {parts}"),
         };
         for (words, clients) in [
-            ("only for", &self.clients),
-            ("not for", &self.except_clients),
+            ("only for", &self.filter.clients),
+            ("not for", &self.filter.except_clients),
         ] {
             if !clients.is_empty() {
                 let clients = Vec::from_iter(clients.iter().map(ToString::to_string));
@@ -142,10 +129,10 @@ impl Directive for BlocklistSettings {
             ListLocation::File(_) => list.name(),
             url @ ListLocation::Url(_) => url.to_string(),
         };
-        let blocklists = self.blocklists.iter().map(list);
-        let allowlists = self.allowlists.iter();
+        let blocklists = self.filter.blocklists.iter().map(list);
+        let allowlists = self.filter.allowlists.iter();
         let allowlists = allowlists.map(|it| format!("'allowlist {}'", list(it)));
-        let lines = [("allow", &self.allow), ("deny", &self.deny)].into_iter();
+        let lines = [("allow", &self.filter.allow), ("deny", &self.filter.deny)].into_iter();
         let lines = lines.flat_map(|(property, names)| {
             let line = move |name: &Located<Name>| format!("'{property} {}'", name.value);
             names.iter().map(line)
@@ -175,28 +162,31 @@ impl Directive for BlocklistSettings {
 impl BlocklistSettings {
     /// Iterates over the block lists and then the allow lists.
     pub fn lists(&self) -> impl Iterator<Item = &Located<ListLocation>> {
-        self.blocklists.iter().chain(&self.allowlists)
+        self.filter.blocklists.iter().chain(&self.filter.allowlists)
     }
 }
 
 impl Default for BlocklistSettings {
     fn default() -> Self {
         Self {
-            blocklists: Vec::new(),
-            allowlists: Vec::new(),
-            allow: Vec::new(),
-            deny: Vec::new(),
-            clients: Vec::new(),
-            except_clients: Vec::new(),
-            match_subdomains: false,
-            response: BlockResponseKind::NxDomain,
-            rebind_protection: None,
+            filter: FilterSettings::default(),
             refresh: Duration::from_hours(24),
             services: None,
             store: None,
             bootstrap_dns: None,
         }
     }
+}
+
+/// Creates the filter for the directives of a server block. `list` returns the list at a location.
+pub(crate) fn block_filter(
+    directives: &[Located<BlocklistSettings>],
+    mut list: impl FnMut(&Located<ListLocation>, &BlocklistSettings) -> Arc<SharedList>,
+) -> BlockFilter {
+    BlockFilter::new(Vec::from_iter(directives.iter().map(|directive| {
+        let list = |location: &_| list(location, directive);
+        FilterDirective::new(&directive.filter, &directive.position, list)
+    })))
 }
 
 fn read_directive(
@@ -206,7 +196,7 @@ fn read_directive(
     let mut settings = BlocklistSettings::default();
     let words = ArgumentCursor::arguments(scope.plugin, directive);
     let lists = read_lists(&words, &directive.arguments, scope);
-    settings.blocklists = scope.sink.ok_or_record(lists).unwrap_or_default();
+    settings.filter.blocklists = scope.sink.ok_or_record(lists).unwrap_or_default();
     scope.properties(directive, |words, scope| {
         read_property(words, scope, &mut settings)
     });
@@ -226,23 +216,24 @@ fn read_property(
         "allowlist" => {
             let tokens = words.expect_rest()?;
             settings
+                .filter
                 .allowlists
                 .extend(read_lists(words, tokens, scope)?);
         }
         "allow" | "deny" => {
             let names = match words.current().text.as_str() {
-                "allow" => &mut settings.allow,
-                _ => &mut settings.deny,
+                "allow" => &mut settings.filter.allow,
+                _ => &mut settings.filter.deny,
             };
             for token in words.expect_rest()? {
                 names.push(Located::new(read_name(words, token)?, &token.position));
             }
         }
-        "clients" => settings.clients.extend(read_clients(words)?),
-        "except_clients" => settings.except_clients.extend(read_clients(words)?),
-        "match_subdomains" => settings.match_subdomains = true,
+        "clients" => settings.filter.clients.extend(read_clients(words)?),
+        "except_clients" => settings.filter.except_clients.extend(read_clients(words)?),
+        "match_subdomains" => settings.filter.match_subdomains = true,
         "block_response" => {
-            settings.response = match words.expect()?.text.as_str() {
+            settings.filter.response = match words.expect()?.text.as_str() {
                 "nxdomain" => BlockResponseKind::NxDomain,
                 "null" => BlockResponseKind::Null,
                 "refused" => BlockResponseKind::Refused,
@@ -252,7 +243,7 @@ fn read_property(
             };
         }
         "rebind_protection" => {
-            let exempt = settings.rebind_protection.get_or_insert_default();
+            let exempt = settings.filter.rebind_protection.get_or_insert_default();
             for token in words.rest() {
                 exempt.push(read_name(words, token)?);
             }
@@ -346,3 +337,6 @@ fn read_server(words: &mut ArgumentCursor<'_>) -> Result<SocketAddr, ConfigError
         .or_else(|_| text.parse().map(|address| SocketAddr::new(address, 53)))
         .map_err(|_| words.error(format!("'{text}': write an address such as 192.0.2.53:53")))
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -14,6 +14,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_clients::{ClientIdentity, ClientName};
+use portolan_filtering::filter::{BlockFilter, ClientFilter};
+use portolan_filtering::index::HouseholdIndex;
+use portolan_filtering::subject::CheckedName;
 use portolan_household::{Audience, Moment};
 use portolan_proto::{Name, Rtype};
 
@@ -21,9 +24,6 @@ pub(crate) use self::decision::{DecidingSetting, Decision, Outcome};
 pub(crate) use self::intent::{Intent, Judgment};
 pub(crate) use self::names::ordinary_name;
 use self::timeline::Timeline;
-use crate::filter::{BlockFilter, ClientFilter};
-use crate::index::HouseholdIndex;
-use crate::subject::CheckedName;
 
 /// The settings before and after a change, and the devices for which they are tried.
 pub(crate) struct Trial<'a> {

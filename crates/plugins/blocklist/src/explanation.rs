@@ -1,13 +1,18 @@
 //! The facts about why a query is blocked or not.
 
+mod find;
+
 use std::net::IpAddr;
 use std::time::Duration;
 
 use portolan_clients::ClientName;
 use portolan_corefile::position::SourcePosition;
+use portolan_filtering::load::ListLine;
 use portolan_household::Audience;
 use portolan_household::rule::Rule;
 use portolan_proto::{Name, Rtype};
+
+pub(crate) use self::find::explain;
 
 /// A traced query that reached `forward` or `cache`, or was blocked.
 #[derive(Clone, Debug)]
@@ -100,13 +105,4 @@ pub(crate) enum MatchedRule {
     /// The upstream blocks the name with `0.0.0.0` or `::`, which `rebind_protection` turns into
     /// an ordinary block. Allow rules and pauses do not lift this.
     FilteringUpstream,
-}
-
-/// A line of a list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ListLine {
-    /// The line number, starting at 1.
-    pub(crate) number: usize,
-    /// The text, shortened to 200 characters. It comes from the list's publisher.
-    pub(crate) text: String,
 }

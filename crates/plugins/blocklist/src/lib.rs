@@ -1,13 +1,7 @@
 //! Block lists, allow lists and rebinding protection.
 //!
-//! ```text
-//! file or URL --> update --> load --> rule_set --+
-//!                                                +--> filter --> policy --> the server
-//! shared settings --> household --> index -------+
-//! ```
-//!
 //! Each list has one task, which reads it as a stream and publishes an immutable set of rules.
-//! Queries search those sets without a lock.
+//! [`portolan_filtering`] parses the lists and decides about queries.
 //!
 //! | Module | Contents |
 //! |---|---|
@@ -15,14 +9,10 @@
 //! | `plugin`, `service` | The life cycle, and the switch on reload |
 //! | `console`, `command` | The API, the page, explanations and the commands |
 //! | `status`, `explanation` | What the service reports |
-//! | `policy`, `filter` | The decision about a query or an answer |
-//! | `preview` | That decision without a running server |
-//! | `index` | The household's settings in the form that queries search |
-//! | `safe_search` | The built-in aliases |
-//! | `list`, `update`, `store` | The state of a list, its task, and its stored copy |
-//! | `budget`, `read_queue`, `upstreams` | The limits and services that the tasks share |
-//! | `lines`, `rule`, `load`, `service_catalog` | The formats of lists, and of the catalog of services |
-//! | `rule_set`, `subject` | The compact form of a list, and the name that is searched in it |
+//! | `effect`, `preview` | The decisions after a change, and without a running server |
+//! | `index_store` | The task that keeps the index of the household's settings current |
+//! | `list_pool`, `update`, `store` | The running lists, the task of each, and its stored copy |
+//! | `budget`, `read_queue` | The limits that the tasks share |
 
 #![forbid(unsafe_code)]
 
@@ -32,41 +22,24 @@ mod console;
 pub mod directive;
 mod effect;
 mod explanation;
-mod filter;
-#[cfg(any(test, fuzzing))]
-mod fuzz;
-mod index;
-mod lines;
-mod list;
-mod load;
-mod metrics;
+mod index_store;
+mod list_pool;
 mod plugin;
-mod policy;
 mod preview;
 mod problems;
 mod read_queue;
-mod rule;
-mod rule_set;
-mod safe_search;
 mod service;
-mod service_catalog;
 mod status;
 mod store;
-mod subject;
+#[cfg(test)]
+mod testing;
 mod update;
-mod upstreams;
 mod validate;
 
 use portolan_cli::{CommandDefinition, PluginDefinition};
 
-#[cfg(any(test, fuzzing))]
-pub use self::fuzz::check as fuzz_list;
-pub use self::lines::MAX_LINE_BYTES;
 pub use self::preview::RulePreview;
-pub use self::rule::{GlobPattern, NameScope, RuleTarget, SkipReason};
-pub use self::safe_search::safe_search_alias;
 pub use self::service::{BlocklistDependencies, BlocklistPlan, BlocklistService};
-pub use self::upstreams::BlockUpstreams;
 
 /// The entry for the list of plugins.
 pub const DEFINITION: PluginDefinition = PluginDefinition::of::<plugin::BlocklistPlugin>(&[

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use portolan_config::Located;
 use portolan_console::ConsolePlugin;
 use portolan_daemon::{LoadDeadlines, Plugin, PluginBlock, PluginServices};
+use portolan_filtering::upstreams::BlockUpstreams;
 use portolan_household::SettingKind;
 use portolan_runtime::Tasks;
 use tokio::runtime::Handle;
 
 use crate::directive::BlocklistSettings;
 use crate::update::DEFAULT_STORE;
-use crate::{BlockUpstreams, BlocklistDependencies, BlocklistPlan, BlocklistService};
+use crate::{BlocklistDependencies, BlocklistPlan, BlocklistService};
 
 pub(crate) struct BlocklistPlugin {
     service: BlocklistService,

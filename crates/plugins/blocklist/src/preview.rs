@@ -5,16 +5,15 @@ use std::sync::Arc;
 
 use portolan_clients::{ClientIdentity, ClientName};
 use portolan_config::ServerBlock;
-use portolan_console::this_moment;
+use portolan_filtering::filter::{BlockFilter, RuleOrigin};
+use portolan_filtering::index::HouseholdIndex;
+use portolan_filtering::subject::CheckedName;
 use portolan_household::rule::{NamePattern, Rule, RuleAction};
-use portolan_household::{Audience, Household};
+use portolan_household::{Audience, Household, Moment};
 use portolan_proto::{Name, Rtype};
 use portolan_runtime::clock::now;
 
-use crate::directive::BlocklistSettings;
-use crate::filter::{BlockFilter, RuleOrigin};
-use crate::index::HouseholdIndex;
-use crate::subject::CheckedName;
+use crate::directive::{BlocklistSettings, block_filter};
 
 /// The rules of a server block and of a household. Lists are left out, because every rule wins over them.
 pub struct RulePreview {
@@ -27,10 +26,10 @@ impl RulePreview {
     pub fn new(block: &ServerBlock, household: Arc<Household>) -> Self {
         const NO_LISTS: &str = "a preview has no lists";
         Self {
-            filter: BlockFilter::new(block.plugins.get::<BlocklistSettings>(), |_, _| {
+            filter: block_filter(block.plugins.get::<BlocklistSettings>(), |_, _| {
                 unreachable!("{NO_LISTS}")
             }),
-            index: HouseholdIndex::new(household, this_moment(), None, |_| {
+            index: HouseholdIndex::new(household, Moment::now(), None, |_| {
                 unreachable!("{NO_LISTS}")
             }),
         }

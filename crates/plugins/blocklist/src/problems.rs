@@ -4,15 +4,13 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::SystemTime;
 
+use portolan_filtering::list::SharedList;
+use portolan_filtering::load::{ListFormat, ListLine, ListLoadError, ParsedList};
 use portolan_household::ListLocation;
 use portolan_household::catalog::CATALOG;
 use portolan_inspection::text::join_abridged;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_server::BlockedResponse;
-
-use crate::explanation::ListLine;
-use crate::list::SharedList;
-use crate::load::{ListFormat, ListLoadError, ParsedList};
 
 const MAX_NAMED_SERVICES: usize = 10;
 

@@ -11,6 +11,11 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use portolan_clients::ClientDirectory;
 use portolan_corefile::position::SourcePosition;
+use portolan_filtering::index::{AddedList, HouseholdIndex};
+use portolan_filtering::list::SharedList;
+use portolan_filtering::metrics::BlocklistMetrics;
+use portolan_filtering::policy::BlocklistPolicy;
+use portolan_filtering::rule_set::RuleSet;
 use portolan_household::ListLocation;
 use portolan_runtime::Tasks;
 use portolan_state::{MemberRequests, SharedSettings, StateDirectory};
@@ -19,13 +24,10 @@ use tokio::time::timeout;
 
 pub use self::plan::BlocklistPlan;
 use crate::budget::ListBudget;
-use crate::explanation::{BlockExplainQuery, BlockExplanation};
-use crate::index::{AddedList, HouseholdIndex, IndexStore};
-use crate::list::{ListPool, SharedList};
-use crate::metrics::BlocklistMetrics;
-use crate::policy::BlocklistPolicy;
+use crate::explanation::{BlockExplainQuery, BlockExplanation, explain};
+use crate::index_store::IndexStore;
+use crate::list_pool::ListPool;
 use crate::read_queue::ListReadQueue;
-use crate::rule_set::RuleSet;
 use crate::status::ListStatus;
 use crate::update::ListUpdateContext;
 
@@ -169,7 +171,7 @@ impl BlocklistService {
         let configured = active.lists.iter().map(|planned| ListStatus {
             position: Some(planned.position.clone()),
             is_allowlist: !planned.blocks,
-            ..planned.list().status()
+            ..ListStatus::of(planned.list())
         });
         configured
             .chain(index.lists.iter().map(|added| added_status(added, &index)))
@@ -204,7 +206,7 @@ impl BlocklistService {
     pub(crate) async fn explain(&self, query: &BlockExplainQuery) -> Option<BlockExplanation> {
         let policy = self.policy(query.block)?;
         let reads = &self.0.store.lists.context.reads;
-        Box::pin(policy.explain(query, reads)).await
+        Box::pin(explain(&policy, query, reads)).await
     }
 
     /// Returns each list that is in use once.
@@ -243,7 +245,7 @@ fn added_status(added: &AddedList, index: &HouseholdIndex) -> ListStatus {
         ..added
             .running
             .as_ref()
-            .map(|it| it.list.status())
+            .map(|it| ListStatus::of(&it.list))
             .unwrap_or_default()
     }
 }

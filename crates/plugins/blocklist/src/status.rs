@@ -3,8 +3,9 @@
 use std::time::SystemTime;
 
 use portolan_corefile::position::SourcePosition;
-
-use crate::load::SkippedLine;
+use portolan_filtering::list::SharedList;
+use portolan_filtering::load::SkippedLine;
+use portolan_household::ListLocation;
 
 /// The state of one list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,4 +40,23 @@ pub(crate) struct ListStatus {
     pub(crate) error: Option<String>,
     /// The number of queries that the list has blocked since it was configured.
     pub(crate) blocked_queries: u64,
+}
+
+impl ListStatus {
+    /// Returns the state of a list, without the way in which it is used.
+    pub(crate) fn of(list: &SharedList) -> Self {
+        let progress = list.progress();
+        Self {
+            name: list.name().to_string(),
+            source: list.location.to_string(),
+            is_file: matches!(list.location, ListLocation::File(_)),
+            rules: list.rules.load().len(),
+            skipped_lines: progress.skipped_lines,
+            first_skipped: progress.first_skipped.clone(),
+            last_success: progress.last_success,
+            error: progress.error.clone(),
+            blocked_queries: list.metrics.blocked.get(),
+            ..Self::default()
+        }
+    }
 }

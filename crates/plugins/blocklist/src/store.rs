@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use portolan_filtering::list::ListText;
 use portolan_runtime::clock::time_of_day;
 use portolan_state::{FileReplacement, set_aside_copy};
 use serde::{Deserialize, Serialize};
@@ -29,17 +30,6 @@ struct CopyHeader {
     crc32: Option<String>,
     #[serde(flatten)]
     validators: HttpValidators,
-}
-
-/// The place where the text of a loaded list can be read again.
-#[derive(Clone, Debug)]
-pub(crate) enum ListText {
-    /// A file that the user maintains.
-    File(PathBuf),
-    /// A stored copy.
-    Stored(PathBuf),
-    /// A download that could not be stored.
-    Memory(Arc<[u8]>),
 }
 
 /// A stored copy that is open for reading.
@@ -84,15 +74,13 @@ const MAX_MEMORY_BYTES: usize = 4 << 20;
 /// The amount after which a copy is flushed. Unwritten pages count against a memory limit.
 const FLUSH_BYTES: usize = 8 << 20;
 
-impl ListText {
-    /// Opens the text. Blocks.
-    pub(crate) fn open(&self) -> io::Result<Box<dyn Read>> {
-        Ok(match self {
-            Self::File(path) => Box::new(portolan_text::file::open(path)?),
-            Self::Stored(path) => Box::new(StoredCopy::open(path)?.body),
-            Self::Memory(bytes) => Box::new(Cursor::new(Arc::clone(bytes))),
-        })
-    }
+/// Opens the text of a list. Blocks.
+pub(crate) fn open_text(text: &ListText) -> io::Result<Box<dyn Read>> {
+    Ok(match text {
+        ListText::File(path) => Box::new(portolan_text::file::open(path)?),
+        ListText::Stored(path) => Box::new(StoredCopy::open(path)?.body),
+        ListText::Memory(bytes) => Box::new(Cursor::new(Arc::clone(bytes))),
+    })
 }
 
 impl StoredCopy {
@@ -299,7 +287,7 @@ mod tests {
             StoredCopy::open_intact(&path).unwrap().validators,
             validators()
         );
-        let body = io::read_to_string(text.open().unwrap()).unwrap();
+        let body = io::read_to_string(open_text(&text).unwrap()).unwrap();
         assert_eq!(body, "||example.org^\n");
     }
 

@@ -11,6 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
+use portolan_filtering::list::{ListText, SharedList};
+use portolan_filtering::load::{ListLoadError, ParsedList};
 use portolan_household::ListLocation;
 use portolan_metrics::gauge_value;
 use portolan_problems::{Problem, ProblemReporter};
@@ -20,11 +22,8 @@ use portolan_state::{MemberRequests, StateDirectory};
 use tokio::sync::Mutex;
 
 use crate::budget::{ListBudget, ListBudgetShare};
-use crate::list::SharedList;
-use crate::load::{ListLoadError, ParsedList};
 use crate::problems::{self, LIST_MISSING, LIST_STALE};
 use crate::read_queue::ListReadQueue;
-use crate::store::ListText;
 
 /// The state that the update tasks of all lists share.
 #[derive(Clone, Debug)]

@@ -63,7 +63,8 @@ pub(crate) fn check_client_names(blocks: &[Located<ServerBlock>], sink: &mut Dia
         .flat_map(|it| it.plugins.get::<BlocklistSettings>())
     {
         let settings = &directive.value;
-        for pattern in settings.clients.iter().chain(&settings.except_clients) {
+        let filter = &settings.filter;
+        for pattern in filter.clients.iter().chain(&filter.except_clients) {
             if let ClientPattern::Name(text) = pattern
                 && let Some(rule) = near_miss(text, &clients.value.names)
             {

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_blocklist::directive::BlocklistSettings;
-use portolan_blocklist::{BlockUpstreams, BlocklistDependencies, BlocklistPlan, BlocklistService};
+use portolan_blocklist::{BlocklistDependencies, BlocklistPlan, BlocklistService};
 use portolan_clients::ClientDirectory;
 use portolan_corefile::position::{Located, SourcePosition};
+use portolan_filtering::upstreams::BlockUpstreams;
 use portolan_forward::{ForwardContext, ForwardMetrics, Resolver};
 use portolan_household::ListLocation;
 use portolan_proto::{Message, Name, Query};
@@ -159,12 +160,10 @@ async fn start(
     };
     let service = BlocklistService::new(dependencies, &registry).expect("the registry is new");
     let position = SourcePosition::start_of("Corefile");
-    let settings = BlocklistSettings {
-        blocklists: vec![Located::new(list, &position)],
-        services: Some(services),
-        rebind_protection: Some(Vec::new()),
-        ..BlocklistSettings::default()
-    };
+    let mut settings = BlocklistSettings::default();
+    settings.filter.blocklists = vec![Located::new(list, &position)];
+    settings.filter.rebind_protection = Some(Vec::new());
+    settings.services = Some(services);
     let mut plan = BlocklistPlan::default();
     let policy = service.add_block(
         &mut plan,

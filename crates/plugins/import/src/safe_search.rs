@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_blocklist::safe_search_alias;
+use portolan_filtering::safe_search::safe_search_alias;
 use portolan_household::rule::dotted;
 
 use super::draft::SetupDraft;

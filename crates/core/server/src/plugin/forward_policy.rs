@@ -75,9 +75,10 @@ pub struct BlockedResponse {
 }
 
 /// The forms of a response to a blocked query.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum BlockResponseKind {
     /// NXDOMAIN with an SOA record.
+    #[default]
     NxDomain,
     /// NOERROR with only an SOA record.
     NoData,

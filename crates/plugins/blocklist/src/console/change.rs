@@ -17,6 +17,7 @@ use portolan_admin::error::RequestError;
 use portolan_admin::fields::Fields;
 use portolan_clients::KnownClients;
 use portolan_console::{Console, change_household};
+use portolan_filtering::index::HouseholdIndex;
 use portolan_household::ChangeError;
 use portolan_household::change::Draft;
 use portolan_household::rule::RuleAction;
@@ -28,7 +29,6 @@ use super::BlockingConsole;
 use super::actions::{ActionRoute, BlockAction};
 use super::report::{ChangeFailure, ChangeReport, Warning};
 use crate::BlocklistService;
-use crate::index::HouseholdIndex;
 use crate::problems::CLOCK_IN_DOUBT;
 
 /// One request for a change.

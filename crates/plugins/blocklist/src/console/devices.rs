@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use portolan_clients::{ClientId, ClientPattern, KnownClients};
+use portolan_filtering::index::HouseholdIndex;
 use portolan_household::group::default_name;
 use portolan_inspection::ServerView;
 use portolan_proto::{Name, Rtype};
@@ -11,7 +12,6 @@ use portolan_server::{QueryTrace, QueryTraceRequest};
 
 use crate::BlocklistService;
 use crate::effect::{Device, Intent, ordinary_name};
-use crate::index::HouseholdIndex;
 
 /// The number of devices whose server block is looked up. The others are assumed to use a usual one.
 const MAX_TRACED_DEVICES: usize = 256;

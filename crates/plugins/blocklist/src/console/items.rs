@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use portolan_clients::ClientNameRule;
+use portolan_filtering::index::{HouseholdIndex, IndexedGroup};
+use portolan_filtering::service_catalog::Service;
 use portolan_household::group::default_name;
 use portolan_household::pause::Pause;
 use portolan_household::rule::{NamePattern, Rule, RuleAction, RuleSlot};
@@ -15,8 +17,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::outlook::named_client;
-use crate::index::{HouseholdIndex, IndexedGroup};
-use crate::service_catalog::Service;
 use crate::status::ListStatus;
 
 /// The state of blocking for the clients without a group.

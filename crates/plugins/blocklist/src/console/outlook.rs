@@ -4,13 +4,12 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use portolan_clients::{ClientId, ClientIdentity, ClientName, ClientNameSource, ClientPattern};
+use portolan_filtering::index::{HouseholdIndex, IndexedGroup};
 use portolan_household::offline::OfflineState;
 use portolan_household::{Audience, Household, clock_time};
 use portolan_inspection::text::age::age;
 use portolan_inspection::text::format_timestamp;
 use portolan_runtime::clock::{now, wall_time};
-
-use crate::index::{HouseholdIndex, IndexedGroup};
 
 /// The state of a group or a client, and its next change.
 pub(super) struct Outlook {

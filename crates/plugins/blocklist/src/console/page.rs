@@ -17,6 +17,7 @@ use portolan_clients::{ClientId, ClientName, ClientPattern, MacAddress};
 use portolan_console::Console;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
+use portolan_filtering::index::HouseholdIndex;
 use portolan_household::catalog::{CATALOG, CatalogEntry};
 use portolan_household::rule::Rule;
 use portolan_household::{Audience, Schedule};
@@ -30,7 +31,6 @@ use super::items::{BlockListItem, BlockPauseItem, BlockRuleItem};
 use super::outlook::{ClockTime, shown_client};
 use super::protection::{STILL_ON_IN_GENERAL, still_on};
 use crate::BlocklistService;
-use crate::index::HouseholdIndex;
 
 /// The maximum number of rules on a page. The search finds the others.
 const MAX_RULES: usize = 100;

@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 
 use portolan_clients::ClientName;
+use portolan_filtering::index::HouseholdIndex;
 use portolan_household::group::default_name;
 use portolan_household::list::List;
 use portolan_household::protection::GroupSetting;
 use portolan_household::rule::RuleAction;
 use portolan_household::{Audience, Household};
 use portolan_inspection::text::{count, join_abridged};
-
-use crate::index::HouseholdIndex;
 
 /// The sentence about a pause for a reader who has not logged in.
 pub(super) const STILL_ON_IN_GENERAL: &str =

@@ -66,7 +66,7 @@ impl BlocklistService {
     pub(super) fn report(&self) -> BlockingReport {
         let (index, mut lists) = (self.index(), self.enabled_lists());
         let catalog = index.catalog.iter().filter(|_| !index.services.is_empty());
-        lists.extend(catalog.map(|running| running.list.status()));
+        lists.extend(catalog.map(|running| ListStatus::of(&running.list)));
         let has_groups = index
             .groups()
             .any(|group| !group.offline.is_empty() || group.settings.safe_search);

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use portolan_clients::ClientName;
 use portolan_corefile::position::SourcePosition;
+use portolan_filtering::filter::{ClientFilter, QueryDecision, RuleOrigin};
+use portolan_filtering::subject::CheckedName;
 use portolan_household::Audience;
 use portolan_household::rule::Rule;
 use portolan_proto::Name;
-
-use crate::filter::{ClientFilter, QueryDecision, RuleOrigin};
-use crate::subject::CheckedName;
 
 /// The result of a query, and the state of its device.
 #[derive(Debug)]

@@ -1,12 +1,12 @@
 //! The purpose of a change, and the judgment whether a query serves it.
 
 use portolan_clients::ClientName;
+use portolan_filtering::index::HouseholdIndex;
 use portolan_household::list::List;
 use portolan_household::rule::{Rule, RuleAction};
 use portolan_household::{Audience, Household, Moment};
 
 use super::{DecidingSetting, Decision, Device};
-use crate::index::HouseholdIndex;
 
 /// The result that a request asks for.
 #[derive(Clone, Debug)]

@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use foldhash::HashSet;
+use portolan_filtering::index::HouseholdIndex;
+use portolan_filtering::list::SharedList;
+use portolan_filtering::rule::TypeMatch;
+use portolan_filtering::rule_set::RuleSet;
+use portolan_filtering::subject::CheckedName;
 use portolan_household::rule::{NamePattern, Rule, RuleAction};
 use portolan_household::{Audience, Stored};
 use portolan_proto::{Name, Rtype};
 
 use super::{Budget, Intent, Trial};
-use crate::index::HouseholdIndex;
-use crate::list::SharedList;
-use crate::rule::TypeMatch;
-use crate::rule_set::RuleSet;
-use crate::subject::CheckedName;
 
 /// A test whether the changed setting matches a name.
 type Scope<'a> = Box<dyn Fn(&Name) -> bool + 'a>;

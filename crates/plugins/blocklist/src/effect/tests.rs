@@ -14,7 +14,7 @@ use rand::rngs::StdRng;
 use self::house::{SERVICE, SITES, STEP};
 use super::*;
 use crate::console::findings::EffectWording;
-use crate::filter::tests::filter;
+use crate::directive::tests::filter;
 
 /// Noon on Thursday, 2026-12-31.
 const START: Duration = Duration::from_hours(499_644);

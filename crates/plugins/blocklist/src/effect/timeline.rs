@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use foldhash::HashSet;
 use foldhash::quality::FixedState;
+use portolan_filtering::index::HouseholdIndex;
+use portolan_filtering::subject::CheckedName;
 use portolan_household::rule::RuleTime;
 use portolan_household::{Household, Moment};
 use portolan_proto::{Name, Rtype};
 
 use super::Budget;
-use crate::index::HouseholdIndex;
-use crate::subject::CheckedName;
 
 /// An index that can move forward in time, and then decides rightly only about some names.
 pub(super) struct Timeline<'a> {

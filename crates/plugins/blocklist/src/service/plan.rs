@@ -5,6 +5,11 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
 use portolan_corefile::position::{Located, SourcePosition};
+use portolan_filtering::index::HouseholdIndex;
+use portolan_filtering::list::{DownloadSettings, RunningList, SharedList};
+use portolan_filtering::load::ListFormat;
+use portolan_filtering::policy::{BlocklistPolicy, UnlistedCauses};
+use portolan_filtering::upstreams::{BlockUpstreams, ListHostLookup};
 use portolan_household::service::CATALOG_URL;
 use portolan_household::{ListLocation, ListUrl};
 use portolan_runtime::Tasks;
@@ -12,13 +17,8 @@ use portolan_server::ForwardPolicy;
 use tokio::time::{Instant, timeout_at};
 
 use super::BlocklistService;
-use crate::directive::BlocklistSettings;
-use crate::filter::BlockFilter;
-use crate::index::{HouseholdIndex, IndexInputs};
-use crate::list::{DownloadSettings, RunningList, SharedList};
-use crate::load::ListFormat;
-use crate::policy::{BlocklistPolicy, UnlistedCauses};
-use crate::upstreams::{BlockUpstreams, ListHostLookup};
+use crate::directive::{BlocklistSettings, block_filter};
+use crate::index_store::IndexInputs;
 
 /// The lists and policies of one configuration. A list's task runs as long as a plan contains it,
 /// so dropping a plan that was never activated stops only the lists that it added.
@@ -69,12 +69,14 @@ impl BlocklistService {
                 .iter()
                 .find_map(|directive| directive.services.clone());
         }
-        let filter = BlockFilter::new(directives, |location, directive| {
+        let filter = block_filter(directives, |location, directive| {
             self.add_list(plan, location, directive, &upstreams)
         });
         let policy = BlocklistPolicy {
             filter: Arc::new(filter),
-            store: Arc::clone(&self.0.store),
+            index: Arc::clone(&self.0.store.current),
+            clients: self.0.store.clients.clone(),
+            settings: self.0.store.settings.clone(),
             upstreams,
             causes: Arc::new(UnlistedCauses::new(&self.0.store.lists.metrics)),
             counts_queries: true,
@@ -133,6 +135,7 @@ impl BlocklistService {
         upstreams: &BlockUpstreams,
     ) -> Arc<SharedList> {
         let blocks = directive
+            .filter
             .blocklists
             .iter()
             .any(|it| it.value == location.value);

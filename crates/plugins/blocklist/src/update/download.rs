@@ -17,6 +17,10 @@ use hyper::header::{
 };
 use hyper::{Request, Response, StatusCode};
 use portolan_client::{HostPort, HttpClient, HttpProxy, ServerEndpoint, TlsVerification};
+use portolan_filtering::lines::MAX_LIST_BYTES;
+use portolan_filtering::load::{ListFormat, ListLoadError, ParsedList};
+use portolan_filtering::rule::ListAuthor;
+use portolan_filtering::upstreams::ListHostLookup;
 use portolan_household::ListUrl;
 use portolan_runtime::Tasks;
 use tokio::sync::{Mutex, MutexGuard, mpsc};
@@ -24,11 +28,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::budget::ListBudgetShare;
-use crate::lines::MAX_LIST_BYTES;
-use crate::load::{ListFormat, ListLoadError, ParsedList};
-use crate::rule::ListAuthor;
 use crate::store::{CopyWriter, HttpValidators};
-use crate::upstreams::ListHostLookup;
 
 /// One attempt to download a list.
 pub(super) struct ListDownload<'a> {

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use portolan_file_watch::problems::{STALE_MOUNT, stale_mount};
 use portolan_file_watch::{FileStamp, FileWriteWatch, is_stale_mount};
+use portolan_filtering::list::ListText;
+use portolan_filtering::load::{ListLoadError, ParsedList};
+use portolan_filtering::rule::ListAuthor;
 use portolan_runtime::clock::wall_time;
 use portolan_server::BlockedResponse;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::ListUpdater;
-use crate::load::{ListLoadError, ParsedList};
-use crate::rule::ListAuthor;
-use crate::store::ListText;
 
 /// The version of a file, or `None` if it is missing.
 type ListFileVersion = Option<FileStamp>;
@@ -59,7 +59,7 @@ async fn read_if_changed(
     let format = updater.list.format;
     let read = move || {
         format.parse(
-            portolan_text::file::open(file)?,
+            &mut portolan_text::file::open(file)?,
             allowance,
             ListAuthor::User,
         )

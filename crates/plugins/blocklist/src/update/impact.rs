@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use portolan_filtering::rule::TypeMatch;
+use portolan_filtering::rule_set::{RuleId, RuleMatch, RuleSet};
+use portolan_filtering::subject::CheckedName;
 use portolan_proto::{Name, Rtype};
-
-use crate::rule::TypeMatch;
-use crate::rule_set::{RuleId, RuleMatch, RuleSet};
-use crate::subject::CheckedName;
 
 /// The finding that a version would block most of what clients use.
 #[derive(Debug)]
@@ -101,16 +100,13 @@ fn blocking_rule(rules: &RuleSet, name: &Name) -> Option<RuleId> {
 
 #[cfg(test)]
 mod tests {
+    use portolan_filtering::load::ListFormat;
+
     use super::*;
-    use crate::load::parse_list;
-    use crate::rule_set::RuleSetSize;
+    use crate::testing::rule_set;
 
     fn rules(text: &str) -> RuleSet {
-        let allowance = RuleSetSize {
-            bytes: 1 << 20,
-            patterns: 10,
-        };
-        parse_list(text.as_bytes(), allowance).unwrap().rules
+        rule_set(ListFormat::Rules, text)
     }
 
     #[test]

@@ -6,6 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use portolan_filtering::list::{DownloadSettings, ListText};
+use portolan_filtering::load::{ListFormat, ListLoadError, find_line};
+use portolan_filtering::rule::ListAuthor;
 use portolan_household::ListUrl;
 use portolan_household::catalog::mirrors;
 use portolan_runtime::clock::time_of_day;
@@ -18,12 +21,9 @@ use super::download::{DownloadedList, ListDownload};
 use super::impact::{self, ExcessiveImpact};
 use super::refusal::{ExcessiveVersion, RefusalStore, Refusals};
 use super::{DEFAULT_STORE, ListUpdateContext, ListUpdater};
-use crate::list::DownloadSettings;
-use crate::load::{ListFormat, ListLoadError, find_line};
 use crate::problems::{self, LIST_NOT_STORED};
-use crate::rule::ListAuthor;
 use crate::service::members::names_of_members;
-use crate::store::{HttpValidators, ListText, StoredCopy, check_time};
+use crate::store::{HttpValidators, StoredCopy, check_time, open_text};
 
 struct UrlFollower {
     updater: ListUpdater,
@@ -264,8 +264,9 @@ impl UrlFollower {
             else {
                 return Ok(downloaded);
             };
-            let line = rule
-                .and_then(|rule| find_line(downloaded.copy.preview()?.open().ok()?, rule).ok()?);
+            let line = rule.and_then(|rule| {
+                find_line(&mut open_text(&downloaded.copy.preview()?).ok()?, rule).ok()?
+            });
             Err(ListLoadError::BlocksMost {
                 blocked,
                 asked,

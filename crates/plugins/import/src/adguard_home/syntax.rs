@@ -1,7 +1,7 @@
 //! Parses the modifiers of a custom filtering rule, including those that lists cannot have.
 
 use anyhow::{bail, ensure};
-use portolan_blocklist::MAX_LINE_BYTES;
+use portolan_filtering::lines::MAX_LINE_BYTES;
 
 use crate::rules::SourceRank;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::{anyhow, bail, ensure};
-use portolan_blocklist::{NameScope, RuleTarget};
 use portolan_clients::ClientName;
+use portolan_filtering::rule::{NameScope, RuleTarget};
 use portolan_household::Audience;
 use portolan_household::rule::NamePattern;
 

@@ -17,14 +17,14 @@ fn repeated_properties_add_up() {
     };
     let names = Vec::from_iter(first.lists().map(|it| it.name()));
     assert_eq!(names, ["a.txt", "b.txt"]);
-    let allowed = Vec::from_iter(first.allow.iter().map(|it| it.to_string()));
+    let allowed = Vec::from_iter(first.filter.allow.iter().map(|it| it.to_string()));
     assert_eq!(allowed, ["a.example.", "b.example.", "c.example."]);
     assert_eq!(
-        (first.clients.len(), &first.rebind_protection),
+        (first.filter.clients.len(), &first.filter.rebind_protection),
         (2, &Some(Vec::new()))
     );
     assert_eq!(
-        (second.refresh.as_secs(), &second.rebind_protection),
+        (second.refresh.as_secs(), &second.filter.rebind_protection),
         (86_400, &None)
     );
 }

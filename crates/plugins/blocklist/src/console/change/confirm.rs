@@ -9,10 +9,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_clients::{ClientId, ClientIdentity, ClientPattern};
-use portolan_console::{Console, this_moment};
+use portolan_console::Console;
+use portolan_filtering::index::HouseholdIndex;
 use portolan_household::client::Client;
 use portolan_household::group::default_name;
-use portolan_household::{Audience, Remedy};
+use portolan_household::{Audience, Moment, Remedy};
 use portolan_inspection::clients::devices::RECENT_HOURS;
 use portolan_inspection::scan;
 
@@ -21,7 +22,6 @@ use crate::console::devices::{known_devices, with_filters};
 use crate::console::findings::{EffectWording, PARTIAL_TRIAL};
 use crate::console::report::{ChangeReport, Warning};
 use crate::effect::{Device, Intent, Trial};
-use crate::index::HouseholdIndex;
 
 /// The devices that are known after a change.
 struct KnownDevices<'a> {
@@ -80,7 +80,7 @@ impl ChangeRequest {
             match missing.or_else(|| path::obstacle(&intent, &devices, view)) {
                 Some(warning) => report.without_effect(warning),
                 None => {
-                    let trial = Trial::new(&request.before, &after, devices, this_moment());
+                    let trial = Trial::new(&request.before, &after, devices, Moment::now());
                     add_effect(report, trial, &intent, view.redact)
                 }
             }

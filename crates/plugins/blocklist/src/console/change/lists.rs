@@ -20,6 +20,7 @@ use crate::console::requests::{
 use crate::effect::Intent;
 use crate::service::DOWNLOAD_WAIT;
 use crate::service::members::refresh_members;
+use crate::status::ListStatus;
 
 impl ChangeRequest {
     pub(super) async fn add_list(
@@ -183,7 +184,7 @@ impl ChangeRequest {
         };
         let first_attempt =
             tokio::time::timeout(DOWNLOAD_WAIT, list.first_attempt_done.cancelled());
-        let (is_late, status) = (first_attempt.await.is_err(), list.status());
+        let (is_late, status) = (first_attempt.await.is_err(), ListStatus::of(list));
         let settings = added.settings.clone();
         let verb = if settings.is_allowlist {
             "allows"

@@ -23,7 +23,7 @@ use crate::console::requests::{
 };
 use crate::console::text::exact_duration;
 use crate::effect::Intent;
-use crate::index::CATALOG_NAME;
+use crate::index_store::CATALOG_NAME;
 
 impl ChangeRequest {
     pub(super) async fn set_rule(

@@ -5,6 +5,7 @@ use portolan_clients::{ClientIdentity, ClientName};
 use portolan_console::ClientSections;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
+use portolan_filtering::index::HouseholdIndex;
 use portolan_household::Audience;
 use portolan_inspection::clients::devices::Device;
 use portolan_inspection::clients::selection::typed_label;
@@ -16,7 +17,6 @@ use super::{RuleRow, RuleTable, pause_hint};
 use crate::console::form::DAYS;
 use crate::console::items::GroupItem;
 use crate::console::outlook::Outlook;
-use crate::index::HouseholdIndex;
 
 #[derive(Template)]
 #[template(path = "client.html", blocks = ["pause", "naming", "rules"])]

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portolan_clients::ClientName;
-use portolan_console::this_moment;
-use portolan_household::Audience;
+use portolan_filtering::index::HouseholdIndex;
 use portolan_household::rule::{NamePattern, Rule, RuleAction};
+use portolan_household::{Audience, Moment};
 use portolan_inspection::scan;
 use portolan_inspection::text::display_name;
 
@@ -15,7 +15,6 @@ use crate::console::devices::{known_devices, with_filters};
 use crate::console::findings::EffectWording;
 use crate::console::items::BlockRuleItem;
 use crate::effect::{DecidingSetting, Finding, Intent, Judgment, Trial};
-use crate::index::HouseholdIndex;
 
 /// The exceptions to the rows of a page.
 #[derive(Default)]
@@ -43,7 +42,7 @@ impl BlockingConsole {
             let index = service.index();
             let devices = known_devices(&view, &view.clients.known(), &index, None);
             let devices = with_filters(devices, &Intent::Group(group), &view, &service);
-            let mut trial = Trial::new(&index, &index, devices, this_moment());
+            let mut trial = Trial::new(&index, &index, devices, Moment::now());
             let (mut exceptions, mut rows) = (RowExceptions::default(), rows_of(&index, group));
             for intent in rows.by_ref().take(MAX_ROWS) {
                 exceptions.add(&mut trial, &intent, group);

@@ -5,6 +5,7 @@ use portolan_admin::url::link;
 use portolan_console::OverviewLead;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
+use portolan_filtering::index::{HouseholdIndex, IndexedGroup};
 use portolan_household::Audience;
 use portolan_household::group::default_name;
 
@@ -12,7 +13,6 @@ use super::{are_lists_off, pause_hint, title};
 use crate::BlocklistService;
 use crate::console::items::BlockPauseItem;
 use crate::console::outlook::{Outlook, exceptional_clients, shown_client};
-use crate::index::{HouseholdIndex, IndexedGroup};
 
 #[derive(Template)]
 #[template(path = "family.html")]

@@ -5,6 +5,7 @@ use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
+use portolan_filtering::index::HouseholdIndex;
 use portolan_household::Audience;
 use portolan_household::catalog::CATALOG;
 use portolan_household::group::DEFAULT_GROUP;
@@ -18,7 +19,6 @@ use crate::console::BlockingConsole;
 use crate::console::form::DAYS;
 use crate::console::items::{BlockListItem, GroupItem};
 use crate::console::outlook::{Outlook, named_client};
-use crate::index::HouseholdIndex;
 
 #[derive(Template)]
 #[template(path = "groups.html")]

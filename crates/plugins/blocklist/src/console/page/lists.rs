@@ -7,13 +7,13 @@ use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
+use portolan_filtering::load::SkippedLine;
 use portolan_household::Household;
 use portolan_household::catalog::{CATALOG, CatalogEntry};
 use portolan_inspection::text::grouped;
 
 use crate::console::BlockingConsole;
 use crate::console::items::BlockListItem;
-use crate::load::SkippedLine;
 
 #[derive(Template)]
 #[template(path = "catalog.html")]

@@ -1,6 +1,7 @@
 //! The services on the page of a group.
 
 use portolan_clients::ClientName;
+use portolan_filtering::index::HouseholdIndex;
 use portolan_household::rule::{Rule, RuleAction, RuleTime};
 use portolan_household::service::{COMMON_SERVICES, ServiceId};
 use portolan_household::{Audience, Schedule};
@@ -10,7 +11,6 @@ use portolan_runtime::clock::now;
 use super::weekly_times;
 use crate::console::BlockingConsole;
 use crate::console::outlook::ClockTime;
-use crate::index::HouseholdIndex;
 
 /// The services that a page shows.
 pub(super) struct ServiceRows {

@@ -11,6 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_clients::{ClientId, ClientIdentity, ClientName, ClientNameSource};
+use portolan_filtering::index::HouseholdIndex;
+use portolan_filtering::load::ListFormat;
 use portolan_household::change::{ChosenClient, ClientChange, Draft, GroupChange, NewList};
 use portolan_household::list::GroupSelection;
 use portolan_household::rule::{NamePattern, Rule, RuleAction, RuleTime};
@@ -19,11 +21,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use crate::effect::Intent;
-use crate::index::HouseholdIndex;
-use crate::list::RunningList;
-use crate::load::{MAX_PATTERNS, parse_list};
-use crate::rule_set::RuleSetSize;
-use crate::service_catalog::parse_catalog;
+use crate::testing;
 
 /// The names that settings mention.
 pub(super) const SITES: [&str; 6] = [
@@ -52,11 +50,6 @@ const TIMES: [&str; 3] = ["21:00-06:00", "09:00-15:00", "sat 15:00-18:00"];
 /// The time of which all lengths and weekly times are multiples.
 pub(super) const STEP: Duration = Duration::from_hours(3);
 
-const ALLOWANCE: RuleSetSize = RuleSetSize {
-    bytes: 1 << 20,
-    patterns: MAX_PATTERNS,
-};
-
 pub(super) fn pick<T: Clone>(random: &mut StdRng, values: &[T]) -> T {
     values[random.random_range(0..values.len())].clone()
 }
@@ -73,20 +66,12 @@ pub(super) fn index(household: Household, now: Moment) -> HouseholdIndex {
     let lines = |names: &[&str]| Vec::from_iter(names.iter().map(|name| format!("||{name}^")));
     let mut index = HouseholdIndex::new(Arc::new(household), now, None, |location| {
         let text = lines(names_of(location)).join("\n");
-        RunningList::with_rules(
-            location,
-            parse_list(text.as_bytes(), ALLOWANCE).unwrap().rules,
-        )
+        testing::list(location, ListFormat::Rules, &text)
     });
     let catalog =
         serde_json::json!({"blocked_services": [{"id": "clips", "rules": lines(&SERVICE)}]});
-    let catalog = parse_catalog(catalog.to_string().as_bytes(), ALLOWANCE)
-        .unwrap()
-        .rules;
-    index.catalog = Some(RunningList::with_rules(
-        &ListLocation::File("services".into()),
-        catalog,
-    ));
+    let (location, text) = (ListLocation::File("services".into()), catalog.to_string());
+    index.catalog = Some(testing::list(&location, ListFormat::Services, &text));
     index
 }
 

@@ -1,0 +1,274 @@
+//! Reads a whole list as a stream, and decides whether it is usable.
+
+use std::io::{self, ErrorKind, Read};
+use std::time::Duration;
+
+use hyper::StatusCode;
+
+use crate::lines::{ListLineReader, MAX_LINE_BYTES, NumberedLine};
+use crate::rule::{ListAuthor, SkipReason, parse_line};
+use crate::rule_set::{RuleId, RuleSet, RuleSetBuilder, RuleSetSize};
+use crate::service_catalog::parse_catalog;
+
+/// The number of patterns and regular expressions that all lists together may have.
+pub const MAX_PATTERNS: usize = 5_000;
+
+/// The number of skipped lines of a list that are logged.
+const MAX_LOGGED_LINES: usize = 10;
+
+/// The number of characters of a line that are shown.
+const MAX_SHOWN_CHARACTERS: usize = 200;
+
+/// A list that has been read completely.
+#[derive(Debug)]
+pub struct ParsedList {
+    /// The rules of the lines that were understood.
+    pub rules: RuleSet,
+    /// The number of other lines.
+    pub skipped_lines: usize,
+    /// The number of skipped lines that are regular expressions for addresses.
+    pub address_regexes: usize,
+    /// The first skipped lines.
+    pub examples: Vec<SkippedLine>,
+    /// The first line that matches a whole common suffix such as `com`, with that suffix.
+    pub suffix_rule: Option<(ListLine, &'static str)>,
+    /// Whether the last line has an ending.
+    pub has_whole_lines: bool,
+}
+
+/// A line of a list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListLine {
+    /// The line number, starting at 1.
+    pub number: usize,
+    /// The text, shortened to 200 characters. It comes from the list's publisher.
+    pub text: String,
+}
+
+/// A line that was not understood.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SkippedLine {
+    /// The number and the text of the line.
+    pub line: ListLine,
+    /// The reason why it is skipped.
+    pub reason: SkipReason,
+}
+
+/// The reason why a version of a list is not used.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum ListLoadError {
+    /// The list did not arrive. The text says why.
+    #[error("{0}")]
+    Download(String),
+    /// The server asks for the next attempt after this time.
+    #[error("the server answers {0}")]
+    RetryLater(StatusCode, Duration),
+    #[error("it has shrunk from {before} rules to {now}")]
+    Shrunk { before: usize, now: usize },
+    #[error("it would block {blocked} of {asked} domains that clients use{}", example(line.as_ref()))]
+    BlocksMost {
+        blocked: usize,
+        asked: usize,
+        line: Option<ListLine>,
+    },
+    #[error("{0}")]
+    Read(io::Error),
+    #[error("it is an HTML page, not a list")]
+    Html,
+    #[error("it is in {0} format, which is not supported")]
+    OtherFormat(&'static str),
+    #[error("it contains no rules")]
+    NoRules,
+    /// The catalog of services is not usable. The text says why.
+    #[error("{0}")]
+    NoCatalog(String),
+    #[error("it is larger than 128 MiB")]
+    TooLarge,
+    #[error("the lists would have more than {MAX_PATTERNS} patterns and regular expressions")]
+    TooManyPatterns,
+    #[error("its regular expressions are too complex together")]
+    ComplexRegexes,
+    #[error("the lists would need more than half of the memory that the server may use")]
+    OutOfMemory,
+}
+
+/// The format of a file or a download.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum ListFormat {
+    /// Lines with rules.
+    Rules,
+    /// The catalog of services.
+    Services,
+}
+
+impl ListFormat {
+    /// Reads a list in this format that may use the resources in `allowance`. Blocks.
+    pub fn parse(
+        self,
+        source: &mut dyn Read,
+        allowance: RuleSetSize,
+        author: ListAuthor,
+    ) -> Result<ParsedList, ListLoadError> {
+        match self {
+            Self::Rules => parse(source, allowance, author),
+            Self::Services => parse_catalog(source, allowance),
+        }
+    }
+
+    /// Returns the words for such a list in a sentence.
+    pub const fn noun(self) -> &'static str {
+        match self {
+            Self::Rules => "list",
+            Self::Services => "catalog of services",
+        }
+    }
+}
+
+impl RuleSetSize {
+    /// Fails if rules of this size need more than `allowance`.
+    pub(crate) fn check(self, allowance: Self) -> Result<(), ListLoadError> {
+        if self.patterns > allowance.patterns {
+            Err(ListLoadError::TooManyPatterns)
+        } else if self.bytes > allowance.bytes {
+            Err(ListLoadError::OutOfMemory)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+fn example(line: Option<&ListLine>) -> String {
+    line.map_or_else(String::new, |line| {
+        format!(", for example by line {}, {}", line.number, line.text)
+    })
+}
+
+/// Reads a downloaded list that may use the resources in `allowance`. Blocks.
+#[cfg(any(test, fuzzing))]
+pub(crate) fn parse_list(
+    source: impl Read,
+    allowance: RuleSetSize,
+) -> Result<ParsedList, ListLoadError> {
+    parse(source, allowance, ListAuthor::Publisher)
+}
+
+/// Reads a list. One of nothing but comments is valid here, because a user may have emptied a file.
+/// A local file, unlike a publisher's list, may block everything.
+fn parse(
+    source: impl Read,
+    allowance: RuleSetSize,
+    author: ListAuthor,
+) -> Result<ParsedList, ListLoadError> {
+    let mut lines = ListLineReader::new(source)?;
+    let mut builder = RuleSetBuilder::new(author == ListAuthor::User);
+    let (mut skipped_lines, mut examples) = (0, Vec::new());
+    let (mut foreign_lines, mut other_format) = (0, None);
+    // Even a regular expression that is skipped takes time to compile.
+    let mut skipped_regexes = 0;
+    let mut address_regexes = 0;
+    let (mut is_at_start, mut suffix_rule) = (true, None);
+    while let Some(line) = lines.next_line()? {
+        if is_at_start && let Some(&first) = line.text.trim_ascii_start().first() {
+            is_at_start = false;
+            if first == b'<' {
+                return Err(ListLoadError::Html);
+            }
+        }
+        if let Err(reason) = add_line(line.text, author, &mut builder) {
+            skipped_lines += 1;
+            skipped_regexes +=
+                usize::from(matches!(reason, SkipReason::Regex | SkipReason::TooBroad));
+            address_regexes += usize::from(reason == SkipReason::AddressRegex);
+            if let SkipReason::OtherFormat(format) = reason {
+                foreign_lines += 1;
+                other_format = Some(format);
+            }
+            if examples.len() < MAX_LOGGED_LINES {
+                let line = shown(&line);
+                examples.push(SkippedLine { line, reason });
+            }
+        }
+        if let Some(suffix) = builder.matched_suffix.take() {
+            suffix_rule.get_or_insert_with(|| (shown(&line), suffix));
+        }
+        if skipped_regexes > MAX_PATTERNS {
+            return Err(ListLoadError::TooManyPatterns);
+        }
+        builder.size().check(allowance)?;
+    }
+    let rules = builder
+        .finish()
+        .map_err(|_| ListLoadError::ComplexRegexes)?;
+    match other_format {
+        Some(format) if foreign_lines > rules.len() => Err(ListLoadError::OtherFormat(format)),
+        _ if rules.len() == 0 && skipped_lines > 0 => Err(ListLoadError::NoRules),
+        _ => Ok(ParsedList {
+            rules,
+            skipped_lines,
+            address_regexes,
+            examples,
+            suffix_rule,
+            has_whole_lines: !lines.has_partial_line,
+        }),
+    }
+}
+
+/// Finds the first line of a list that contains a rule. Blocks.
+pub fn find_line(source: &mut dyn Read, id: RuleId) -> io::Result<Option<ListLine>> {
+    let mut lines = ListLineReader::new(source)?;
+    while let Some(line) = lines.next_line()? {
+        let mut is_found = false;
+        // An invalid name on a hosts line does not affect the others.
+        let _: Result<(), SkipReason> = parse_line(line.text, ListAuthor::Publisher, &mut |rule| {
+            is_found |= !rule.is_badfilter && RuleId::of(&rule) == id;
+        });
+        if is_found && line.text.len() <= MAX_LINE_BYTES {
+            return Ok(Some(shown(&line)));
+        }
+    }
+    Ok(None)
+}
+
+fn add_line(
+    text: &[u8],
+    author: ListAuthor,
+    builder: &mut RuleSetBuilder,
+) -> Result<(), SkipReason> {
+    if text.len() > MAX_LINE_BYTES {
+        return Err(SkipReason::TooLong);
+    }
+    let mut added = Ok(());
+    parse_line(text, author, &mut |rule| {
+        // A rule that is skipped does not keep the other rules of its line out.
+        let result = builder.add(rule);
+        added = added.and(result);
+    })?;
+    added
+}
+
+/// Shortens a line for display, and replaces its control characters.
+fn shown(line: &NumberedLine<'_>) -> ListLine {
+    let text = String::from_utf8_lossy(line.text.trim_ascii());
+    let printable = text.chars().map(|character| match character {
+        '\t' => ' ',
+        _ if character.is_control() => char::REPLACEMENT_CHARACTER,
+        _ => character,
+    });
+    ListLine {
+        number: line.number,
+        text: printable.take(MAX_SHOWN_CHARACTERS).collect(),
+    }
+}
+
+impl From<io::Error> for ListLoadError {
+    fn from(error: io::Error) -> Self {
+        match error.kind() {
+            ErrorKind::FileTooLarge => Self::TooLarge,
+            _ => Self::Read(error),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
