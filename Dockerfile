@@ -69,6 +69,7 @@ WORKDIR /source
 COPY Cargo.toml Cargo.lock Corefile.example ./
 COPY deploy/home/Corefile deploy/home/
 COPY crates crates
+COPY src src
 RUN sh /make-skeleton /skeleton
 
 # The dependencies are compiled first, for a workspace without code, so their layer is

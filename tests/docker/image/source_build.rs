@@ -28,7 +28,7 @@ const FAKE_CARGO: &str =
     "#!/bin/sh\necho \"called: $1\"\nmkdir -p target/image\necho $1 >target/image/portolan\n";
 
 /// The files of the checkout that a build reads, and some that it must ignore.
-const SOURCES: [&str; 13] = [
+const SOURCES: [&str; 14] = [
     ".dockerignore",
     "Cargo.lock",
     "Cargo.toml",
@@ -41,6 +41,7 @@ const SOURCES: [&str; 13] = [
     "deploy",
     "docs",
     "scripts",
+    "src",
     "tests",
 ];
 
