@@ -67,6 +67,7 @@ FROM ${RUST_IMAGE} AS sources
 COPY scripts/image/skeleton /make-skeleton
 WORKDIR /source
 COPY Cargo.toml Cargo.lock Corefile.example ./
+COPY .cargo/quick.toml .cargo/
 COPY deploy/home/Corefile deploy/home/
 COPY crates crates
 COPY src src
@@ -83,13 +84,13 @@ COPY scripts/image/jobs /count-jobs
 ENV MALLOC_CONF=dirty_decay_ms:0,muzzy_decay_ms:0
 WORKDIR /source
 COPY --from=sources /skeleton .
-RUN cargo build --profile image --locked --jobs "${JOBS:-$(sh /count-jobs 700)}"
+RUN cargo build --config .cargo/quick.toml --profile image --locked --jobs "${JOBS:-$(sh /count-jobs 700)}"
 COPY --from=sources /source .
 ARG REVISION=unknown
 ARG BUILD_TIME=unknown
 # The toolchain's own target is right even where a 64-bit kernel runs a 32-bit system.
 RUN PORTOLAN_REVISION="${REVISION}" PORTOLAN_BUILD_TIME="${BUILD_TIME}" \
-    cargo rustc --profile image --locked --jobs "${JOBS:-$(sh /count-jobs 1400)}" --bin portolan \
+    cargo rustc --config .cargo/quick.toml --profile image --locked --jobs "${JOBS:-$(sh /count-jobs 1400)}" --bin portolan \
     -- -C target-feature=+crt-static -C link-arg=-Wl,-z,pack-relative-relocs
 
 FROM base

@@ -1,19 +1,19 @@
-//! Checks that each dependency is compiled only once for all tests, because `workspace-hack`
-//! enables all its features.
+//! Checks that each dependency is compiled only once for all tests and `scripts/serve`, because
+//! `workspace-hack` enables all its features.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use super::layers::members;
 
-/// Returns the feature sets with which each dependency is built for the tests of the selected
-/// packages.
-fn features(of: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
+/// Returns the feature sets with which each dependency is built for the selected packages, by
+/// default with their tests.
+fn features(arguments: &str) -> BTreeMap<String, BTreeSet<String>> {
     let output = Command::new(env!("CARGO"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .args(["tree", "--locked", "--edges=normal,build,dev"])
+        .args(["tree", "--locked"])
         .args(["--prefix=none", "--format", "{p}|{f}"])
-        .args(of)
+        .args(arguments.split(' '))
         .output()
         .expect("cargo runs");
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -34,11 +34,14 @@ fn features(of: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn a_dependency_has_the_same_features_in_the_tests_of_each_crate() -> anyhow::Result<()> {
-    let all = features(&["--workspace"]);
+    let all = features("--workspace");
     let mut differ: BTreeMap<String, &BTreeSet<String>> = BTreeMap::new();
-    for member in members()? {
-        let name = format!("portolan-{}", member.name);
-        for (dependency, own) in features(&["--package", &name]) {
+    let serve = "portolan --package portolan-workspace-hack --edges no-dev".to_owned();
+    let crates = members()?
+        .into_iter()
+        .map(|member| format!("portolan-{}", member.name));
+    for name in crates.chain([serve]) {
+        for (dependency, own) in features(&format!("--package {name}")) {
             match all.get(&dependency) {
                 Some(everywhere) if own.is_subset(everywhere) => {}
                 Some(everywhere) => drop(differ.insert(dependency, everywhere)),

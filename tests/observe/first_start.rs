@@ -73,11 +73,11 @@ fn a_console_whose_port_is_in_use_is_logged_when_the_port_is_free() -> anyhow::R
 fn the_serve_script_logs_text_unless_json_is_requested() -> anyhow::Result<()> {
     // The script would install these.
     require(&["cc", "curl", "git"])?;
-    // This toolchain runs the binary under test instead of building one.
+    // This toolchain provides the binary under test instead of building one.
     let home = tempfile::tempdir()?;
     let toolchain = home.path().join(".cargo/bin");
     fs::create_dir_all(&toolchain)?;
-    let cargo = format!("until [ \"$1\" = -- ]; do shift; done; shift; exec '{BINARY}' \"$@\"");
+    let cargo = format!("mkdir -p ~/quick/debug && ln -sf '{BINARY}' ~/quick/debug/portolan");
     for (name, script) in [("cargo", cargo.as_str()), ("rustc", "echo rustc 1.999.0")] {
         fs::write(toolchain.join(name), format!("#!/bin/sh\n{script}\n"))?;
         fs::set_permissions(toolchain.join(name), Permissions::from_mode(0o755))?;
@@ -89,6 +89,7 @@ fn the_serve_script_logs_text_unless_json_is_requested() -> anyhow::Result<()> {
     ] {
         let process = ProcessBuilder::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/serve"))
             .env("HOME", &home.path().to_string_lossy())
+            .env("CARGO_TARGET_DIR", &home.path().to_string_lossy())
             .env("PATH", "/usr/local/bin:/usr/bin:/bin")
             .corefile(&ServerPorts::choose().fill(".:@dns {\n bind 127.0.0.1\n whoami\n}"))
             .args(arguments.iter().copied())

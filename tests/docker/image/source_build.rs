@@ -28,7 +28,8 @@ const FAKE_CARGO: &str =
     "#!/bin/sh\necho \"called: $1\"\nmkdir -p target/image\necho $1 >target/image/portolan\n";
 
 /// The files of the checkout that a build reads, and some that it must ignore.
-const SOURCES: [&str; 14] = [
+const SOURCES: [&str; 15] = [
+    ".cargo",
     ".dockerignore",
     "Cargo.lock",
     "Cargo.toml",
