@@ -25,8 +25,9 @@ const REMOTE_V6: &str = "2001:db8::7";
 /// The number of queries that are sent before their responses are read.
 const BATCH: usize = 200;
 
-/// A limit at which no allowance is regained while a test runs.
-const FIVE_AT_ONCE: &str = "responses-per-second 5\nwindow 3600";
+/// A limit at which no allowance is regained while a test runs. In the default table, two of a test's
+/// keys would sometimes share an account.
+const FIVE_AT_ONCE: &str = "responses-per-second 5\nwindow 3600\nmax-table-size 1000000";
 
 /// The numbers of complete and truncated responses to a series of queries.
 #[derive(Debug, Default)]
