@@ -127,8 +127,8 @@ wrap_programs() {
         case $name in
         # Tests copy this static program into images.
         busybox) ln -sf "$program" "$tools/bin/busybox" && continue ;;
-        # Debian's own script has absolute paths.
-        chromium) program=$root/usr/lib/chromium/chromium ;;
+        # Debian's own scripts have absolute paths.
+        chromium | chromium-headless-shell) program=$root/usr/lib/chromium/$name ;;
         esac
         cat >"$scratch/wrapper" <<END
 #!/bin/sh

@@ -33,7 +33,7 @@ impl BrowserSession {
         command
             .arg(root.join("tests/console").join(script))
             .args(arguments)
-            .env("CHROMIUM", program::find("chromium")?)
+            .env("CHROMIUM", program::find("chromium-headless-shell")?)
             .env("PYTHONPATH", program::python_modules("playwright")?)
             .env("PYTHONDONTWRITEBYTECODE", "1")
             .env("HOME", home.path())
