@@ -7,7 +7,7 @@ basic_programs="awk base64 basename bash cat chmod chown cmp cp cut date dd dirn
     mkdir mkfifo mktemp mount mv nice nproc nsenter printf prlimit readlink realpath rm rmdir sed seq setpriv sh sha256sum sleep sort stat tail tar
     taskset tee test timeout touch tr true umount uname uniq unshare wc xargs yes"
 
-# What the machine must allow, each with its description. All but the last three include `root`.
+# What the machine must allow, each with its description. All but the last four include `root`.
 declare -A facilities=(
     [root]="run the script as root"
     [namespaces]="requires root with the capabilities SYS_ADMIN and NET_ADMIN"
@@ -17,7 +17,8 @@ declare -A facilities=(
     [docker]="root must reach a Docker Engine that runs on this machine"
     [ipv6]="the loopback interface must have the address ::1"
     [clone]="the source tree must be a Git clone"
-    [idle-cores]="nextest runs such a test alone"
+    [idle-cores]="they run one at a time, with scripts/test --require-all"
+    [cpu-time]="they sweep many cases, and run with scripts/test --require-all"
 )
 
 docker_programs="docker dockerd docker-init docker-proxy containerd containerd-shim-runc-v2 runc apparmor_parser modprobe"
@@ -81,7 +82,7 @@ unmet_needs() {
 
 is_met() {
     case $1 in
-    idle-cores) ;;
+    idle-cores | cpu-time) ;;
     clone) [ -e .git ] ;;
     ipv6) grep -q '^0*1 ' /proc/net/if_inet6 ;;
     root) [ "$EUID" -eq 0 ] && setpriv --reuid 1000 --regid 1000 --clear-groups true ;;

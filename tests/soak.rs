@@ -46,7 +46,7 @@ fn the_configuration_has_every_directive() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs docker, namespaces, mounts, cgroups, bind, busybox, dig, dnsmasq, etcd, ip, knot, nsd, python"]
+#[ignore = "needs cpu-time, docker, namespaces, mounts, cgroups, bind, busybox, dig, dnsmasq, etcd, ip, knot, nsd, python"]
 fn timing_everything_at_once_answers_rightly_and_leaks_nothing() -> anyhow::Result<()> {
     require(&["dig", "kdig"])?;
     let network = NetworkNamespace::new()?;

@@ -13,13 +13,13 @@ use super::for_this_build;
 use super::proxy::start_proxy;
 
 #[test]
-#[ignore = "needs chromium, playwright"]
+#[ignore = "needs cpu-time, chromium, playwright"]
 fn every_page_is_accessible_when_the_server_is_healthy() -> anyhow::Result<()> {
     check_pages(ConsoleFixture::healthy_scenarios)
 }
 
 #[test]
-#[ignore = "needs chromium, playwright"]
+#[ignore = "needs cpu-time, chromium, playwright"]
 fn every_page_is_accessible_when_the_server_is_unhealthy() -> anyhow::Result<()> {
     check_pages(ConsoleFixture::unhealthy_scenarios)
 }

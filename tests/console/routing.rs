@@ -37,6 +37,7 @@ struct VerdictCoverage {
 }
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn records_check_and_explain_agree_with_the_answers() -> anyhow::Result<()> {
     let variable = |name, default| std::env::var(name).map_or(Ok(default), |text| text.parse());
     let first: u64 = variable("ROUTING_SEED", 1)?;

@@ -33,6 +33,7 @@ fn features(arguments: &str) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn a_dependency_has_the_same_features_in_the_tests_of_each_crate() -> anyhow::Result<()> {
     let all = features("--workspace");
     let mut differ: BTreeMap<String, &BTreeSet<String>> = BTreeMap::new();

@@ -122,7 +122,7 @@ fn answers_of_unbound_are_unchanged_by_this_server() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs bind, knot"]
+#[ignore = "needs cpu-time, bind, knot"]
 fn answers_of_bind_are_unchanged_by_this_server() -> anyhow::Result<()> {
     let knot = test_zones::knot()?;
     let named = validating_bind(knot.addr(), &test_zones::keys(&knot)?)?;

@@ -270,6 +270,7 @@ fn silent_secondary_does_not_block_transfers() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn timing_a_large_zone_is_whole_each_time_under_load() -> anyhow::Result<()> {
     let hosts = (0..40_000).fold(String::new(), |mut text, n| {
         writeln!(text, "host{n} A 192.0.2.1").expect("a string takes all");

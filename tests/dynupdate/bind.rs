@@ -56,7 +56,7 @@ struct ServerPair {
 }
 
 #[test]
-#[ignore = "needs bind, dig"]
+#[ignore = "needs cpu-time, bind, dig"]
 fn random_updates_have_the_same_results_as_in_bind() -> anyhow::Result<()> {
     let setting = |name, default| std::env::var(name).map_or(Ok(default), |it| it.parse::<u32>());
     let (cases, seed) = (setting("UPDATE_CASES", 400)?, setting("UPDATE_SEED", 1)?);

@@ -148,13 +148,13 @@ fn the_chart_has_local_times_and_shows_values_on_touch_and_by_keyboard() -> anyh
 }
 
 #[test]
-#[ignore = "needs chromium, playwright"]
+#[ignore = "needs cpu-time, chromium, playwright"]
 fn the_pages_about_clients_are_accessible() -> anyhow::Result<()> {
     check_pages(&["", "clients", "client?client=phone", "group?name=kids"])
 }
 
 #[test]
-#[ignore = "needs chromium, playwright"]
+#[ignore = "needs cpu-time, chromium, playwright"]
 fn the_pages_about_lists_members_and_the_api_are_accessible() -> anyhow::Result<()> {
     check_pages(&["lists", "list?name=ads.txt", "cluster", "api", "backup"])
 }

@@ -166,6 +166,7 @@ pub(super) const CASES: &[LimitCase] = &[
 ];
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn an_input_beyond_a_limit_is_an_error_that_names_the_limit() -> anyhow::Result<()> {
     let mut failures = Vec::new();
     for (row, expected, files) in CASES {

@@ -108,7 +108,7 @@ fn an_open_overview_stops_saying_that_blocking_is_on_when_its_server_is_killed()
 }
 
 #[test]
-#[ignore = "needs chromium, faketime, playwright"]
+#[ignore = "needs cpu-time, chromium, faketime, playwright"]
 fn the_pages_of_a_family_are_accessible() -> anyhow::Result<()> {
     let family = FamilyFixture::start(&["nas"])?;
     for change in [

@@ -75,7 +75,7 @@ const FURTHER_STEPS: [Step; 7] = [
 ];
 
 #[test]
-#[ignore = "needs namespaces, ipv6, ip, iptables, nginx"]
+#[ignore = "needs cpu-time, namespaces, ipv6, ip, iptables, nginx"]
 fn a_child_resolves_an_adult_name_only_after_a_confirmation_has_said_so() -> anyhow::Result<()> {
     let variable = |name, default| std::env::var(name).map_or(Ok(default), |text| text.parse());
     let first: usize = variable("PROTECTION_SEED", 1)?;

@@ -86,6 +86,7 @@ fn caddy_sites_are_added_and_removed() {
 }
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn ten_thousand_symlink_renewals_leak_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let live = directory.path().join("live");

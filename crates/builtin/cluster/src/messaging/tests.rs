@@ -137,6 +137,7 @@ async fn pair(has_secret: bool) -> [TestMember; 2] {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "needs cpu-time"]
 async fn a_full_map_reaches_a_member_that_is_connected_only_through_another() {
     let _clock = SteppedClock::start();
     let [a, b] = pair(true).await;

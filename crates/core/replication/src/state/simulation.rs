@@ -41,6 +41,7 @@ proptest! {
     #![proptest_config(cases(4.0))]
 
     #[test]
+    #[ignore = "needs cpu-time"]
     fn invariants_hold_with_three_to_eight_members(history in history::histories(3..=8, 14)) {
         let outcome = run(&history);
         prop_assert!(outcome.is_ok(), "{}", outcome.unwrap_err());

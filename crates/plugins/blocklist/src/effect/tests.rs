@@ -32,6 +32,7 @@ const COREFILES: [&[&[&str]]; 3] = [
 ];
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn a_reply_warns_exactly_if_a_device_misses_the_result_or_loses_a_restriction() {
     let houses = if std::env::var_os("PORTOLAN_ALL_CASES").is_some() {
         200

@@ -170,6 +170,7 @@ fn provider_properties_round_trip_through_toml() {
 }
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn every_corefile_in_tests_and_docs_round_trips_through_toml() {
     let blank = Regex::new(r"\{[a-z_.]*\}|@[a-z]+|[A-Z]+_PORT").expect("a pattern");
     let mut count = 0;

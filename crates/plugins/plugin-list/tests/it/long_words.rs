@@ -37,6 +37,7 @@ const TOMLS: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn no_line_is_longer_than_a_screen() {
     let env = |_: &str| None;
     let options = load_options(&env);

@@ -72,6 +72,7 @@ fn output(text: &str, is_toml: bool, secret: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn a_secret_is_hidden_in_every_position() {
     let mut hidden = 0;
     for secret in SECRETS {

@@ -13,6 +13,7 @@ fn numbered(count: usize, text: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn many_zones_in_a_block() {
     let zones = numbered(80_000, "z@.example ");
     let config = config(&format!("{zones}{{\ncache\nforward . 192.0.2.1\n}}"));
@@ -41,6 +42,7 @@ fn a_covered_forward_is_found_in_a_large_block() {
 }
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn many_blocks_and_ports() {
     let blocks: String = (1..=40_000)
         .map(|port| format!(".:{port} {{\nwhoami\n}}\n"))
@@ -72,6 +74,7 @@ fn a_line_of_unclosed_references() {
 }
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn a_toml_array_on_one_line_has_correct_columns() {
     let line = format!("zones = [\"é\", {}", numbered(100_000, "\"z@.example\", "));
     let options = load_options(&|_: &str| None);

@@ -104,6 +104,7 @@ fn without_a_dominant_client_the_oldest_entries_go() {
 }
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn an_entry_needs_at_most_30_bytes_with_10_000_distinct_names() {
     // All queries within a few seconds, and spread over four days.
     for queries_per_second in [50_000, 0] {
