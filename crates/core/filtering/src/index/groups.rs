@@ -27,7 +27,9 @@ pub struct IndexedGroup {
 /// A list of the settings, as one group uses it.
 #[derive(Debug)]
 pub struct GroupList {
+    /// The list with its rules.
     pub list: Arc<SharedList>,
+    /// Whether all its rules allow.
     pub is_allowlist: bool,
     /// Whether the list also blocks during a pause.
     pub is_always: bool,
