@@ -204,6 +204,7 @@ impl ZoneAssembler {
     /// Applies the current zones and local names. Queries see the change immediately; a version
     /// with a new serial is published within `MIN_VERSION_INTERVAL`.
     fn update(&mut self, now: ClockReading) -> ZoneUpdateResult {
+        self.reserve_first_serials(now);
         let fed = self.names.feeds.take_changes();
         let replaced_zones = self.sync_zones(&self.names.with_aliases(fed.restructured.clone()));
         self.sync_cuts(&fed.cuts);
@@ -232,7 +233,6 @@ impl ZoneAssembler {
         }
         let mut replaced = Vec::new();
         if !touched.is_empty() {
-            self.reserve_first_serials(&touched, now);
             for apex in touched {
                 if let Some(zone) = self.zones.get_mut(&apex) {
                     if zone.has_changed {
@@ -473,15 +473,14 @@ impl ZoneAssembler {
         touched
     }
 
-    /// Reserves the first serial of those `zones` that have loaded and that this host numbers alone.
-    fn reserve_first_serials(&self, zones: &BTreeSet<Name>, now: ClockReading) {
+    /// Reserves the serials that queries see, for the zones that have loaded and that this host numbers alone.
+    fn reserve_first_serials(&self, now: ClockReading) {
         if !self.startup.is_over() || self.versions.is_some() {
             return;
         }
-        for apex in zones.difference(&self.names.loading()) {
-            if let Some(zone) = self.zones.get(apex)
-                && !self.shared.contains_key(apex)
-            {
+        let loading = self.names.loading();
+        for (apex, zone) in &self.zones {
+            if zone.has_changed && !loading.contains(apex) && !self.shared.contains_key(apex) {
                 self.serials.reserve_first(&zone.draft(), now);
             }
         }

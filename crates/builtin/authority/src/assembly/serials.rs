@@ -135,7 +135,10 @@ impl ZoneSerialAssigner {
             .into_iter()
             .chain(earlier)
             .reduce(newest);
-        let reserved = state.reserved.remove(apex).filter(|_| versions.is_none());
+        let reserved = self
+            .reserved(&state, zone, now)
+            .filter(|_| versions.is_none());
+        state.reserved.remove(apex);
         let entry = state.assigned.entry(apex.clone()).or_insert_with(|| {
             // To secondaries and members, a file's serial identifies the file's content alone. If
             // there are none, the first version uses it regardless of what is merged in.
@@ -279,44 +282,70 @@ impl ZoneSerialAssigner {
         announce(versions, apex, serial, content);
     }
 
-    /// Chooses the serial of a transferred zone's first version before that can be published, so that
-    /// queries do not see the serial change while the content stays the same.
+    /// Binds the provisional serial of a transferred zone that has no version yet to its content. The
+    /// first version then keeps that serial, or passes it if the content has changed.
     pub(super) fn reserve_first(&self, zone: &ZoneDraft<'_>, now: ClockReading) {
         let (mut state, apex) = (self.state.lock(), zone.base.apex());
-        if !state.assigned.contains_key(apex)
-            && let Some(clock) = self.transferred_clock_serial(zone, now)
+        if !state.assigned.contains_key(apex) && self.transferred_clock_serial(zone, now).is_some()
         {
-            let is_first_second = state.started.seconds == now.seconds;
-            let mut first = SoaSerialAllocator::new(clock, zone.content());
-            for used in [is_first_second.then_some(clock), self.served.get(apex)]
-                .into_iter()
-                .flatten()
-            {
-                first.surpass(used);
-            }
-            state.reserved.entry(apex.clone()).or_insert(first);
+            let seen = SoaSerialAllocator::new(zone.merged.soa().serial, zone.content());
+            state.reserved.entry(apex.clone()).or_insert(seen);
         }
     }
 
     /// Returns the serial that queries see until the next version of a zone is published.
     pub(super) fn provisional(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> u32 {
-        let (apex, origin_serial) = (zone.base.apex(), zone.origin_serial());
         let state = self.state.lock();
-        let assigned = state.assigned.get(apex).map(|entry| &entry.serials);
-        match assigned.or_else(|| state.reserved.get(apex)) {
-            _ if zone.has_signed_serial() => origin_serial,
+        let assigned = state
+            .assigned
+            .get(zone.base.apex())
+            .map(|entry| entry.serials);
+        match assigned.or_else(|| self.reserved(&state, zone, now)) {
+            _ if zone.has_signed_serial() => zone.origin_serial(),
             Some(serials) => serials.serial(),
             None => self
-                .transferred_clock_serial(zone, now)
-                .map_or(origin_serial, |clock| {
-                    self.served.get(apex).into_iter().fold(clock, newest)
-                }),
+                .first_unused(&state, zone, now)
+                .unwrap_or_else(|| zone.origin_serial()),
         }
+    }
+
+    /// Returns the lowest time-based serial of a transferred zone that no earlier run can have used.
+    fn first_unused(
+        &self,
+        state: &SerialAssignerState,
+        zone: &ZoneDraft<'_>,
+        now: ClockReading,
+    ) -> Option<u32> {
+        let clock = self.transferred_clock_serial(zone, now)?;
+        let of_start = (state.started.seconds == now.seconds).then_some(clock);
+        let used = of_start
+            .into_iter()
+            .chain(self.served.get(zone.base.apex()));
+        Some(
+            used.map(|serial| serial.wrapping_add(1))
+                .fold(clock, newest),
+        )
+    }
+
+    /// Returns the reserved first serial of a zone, unless the clock or the written serial has jumped.
+    fn reserved(
+        &self,
+        state: &SerialAssignerState,
+        zone: &ZoneDraft<'_>,
+        now: ClockReading,
+    ) -> Option<SoaSerialAllocator> {
+        let reserved = *state.reserved.get(zone.base.apex())?;
+        let age = self
+            .first_unused(state, zone, now)?
+            .wrapping_sub(reserved.serial());
+        let uptime = now.instant.saturating_duration_since(state.started.instant);
+        (u64::from(age) <= uptime.as_secs()).then_some(reserved)
     }
 
     /// Returns whether a new zone version must wait for the next second, because the time-based
     /// serial of the current second may already be in use. That includes the second in which this
-    /// process started, since the previous process may have used it.
+    /// process started, since the previous process may have used it, and that of a serial which
+    /// is reserved for other content.
     pub(super) fn must_wait(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> bool {
         let Some(clock) = self.transferred_clock_serial(zone, now) else {
             return false;

@@ -131,18 +131,23 @@ fn no_two_contents_are_numbered_within_one_second_or_that_of_the_start() {
 
 #[test]
 fn the_first_version_keeps_the_serial_that_queries_saw_unless_its_content_has_changed() {
-    for (names, uptime, increase) in [(1, 1, 0), (1, 5, 0), (2, 2, 1)] {
+    for (uptime, written, names, increase) in
+        [(1, 1, 1, 0), (5, 1, 1, 0), (2, 1, 2, 1), (1, 501, 1, 500)]
+    {
         let process = SimulatedPrimary::start(START);
-        process.with((0, 1, 1), ZoneSerialAssigner::reserve_first);
-        let seen = process.with((0, 1, 1), ZoneSerialAssigner::provisional);
+        let seen = process.with((0, 1, 1), |serials, draft, now| {
+            let merged = &draft.merged.with_serial(serials.provisional(draft, now));
+            serials.reserve_first(&ZoneDraft { merged, ..*draft }, now);
+            merged.soa().serial
+        });
         assert_eq!(
             seen,
             1 + YEAR + 1,
             "the previous process may have used this second"
         );
         let waits = |uptime| process.with((uptime, 1, names), ZoneSerialAssigner::must_wait);
-        assert_eq!([0, 1, 2].map(waits), [true, increase > 0, false]);
-        assert_eq!(process.next(uptime, 1, names), seen + increase);
+        assert_eq!([0, 1, 2].map(waits), [true, names > 1, false]);
+        assert_eq!(process.next(uptime, written, names), seen + increase);
     }
 }
 
