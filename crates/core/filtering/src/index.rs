@@ -19,7 +19,7 @@ use portolan_household::{Household, ListLocation, Moment};
 use portolan_runtime::clock::now;
 use portolan_state::SettingsSnapshot;
 
-pub use self::groups::{GroupList, IndexedGroup};
+pub use self::groups::IndexedGroup;
 pub use self::rules::RuleIndex;
 pub(crate) use self::selection::ClientSelection;
 use crate::list::RunningList;

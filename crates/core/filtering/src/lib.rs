@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Queries search immutable sets of rules without a lock. Every build for users optimizes this crate,
-//! so the tasks, pages and commands are in the plugin `blocklist`.
+//! which takes long, so keep tasks, pages and commands in the plugin `blocklist`.
 
 #![forbid(unsafe_code)]
 

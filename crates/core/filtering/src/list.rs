@@ -77,7 +77,7 @@ pub struct ListProgress {
     pub text: Option<ListText>,
     /// The number of lines that were not understood.
     pub skipped_lines: usize,
-    /// The first of those lines.
+    /// The first lines that were not understood.
     pub first_skipped: Vec<SkippedLine>,
     /// The time at which the copy was last read or confirmed.
     pub last_success: Option<SystemTime>,
@@ -152,7 +152,7 @@ impl SharedList {
     }
 
     /// Returns whether the list cancels a rule with `$badfilter`.
-    pub fn cancels(&self, id: RuleId) -> bool {
+    pub(crate) fn cancels(&self, id: RuleId) -> bool {
         self.has_badfilters.load(Ordering::Relaxed) && self.rules.load().cancels(id)
     }
 

@@ -24,7 +24,7 @@ const MAX_SHOWN_CHARACTERS: usize = 200;
 pub struct ParsedList {
     /// The rules of the lines that were understood.
     pub rules: RuleSet,
-    /// The number of other lines.
+    /// The number of lines that were not understood.
     pub skipped_lines: usize,
     /// The number of skipped lines that are regular expressions for addresses.
     pub address_regexes: usize,
@@ -202,7 +202,7 @@ fn parse(
         .map_err(|_| ListLoadError::ComplexRegexes)?;
     match other_format {
         Some(format) if foreign_lines > rules.len() => Err(ListLoadError::OtherFormat(format)),
-        _ if rules.len() == 0 && skipped_lines > 0 => Err(ListLoadError::NoRules),
+        _ if rules.is_empty() && skipped_lines > 0 => Err(ListLoadError::NoRules),
         _ => Ok(ParsedList {
             rules,
             skipped_lines,

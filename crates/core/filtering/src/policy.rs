@@ -26,7 +26,7 @@ use crate::upstreams::BlockUpstreams;
 pub struct BlocklistPolicy {
     /// The block's directives.
     pub filter: Arc<BlockFilter>,
-    /// The household's current settings.
+    /// The current index of the household.
     pub index: Arc<ArcSwap<HouseholdIndex>>,
     /// The directory that identifies the sender of a query.
     pub clients: ClientDirectory,

@@ -81,6 +81,11 @@ impl RuleSet {
         self.entries.len() + self.patterns.len() + self.cancelled.len()
     }
 
+    /// Returns whether there are no rules.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
     /// Returns the resources that the rules use.
     pub fn size(&self) -> RuleSetSize {
         let entries = self.entries.len() + self.cancelled.len();

@@ -245,7 +245,7 @@ impl IndexStore {
             let former = old.list.rules.load_full();
             new.list
                 .rules
-                .rcu(|own| Arc::clone(if own.len() == 0 { &former } else { own }));
+                .rcu(|own| Arc::clone(if own.is_empty() { &former } else { own }));
         }
         Arc::new(index)
     }

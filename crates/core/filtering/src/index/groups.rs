@@ -15,24 +15,22 @@ pub struct IndexedGroup {
     /// The group as it is stored.
     pub settings: Group,
     /// The lists of the settings that apply to it.
-    pub lists: Vec<GroupList>,
+    pub(crate) lists: Vec<GroupList>,
     /// The offline periods of the coming days.
     pub offline: OfflinePeriods,
     /// The next time at which a rule starts or ends for any of its clients.
-    pub rules_change: Option<Instant>,
+    pub(crate) rules_change: Option<Instant>,
     /// Whether a rule for a service may apply to one of its clients.
     pub(crate) has_services: bool,
 }
 
 /// A list of the settings, as one group uses it.
 #[derive(Debug)]
-pub struct GroupList {
-    /// The list with its rules.
-    pub list: Arc<SharedList>,
-    /// Whether all its rules allow.
-    pub is_allowlist: bool,
+pub(crate) struct GroupList {
+    pub(crate) list: Arc<SharedList>,
+    pub(crate) is_allowlist: bool,
     /// Whether the list also blocks during a pause.
-    pub is_always: bool,
+    pub(crate) is_always: bool,
     /// Whether the list is only for some groups, rather than for all with or without exceptions.
     pub(crate) is_chosen: bool,
 }

@@ -294,6 +294,9 @@ fn rules_for_a_whole_common_suffix_are_recognized_in_every_spelling() {
     }
 }
 
-fn parse_own_list(mut source: impl Read, allowance: RuleSetSize) -> Result<ParsedList, ListLoadError> {
+fn parse_own_list(
+    mut source: impl Read,
+    allowance: RuleSetSize,
+) -> Result<ParsedList, ListLoadError> {
     ListFormat::Rules.parse(&mut source, allowance, ListAuthor::User)
 }

@@ -54,7 +54,7 @@ pub(super) fn excessive(names: &[Name], old: &RuleSet, new: &RuleSet) -> Option<
     let (asked, blocked) = (domains.len(), by_rule.values().sum::<usize>());
     let (rule, domains) = by_rule.into_iter().max_by_key(|(_, domains)| *domains)?;
     let rule = (domains >= MIN_EXAMPLE_DOMAINS).then_some(rule);
-    let max_percent = if old.len() == 0 {
+    let max_percent = if old.is_empty() {
         MAX_FIRST_PERCENT
     } else {
         MAX_UPDATE_PERCENT

@@ -206,7 +206,7 @@ impl UrlFollower {
                     | ListLoadError::RetryLater(..)
                     | ListLoadError::Html),
                 ) => error,
-                Ok(Some(empty)) if empty.list.rules.len() == 0 && first_error.is_some() => {
+                Ok(Some(empty)) if empty.list.rules.is_empty() && first_error.is_some() => {
                     ListLoadError::NoRules
                 }
                 result => return result,
@@ -235,7 +235,7 @@ impl UrlFollower {
         );
         let is_allowlist = list.is_allowlist.load(Ordering::Relaxed);
         // People start their own allow list with nothing but a comment.
-        if downloaded.list.rules.len() == 0 && !(is_allowlist && old.len() == 0) {
+        if downloaded.list.rules.is_empty() && !(is_allowlist && old.len() == 0) {
             return Err(ListLoadError::NoRules);
         } else if is_allowlist || list.format == ListFormat::Services {
             return Ok(downloaded);
