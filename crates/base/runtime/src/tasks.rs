@@ -23,10 +23,8 @@ impl Tasks {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<Option<T>> {
-        // Tokio's code for a task is compiled again for each type of future.
-        let task: Pin<Box<dyn Future<Output = T> + Send>> = Box::pin(task);
-        self.tracker
-            .spawn(self.stop.clone().run_until_cancelled_owned(task))
+        let task: BoxFuture<'static, T> = Box::pin(task);
+        self.spawn_to_end(self.stop.clone().run_until_cancelled_owned(task))
     }
 
     /// Runs a task that has something to finish when the group is cancelled. A task that would not
@@ -35,6 +33,8 @@ impl Tasks {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
+        // Tokio's code for a task is compiled again for each type of future.
+        let task: BoxFuture<'static, T> = Box::pin(task);
         self.tracker.spawn(task)
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_runtime::Tasks;
+use portolan_runtime::{BoxFuture, Tasks};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -98,13 +98,8 @@ impl ForwardContext {
         let Some(runtime) = self.runtime.clone().or_else(|| Handle::try_current().ok()) else {
             return;
         };
-        let token = self.token.clone();
-        let work = async move {
-            tokio::select! {
-                () = token.cancelled() => {}
-                () = work => {}
-            }
-        };
+        let work: BoxFuture<'static, ()> = Box::pin(work);
+        let work = self.token.clone().run_until_cancelled_owned(work);
         self.tracker.spawn_on(work, &runtime);
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use portolan_forward::UnfinishedQuery;
 use portolan_metrics::gauge_value;
+use portolan_runtime::BoxFuture;
 use tokio::runtime::{EnterGuard, Handle};
 use tokio_util::task::TaskTracker;
 
@@ -38,6 +39,7 @@ impl QueryRunner {
 
     /// Spawns a task that shutdown waits for, such as that of a connection.
     pub(crate) fn run(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let task: BoxFuture<'static, ()> = Box::pin(task);
         self.tasks.spawn_on(task, &self.runtime);
     }
 
