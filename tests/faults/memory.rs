@@ -176,7 +176,7 @@ fn hosts_files_that_do_not_fit_are_refused() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs cgroups, idle-cores"]
+#[ignore = "needs cgroups"]
 fn oversized_zone_files_and_keys_are_refused() -> anyhow::Result<()> {
     let site = LimitedServer::start("", &[])?;
     let many = site.write("many", format!("{SOA}$GENERATE 1-999990 h$ A 192.0.2.1\n"))?;

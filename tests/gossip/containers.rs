@@ -217,7 +217,7 @@ fn label(number: usize) -> String {
 }
 
 #[test]
-#[ignore = "needs docker, namespaces, idle-cores, busybox"]
+#[ignore = "needs docker, namespaces, busybox"]
 fn nodes_in_containers_share_what_each_of_them_sees() -> anyhow::Result<()> {
     let cluster = ContainerCluster::start()?;
     let one = cluster
