@@ -18,7 +18,7 @@ declare -A facilities=(
     [ipv6]="the loopback interface must have the address ::1"
     [clone]="the source tree must be a Git clone"
     [idle-cores]="they run one at a time, with scripts/test --require-all"
-    [cpu-time]="they sweep many cases, and run with scripts/test --require-all"
+    [cpu-time]="they try many cases or large inputs, and run with scripts/test --require-all"
 )
 
 docker_programs="docker dockerd docker-init docker-proxy containerd containerd-shim-runc-v2 runc apparmor_parser modprobe"
@@ -94,7 +94,7 @@ is_met() {
     docker) is_met root && command -v dockerd && timeout 10 docker version ;;
     # Tests copy BusyBox into empty images, so it must be static.
     busybox) has_files busybox && ! ldd "$(type -P busybox)" ;;
-    chromium) has_files chromium && chromium --version ;;
+    chromium) has_files chromium && chromium --version && chromium-headless-shell --version ;;
     kubectl) kubectl kustomize deploy/kubernetes/overlays/ha ;;
     *) has_files "$1" ;;
     esac
