@@ -77,7 +77,8 @@ fn the_serve_script_logs_text_unless_json_is_requested() -> anyhow::Result<()> {
     let home = tempfile::tempdir()?;
     let toolchain = home.path().join(".cargo/bin");
     fs::create_dir_all(&toolchain)?;
-    let cargo = format!("mkdir -p ~/quick/debug && ln -sf '{BINARY}' ~/quick/debug/portolan");
+    let paths = serde_json::json!({"target_directory": home.path(), "executable": BINARY});
+    let cargo = format!("mkdir -p ~/quick; echo '{paths}'");
     for (name, script) in [("cargo", cargo.as_str()), ("rustc", "echo rustc 1.999.0")] {
         fs::write(toolchain.join(name), format!("#!/bin/sh\n{script}\n"))?;
         fs::set_permissions(toolchain.join(name), Permissions::from_mode(0o755))?;
@@ -89,7 +90,6 @@ fn the_serve_script_logs_text_unless_json_is_requested() -> anyhow::Result<()> {
     ] {
         let process = ProcessBuilder::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/serve"))
             .env("HOME", &home.path().to_string_lossy())
-            .env("CARGO_TARGET_DIR", &home.path().to_string_lossy())
             .env("PATH", "/usr/local/bin:/usr/bin:/bin")
             .corefile(&ServerPorts::choose().fill(".:@dns {\n bind 127.0.0.1\n whoami\n}"))
             .args(arguments.iter().copied())
