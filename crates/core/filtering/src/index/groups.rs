@@ -36,6 +36,13 @@ pub(crate) struct GroupList {
 }
 
 impl IndexedGroup {
+    /// Returns whether the settings give a list to the group.
+    pub fn has_list(&self, list: &SharedList) -> bool {
+        self.lists
+            .iter()
+            .any(|added| std::ptr::eq(&raw const *added.list, list))
+    }
+
     pub(super) fn new(group: &Group, offline: OfflinePeriods, lists: &[AddedList]) -> Self {
         let lists = lists
             .iter()

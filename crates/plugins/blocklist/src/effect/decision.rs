@@ -120,11 +120,7 @@ impl DecidingSetting {
             }
             RuleOrigin::List(list, _) => Self::List {
                 name: list.name(),
-                is_configured: !filter
-                    .group
-                    .lists
-                    .iter()
-                    .any(|added| std::ptr::eq(&raw const *added.list, list)),
+                is_configured: !filter.group.has_list(list),
             },
         }
     }
