@@ -53,6 +53,7 @@ fn timing_the_first_answer_from_a_hosts_file_comes_within_a_second() -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs idle-cores"]
 async fn timing_the_first_answer_about_a_container_comes_within_a_second() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
     let docker = FakeDocker::start(directory.path().join("docker.sock"))?;
