@@ -49,7 +49,7 @@ pub fn check(input: &[u8]) -> bool {
         }
         assert!(found.contains(&id), "{rule:?}");
     }
-    list.rules.len() > 0
+    !list.rules.is_empty()
 }
 
 #[cfg(test)]

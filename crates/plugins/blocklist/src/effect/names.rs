@@ -106,7 +106,7 @@ pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool
         .chain(added_lists(after))
         .filter(|(_, own)| Some(*own) != action);
     let mut opposite = Vec::from_iter(lists.map(|(list, _)| list.rules.load_full()));
-    opposite.retain(|rules| rules.len() > 0);
+    opposite.retain(|rules| !rules.is_empty());
     let rules = match action {
         Some(action) => Vec::from_iter(
             after

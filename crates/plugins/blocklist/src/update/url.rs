@@ -235,7 +235,7 @@ impl UrlFollower {
         );
         let is_allowlist = list.is_allowlist.load(Ordering::Relaxed);
         // People start their own allow list with nothing but a comment.
-        if downloaded.list.rules.is_empty() && !(is_allowlist && old.len() == 0) {
+        if downloaded.list.rules.is_empty() && !(is_allowlist && old.is_empty()) {
             return Err(ListLoadError::NoRules);
         } else if is_allowlist || list.format == ListFormat::Services {
             return Ok(downloaded);

@@ -122,7 +122,7 @@ fn rows_of(index: &HouseholdIndex, group: ClientName) -> impl Iterator<Item = In
             && added
                 .running
                 .as_ref()
-                .is_some_and(|running| running.list.rules.load().len() > 0)
+                .is_some_and(|running| !running.list.rules.load().is_empty())
     });
     let rules = index.household.rules().iter().filter(move |rule| {
         rule.audience.group() == Some(group)
