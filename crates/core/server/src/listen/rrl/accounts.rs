@@ -18,9 +18,6 @@ const BURST: Duration = Duration::from_secs(1);
 pub(super) struct RateLimitAccounts {
     hasher: RandomState,
     epoch: Instant,
-    /// The latest time of any response. A worker reads the clock once for a batch, and at that earlier
-    /// time, the responses of other workers would look like a debt.
-    latest: AtomicU64,
     size: usize,
     /// The hash table of rate-limit accounts, allocated when the first remote client is seen.
     table: OnceLock<Box<[AtomicU64]>>,
@@ -31,7 +28,6 @@ impl RateLimitAccounts {
         Self {
             hasher: RandomState::new(),
             epoch,
-            latest: AtomicU64::new(0),
             size: size.max(1),
             table: OnceLock::new(),
         }
@@ -55,17 +51,12 @@ impl RateLimitAccounts {
         let allocate = || (0..self.size).map(|_| AtomicU64::new(0)).collect();
         let hash = usize::try_from(self.hasher.hash_one(key) >> 32).unwrap_or_default();
         let account = &self.table.get_or_init(allocate)[hash % self.size];
-        self.latest
-            .fetch_max(nanoseconds(self.age(now)), Ordering::Relaxed);
-        let (cost, mut is_allowed) = (nanoseconds(cost), false);
-        account.update(Ordering::AcqRel, Ordering::Acquire, |paid| {
-            let now = self.latest.load(Ordering::Relaxed);
-            let allowed = now + cost.max(nanoseconds(BURST));
-            let paid = (paid.max(now) + cost).min(allowed + nanoseconds(window));
-            is_allowed = paid <= allowed;
-            paid
-        });
-        is_allowed
+        let (now, cost) = (nanoseconds(self.age(now)), nanoseconds(cost));
+        let allowed = now + cost.max(nanoseconds(BURST));
+        let charge = |paid: u64| (paid.max(now) + cost).min(allowed + nanoseconds(window));
+        let (Ok(before) | Err(before)) =
+            account.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| Some(charge(it)));
+        charge(before) <= allowed
     }
 }
 
@@ -99,13 +90,6 @@ mod tests {
     #[test]
     fn a_burst_gets_the_allowance_of_one_second() {
         assert_eq!(passed(&accounts(), 5, (60_000, 0, 1_000)), 200);
-    }
-
-    #[test]
-    fn a_worker_that_has_read_the_clock_earlier_gets_the_rest_of_the_burst() {
-        let accounts = accounts();
-        assert_eq!(passed(&accounts, 200, (2_000, 0, 1)), 1);
-        assert_eq!(passed(&accounts, 200, (1_000, 0, 100)), 4);
     }
 
     #[test]
