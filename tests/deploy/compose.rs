@@ -68,7 +68,7 @@ fn compose_files_are_valid_and_request_minimal_privileges() -> anyhow::Result<()
 }
 
 #[test]
-#[ignore = "needs ipv6, compose"]
+#[ignore = "needs cpu-time, ipv6, compose"]
 fn each_compose_file_builds_the_image_or_takes_its_name_from_a_variable() -> anyhow::Result<()> {
     require(&["docker-compose"])?;
     let mut files = server_files()?;
@@ -110,7 +110,7 @@ fn a_missing_required_variable_is_named() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs kubernetes_validate"]
+#[ignore = "needs cpu-time, kubernetes_validate"]
 fn each_service_of_each_compose_file_limits_its_log() -> anyhow::Result<()> {
     // The driver is named because a host's default driver may reject these options. Podman
     // accepts json-file, but not local.

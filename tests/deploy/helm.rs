@@ -42,7 +42,7 @@ fn each_example_of_the_manual_passes_helm_lint() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs helm, kubernetes_validate"]
+#[ignore = "needs cpu-time, helm, kubernetes_validate"]
 fn each_example_of_the_manual_is_valid_and_restricted() -> anyhow::Result<()> {
     for values in examples()? {
         let objects = render(&values)?;

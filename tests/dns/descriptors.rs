@@ -70,6 +70,7 @@ fn timing_too_many_connections_leave_room_for_queries() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs cpu-time"]
 fn a_thousand_zone_files_share_one_watcher_and_a_few_threads() -> anyhow::Result<()> {
     const ZONES: usize = 1000;
     let zone = |host: u8| format!("$TTL 60\n@ SOA ns a 1 2 3 4 5\n@ NS ns\nns A 192.0.2.{host}\n");

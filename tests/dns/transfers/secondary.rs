@@ -115,7 +115,7 @@ fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs bind, dig, knot, nsd"]
+#[ignore = "needs cpu-time, bind, dig, knot, nsd"]
 fn timing_three_hundred_transfers_are_whole() -> anyhow::Result<()> {
     let (at, metrics) = (free_address(), free_port());
     let hosts: String = (0..1000)
