@@ -35,6 +35,8 @@ async fn containers_are_kept_without_querying_docker_again() -> anyhow::Result<(
     );
     let server = TestServer::start(&corefile)?;
     server.ports.await_address("app.example", [192, 0, 2, 5])?;
+    // A source serves its names before it reports that it has loaded.
+    ensure!(eventually(|| matches!(server.ready(), Ok((200, _)))));
     let subscriptions = || {
         let requests = docker.requests();
         requests
