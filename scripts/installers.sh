@@ -120,6 +120,10 @@ wrap_programs() {
     [ ! -e "$tools/incomplete" ] || return 0
     mkdir -p "$tools/bin"
     system=$(cc -print-multiarch)
+    # The headless shell reads Chromium's data beside itself, and APT leaves that out if the machine has it.
+    if [[ -d $root/usr/lib/chromium && ! -e $root/usr/lib/chromium/icudtl.dat && -d /usr/lib/chromium ]]; then
+        cp --recursive --update /usr/lib/chromium "$root/usr/lib"
+    fi
     local libraries=$root/usr/lib/$system:$root/lib/$system:$root/usr/lib:$root/usr/lib/$system/pulseaudio:$root/usr/lib/$system/systemd
     for program in "$root"/{,usr/}{bin,sbin}/*; do
         name=${program##*/}
