@@ -34,20 +34,20 @@ fn timing_kinds_that_are_installed_later_are_found() -> anyhow::Result<()> {
 
 #[test]
 fn forbidden_kind_does_not_block_other_kinds() -> anyhow::Result<()> {
-    for (property, level, status, unknown) in [
-        (ALL, "WARN", "forbids listing Gateway", "SERVFAIL"),
-        ("", "INFO", "All is well", "NXDOMAIN"),
+    for (kind, property, level, status) in [
+        ("Gateway", ALL, "WARN", "forbids listing Gateway"),
+        ("Gateway", "", "INFO", "All is well"),
+        ("Ingress", "", "WARN", "forbids listing Ingress"),
     ] {
         let api = api(&[service("web", A1)])?;
-        api.fail("Gateway", ApiFault::Status(403));
-        let server = KubernetesFixture::start(&api.kubeconfig(), &directive(property))?;
-        server.await_answer("web.prod", A1)?;
+        api.fail(kind, ApiFault::Status(403));
+        let server = KubernetesFixture::ready(&api, &directive(property))?;
+        server.ensure_answer("web.prod", A1)?;
         server.await_output("status", &[status])?;
-        server.ensure_answer("www", unknown)?;
-        ensure!(server.is_ready() == property.is_empty());
+        server.ensure_answer("www", "NXDOMAIN")?;
         let line = server.site.process.wait_for_line("may not list a kind")?;
         ensure!(
-            line.contains(level) && line.contains("resources: [gateways]"),
+            line.contains(level) && line.contains(&format!("resources: [{}", kind.to_lowercase())),
             "{line}"
         );
         ensure!(server.site.count("may not list") == 1);
@@ -56,12 +56,13 @@ fn forbidden_kind_does_not_block_other_kinds() -> anyhow::Result<()> {
 }
 
 #[test]
-fn no_name_is_denied_while_ingresses_are_forbidden() -> anyhow::Result<()> {
+fn a_kind_that_is_not_installed_does_not_make_up_for_a_forbidden_one() -> anyhow::Result<()> {
     let api = api(&[ingress("app", "app.example.org", A1)])?;
     api.fail("Ingress", ApiFault::Status(403));
-    let server = KubernetesFixture::start(&api.kubeconfig(), &directive(""))?;
-    server.await_output("status", &["forbids listing Ingress"])?;
-    server.await_metric("connected", "", 5)?;
+    api.install("DNSEndpoint", None);
+    let directive = directive("resources Ingress DNSEndpoint");
+    let server = KubernetesFixture::start(&api.kubeconfig(), &directive)?;
+    server.await_output("status", &["forbids listing Ingress", "DNSEndpoint"])?;
     server.ensure_answer("app", "SERVFAIL")?;
     ensure!(!server.is_ready());
     Ok(())

@@ -99,8 +99,7 @@ impl KubernetesHandle {
         self.has_begun.subscribe()
     }
 
-    /// Returns a receiver that becomes `true` once the source is ready or lacks a permission for one
-    /// kind, or after a minute.
+    /// Returns a receiver that becomes `true` once the source is ready, or after a minute.
     pub fn is_wait_over(&self) -> watch::Receiver<bool> {
         self.is_wait_over.subscribe()
     }

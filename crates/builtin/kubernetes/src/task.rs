@@ -54,10 +54,8 @@ struct KubernetesTask {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum InitialListProgress {
     /// The API server has not yet answered the list request for some resource kind, or forbids all
-    /// kinds.
+    /// kinds that are installed.
     Waiting,
-    /// The API server has answered all list requests, but forbids an essential kind.
-    Refused,
     /// The API server has answered the list requests for all resource kinds, but forbids at least
     /// one.
     Settled,
@@ -160,10 +158,12 @@ impl KubernetesTask {
                 InitialListProgress::Complete,
                 Vec::new(),
             );
-            let knows_any = self.watches.iter().any(|it| it.listing.borrow().is_known);
+            let lists_any = self.watches.iter().any(|watch| {
+                let listing = watch.listing.borrow();
+                listing.is_known && listing.state != WatcherState::Absent
+            });
             let (mut listed, mut awaited) = (0, 0);
             for watch in &self.watches {
-                let is_lacking = self.lacks_essential(watch.kind);
                 let listing = watch.listing.borrow();
                 objects.0.extend_from_slice(&listing.objects.0);
                 progress = progress.min(match listing.state {
@@ -176,10 +176,7 @@ impl KubernetesTask {
                         listed |= watch.kind.bit();
                         InitialListProgress::Complete
                     }
-                    WatcherState::Forbidden if knows_any && is_lacking => {
-                        InitialListProgress::Refused
-                    }
-                    WatcherState::Forbidden if knows_any => InitialListProgress::Settled,
+                    WatcherState::Forbidden if lists_any => InitialListProgress::Settled,
                     _ => {
                         awaited |= watch.kind.bit();
                         InitialListProgress::Waiting
@@ -190,7 +187,7 @@ impl KubernetesTask {
                         errors.push(KubernetesSourceError::Unreachable(error.clone(), hint));
                     }
                     WatcherState::Forbidden
-                        if self.requires(watch.kind) || listing.is_known || !knows_any =>
+                        if self.requires(watch.kind) || listing.is_known || !lists_any =>
                     {
                         errors.push(KubernetesSourceError::Forbidden(watch.kind));
                     }
@@ -235,25 +232,10 @@ impl KubernetesTask {
             return self.sink.desired.is_some();
         }
         config.resources.is_some()
-            || self.is_essential(kind)
+            // The roles that were written for CoreDNS's plugin cover only these defaults.
+            || matches!(kind, ResourceKind::Ingress | ResourceKind::Service)
             || self.sink.desired.is_some()
             || kind != ResourceKind::Gateway && !config.kinds().contains(&kind)
-    }
-
-    /// Returns whether an essential kind has not been listed in any namespace. One forbidden
-    /// namespace among several may just have been deleted, together with its Role.
-    fn lacks_essential(&self, kind: ResourceKind) -> bool {
-        let mut watches = self.watches.iter().filter(|watch| watch.kind == kind);
-        self.is_essential(kind) && watches.all(|watch| !watch.listing.borrow().is_known)
-    }
-
-    /// Returns whether the source cannot be ready without a kind.
-    fn is_essential(&self, kind: ResourceKind) -> bool {
-        match &self.handle.config().resources {
-            Some(kinds) => kind == ResourceKind::Gateway || kinds.contains(&kind),
-            // The roles that were written for CoreDNS's plugin cover only its defaults.
-            None => matches!(kind, ResourceKind::Ingress | ResourceKind::Service),
-        }
     }
 
     /// Sends the changed records, and waits until they are visible to queries.
@@ -309,7 +291,7 @@ impl KubernetesTask {
 
     /// Updates the readiness signals from `progress` and the time `age` since the start.
     fn announce(&mut self, progress: InitialListProgress, age: Duration) {
-        let (handle, is_settled) = (&self.handle, progress >= InitialListProgress::Settled);
+        let (handle, is_settled) = (&self.handle, progress > InitialListProgress::Waiting);
         let raise =
             |flag: &watch::Sender<bool>| flag.send_if_modified(|is| !std::mem::replace(is, true));
         if progress == InitialListProgress::Complete {
@@ -325,7 +307,7 @@ impl KubernetesTask {
         if age >= ZONE_HOLD_TIMEOUT {
             handle.holds_zones.store(false, Ordering::Release);
         }
-        if progress > InitialListProgress::Waiting || age >= ZONE_HOLD_TIMEOUT {
+        if is_settled || age >= ZONE_HOLD_TIMEOUT {
             raise(&handle.is_wait_over);
         }
         raise(&handle.has_begun);
