@@ -123,23 +123,26 @@ impl FromStr for Schedule {
         let (days, times) = text.split_at(first_digit.unwrap_or(text.len()));
         let days =
             read_days(days.trim()).ok_or_else(|| invalid("has a day that is not mon to sun"))?;
-        let times = times.split_once('-');
+        let (from, to) = times.split_once('-').unwrap_or_default();
+        let schedule = match read_time(from).zip(read_time(to)) {
+            Some((start, end)) if start == end => {
+                return Err(invalid(
+                    "starts when it ends, and a whole day is 00:00-24:00",
+                ));
+            }
+            Some((start @ ..MINUTES_PER_DAY, end)) => Self { days, start, end },
+            _ => return Err(invalid("has no valid times")),
+        };
+        // Beside a time with am or pm, 9:00 may mean 9pm. Nobody means that if it makes the period longer.
+        let is_long = schedule.end_after_start() - schedule.start > MINUTES_PER_DAY / 2;
         let has_half = |time: &str| time.trim_end().ends_with('m');
-        let is_ambiguous = |time: &str| {
+        let lacks_half = |time: &str| {
             read_time(&format!("{time}pm")).is_some() && !time.trim_start().starts_with('0')
         };
-        if times.is_some_and(|(start, end)| {
-            has_half(start) && is_ambiguous(end) || has_half(end) && is_ambiguous(start)
-        }) {
+        if is_long && (has_half(from) && lacks_half(to) || has_half(to) && lacks_half(from)) {
             return Err(invalid("has am or pm after only one of its times"));
         }
-        match times.and_then(|(start, end)| read_time(start).zip(read_time(end))) {
-            Some((start, end)) if start == end => Err(invalid(
-                "starts when it ends, and a whole day is 00:00-24:00",
-            )),
-            Some((start @ ..MINUTES_PER_DAY, end)) => Ok(Self { days, start, end }),
-            _ => Err(invalid("has no valid times")),
-        }
+        Ok(schedule)
     }
 }
 
@@ -237,6 +240,11 @@ mod tests {
             ("weekdays 9pm-7am", "mon-fri 21:00-07:00"),
             ("Daily 12:30 AM - 12 PM", "00:30-12:00"),
             ("fri,weekends 10pm-08:00", "fri-sun 22:00-08:00"),
+            ("9pm-7:00", "21:00-07:00"),
+            ("8:00-3pm", "08:00-15:00"),
+            ("8:00-8pm", "08:00-20:00"),
+            ("07:00-9pm", "07:00-21:00"),
+            ("18:00-7am", "18:00-07:00"),
         ] {
             let schedule: Schedule = text.parse().unwrap();
             assert_eq!(schedule.to_string(), expected);
@@ -256,6 +264,10 @@ mod tests {
             ("24:00-07:00", "no valid times"),
             ("", "no valid times"),
             ("07:00-07:00", "00:00-24:00"),
+            ("9:00-11:30pm", "am or pm"),
+            ("9pm-11:30", "am or pm"),
+            ("9pm-12:00", "am or pm"),
+            ("9am-5:00", "am or pm"),
         ] {
             let error = text.parse::<Schedule>().unwrap_err();
             assert!(
@@ -283,18 +295,6 @@ mod tests {
             let periods = schedule.parse::<Schedule>().unwrap().periods(&zone, now);
             assert_eq!(periods[0], seconds(start)..seconds(end), "{start}");
             assert_eq!(periods.len(), 2);
-        }
-    }
-
-    #[test]
-    fn a_time_that_may_be_in_either_half_of_the_day_is_refused() {
-        for (text, is_valid) in [
-            ("9:00-11:30pm", false),
-            ("9pm-11:30", false),
-            ("21:00-7am", true),
-            ("9pm-07:00", true),
-        ] {
-            assert_eq!(text.parse::<Schedule>().is_ok(), is_valid, "{text}");
         }
     }
 
