@@ -4,12 +4,13 @@ use std::fs;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::http::HttpRequest;
-use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::netns::{NetworkNamespace, VirtualNetwork};
 use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::program::{self, require, require_root};
 use portolan_testkit::wait::eventually;
 
 use super::fixture::{BINARY, CommandOutput, run_to_completion};
+use crate::support::portolan;
 
 /// A server in its own network namespace, because its admin ports are fixed and forwarded queries
 /// must not leave the machine.
@@ -161,6 +162,53 @@ fn a_disk_that_cannot_be_written_is_no_problem_before_the_first_setting() -> any
 
     server.command("record set nas.home.arpa A 192.168.1.20", 0)?;
     ensure!(server.command("status", 4)?.contains("state directory"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs namespaces, dig, ip, iptables"]
+fn a_cluster_has_no_problem_before_the_first_setting() -> anyhow::Result<()> {
+    for (secret, problem) in [
+        ("", "has no secret"),
+        ("0123456789abcdef", "state directory"),
+    ] {
+        let network = VirtualNetwork::start(2)?;
+        let start = |host: usize| {
+            let command = portolan()
+                .env("CLUSTER_ENABLED", "true")
+                .env("CLUSTER_SECRET", secret)
+                .env("CLUSTER_SEEDS", &network.address(1 - host).to_string())
+                .env("NODE_NAME", &format!("host{host}"))
+                .env("DOCKER_SOCKET", "off")
+                .env("STATE_DIRECTORY", "/proc/portolan")
+                .args(["-dns.port", "5354"]);
+            network
+                .namespace(host)
+                .enter(|| command.start())
+                .map(IsolatedServer)
+        };
+        let (first, second) = (start(0)?, start(1)?);
+        eventually(|| {
+            ensure!(second.command("members", 0)?.contains("alive"));
+            Ok(())
+        })?;
+        // No upstream can be reached here, which is a problem of its own.
+        let status = |server: &IsolatedServer| anyhow::Ok(server.run(&[BINARY, "status"])?.stdout);
+        let before = status(&first)? + &status(&second)?;
+        ensure!(
+            !before.contains("no secret") && !before.contains("state directory"),
+            "{before}"
+        );
+
+        let reply = first.command("record set nas.home.arpa A 192.168.1.20", 0)?;
+        ensure!(eventually(
+            || status(&first).is_ok_and(|text| text.contains(problem))
+        ));
+        if !secret.is_empty() {
+            ensure!(!reply.contains("host1"), "{reply}");
+            ensure!(second.dig("nas.home.arpa")?.contains("192.168.1.20"));
+        }
+    }
     Ok(())
 }
 

@@ -159,6 +159,7 @@ fn without_a_secret_rules_stay_local_and_a_problem_says_so() -> anyhow::Result<(
         node.settings.set("CLUSTER_SECRET", "");
     }
     site.cluster.start()?;
+    ensure!(!site.run(0, "status")?.stdout.contains("no secret"));
     site.block(0, &format!("deny {ADS}"))?;
     let problem = site.await_problem(0, "settings_not_shared")?;
     ensure!(problem.to_string().contains("CLUSTER_SECRET"), "{problem}");

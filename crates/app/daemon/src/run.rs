@@ -246,7 +246,7 @@ impl Supervisor {
         };
         warn(&loaded);
         supervisor.note_origin();
-        supervisor.put_settings_on_standby(&loaded.config);
+        supervisor.put_settings_on_standby();
         let switches_users = privilege_drop.is_some();
         let zones = supervisor.apply(&loaded, START_LOAD_TIMEOUT).await?;
         supervisor.write_pid_file();

@@ -145,7 +145,7 @@ impl MemberReporter {
             Instant::now() + request.wait(),
             self.view.settings.subscribe(),
         );
-        let mut lacks_change = *self.view.settings.opened().borrow();
+        let mut lacks_change = self.view.settings.are_in_use();
         if lacks_change {
             let arrival = snapshots.wait_for(|settings| {
                 request
@@ -162,7 +162,7 @@ impl MemberReporter {
         }
         Ok(json(&Confirmation {
             lacks_change,
-            accepts_tokens: *self.view.settings.opened().borrow(),
+            accepts_tokens: self.view.settings.are_in_use(),
             report: self.own_report(),
         })
         .into_bytes())

@@ -83,8 +83,8 @@ impl SharedSettings {
         }))
     }
 
-    /// Leaves the settings closed until the first change, unless some may be stored. Until then they
-    /// create no file and raise no problem. This blocks.
+    /// Leaves the settings closed until the first change on any member, unless some may be stored.
+    /// Until then they create no file and raise no problem. This blocks.
     pub fn put_on_standby(&self) {
         let is_unreadable = |root: &Path| {
             root.read_dir().is_err_and(|error| {
@@ -105,6 +105,11 @@ impl SharedSettings {
     /// Returns whether the settings [wait for their first change](Self::put_on_standby).
     pub fn is_on_standby(&self) -> bool {
         self.0.is_on_standby.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the settings take changes, because they are open or on standby.
+    pub fn are_in_use(&self) -> bool {
+        self.is_on_standby() || *self.0.is_open.borrow()
     }
 
     /// Opens the settings unless they are on standby. Call it while building each configuration that uses them.
@@ -325,9 +330,12 @@ impl SharedSettings {
     ///
     /// # Errors
     ///
-    /// Fails if the settings are not open.
+    /// Fails if the settings are not in use.
     pub async fn merge(&self, records: Vec<SettingRecord>) -> Result<usize, SettingsError> {
         let received_at = now();
+        if self.is_on_standby() {
+            self.open().await;
+        }
         let edits = SettingEdits::new(self.tombstone("", MERGE_AUTHOR));
         self.with_store(move |store| {
             let valid = records.into_iter().filter(|it| it.validate().is_ok());
@@ -400,8 +408,9 @@ impl SharedSettingsInner {
             .prepare(None)
             .or_else(|| stored().map(Path::to_owned));
         let store = SettingsStore::open(directory.as_deref(), self.shared.clone());
-        self.is_on_standby.store(false, Ordering::Relaxed);
+        // In this order, the settings are in use at every moment.
         self.is_open.send_replace(true);
+        self.is_on_standby.store(false, Ordering::Relaxed);
         store
     }
 }

@@ -11,6 +11,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use portolan_problems::ProblemReporter;
 use portolan_replication::MemberId;
+use portolan_runtime::clock::now;
 use portolan_state::{MemberRequests, MemberTransport, SharedSettings};
 
 use self::frame::{DirectMessage, DirectMessageContent};
@@ -30,7 +31,7 @@ mod tests;
 /// The process-wide handles that a member connects to the other members.
 #[derive(Clone, Debug)]
 pub struct MemberServices {
-    /// The settings, which are shared while they are open.
+    /// The settings, which are shared while they are in use.
     pub settings: SharedSettings,
     /// The requests to and from other members.
     pub requests: MemberRequests,
@@ -65,13 +66,14 @@ impl MemberMessaging {
         }
     }
 
-    /// Follows a change of the members, or of whether the settings are open.
+    /// Follows a change of the members or of the settings.
     pub(crate) fn update(&mut self, roster: MemberRoster) {
-        let is_open = *self.settings.opened().borrow();
-        let is_shared = is_open && roster.has_secret;
+        let is_in_use = self.settings.are_in_use();
+        let is_shared = is_in_use && roster.has_secret;
+        let has_settings = is_in_use && self.settings.snapshot().active(now()).next().is_some();
         let earlier = roster.live.iter().filter(|(_, it)| !it.supports_messages);
         let earlier: BTreeSet<&str> = earlier.map(|(id, _)| id.name()).collect();
-        let unshared = match (is_open, is_shared) {
+        let unshared = match (has_settings, is_shared) {
             (false, _) => Vec::new(),
             (true, false) => vec![problems::settings_need_secret()],
             (true, true) => earlier

@@ -131,10 +131,9 @@ impl Console {
     /// Returns whether the code from the log can set the first password now.
     pub(crate) async fn accepts_setup_code(&self) -> bool {
         let (access, settings) = (&self.access, &self.view.settings);
-        let is_shared = *settings.opened().borrow();
         // A member that does not share the settings cannot know whether the others have a password.
         let is_alone = access.has_private_pages() && self.view.clusters.members().is_empty();
-        (is_shared || is_alone) && password::is_missing(settings).await
+        (settings.are_in_use() || is_alone) && password::is_missing(settings).await
     }
 
     /// Returns what the login form asks for.

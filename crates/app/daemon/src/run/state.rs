@@ -4,14 +4,12 @@ use portolan_admin::accounts::{password, tokens};
 use portolan_config::ValidatedConfig;
 
 use super::Supervisor;
-use crate::{clusters, crashes};
+use crate::crashes;
 
 impl Supervisor {
     /// Makes the built-in configuration do without stored settings until someone makes the first.
-    /// A cluster member must be open to those of the others.
-    pub(super) fn put_settings_on_standby(&self, config: &ValidatedConfig) {
-        let mut directives = config.blocks.iter().flat_map(|block| &block.docker_cluster);
-        if self.is_built_in && directives.all(|directive| clusters::identity(directive).is_none()) {
+    pub(super) fn put_settings_on_standby(&self) {
+        if self.is_built_in {
             self.services.settings.put_on_standby();
             // The first setting may be a timed one, which needs the clock to be watched.
             let (mut opened, clock) =
