@@ -187,7 +187,20 @@ impl EngineClient {
         let docker = self.docker();
         let request = docker.list_containers(Some(options));
         let summaries = complete(LIST_TIMEOUT, request, lenient::list).await?;
-        Ok(list::convert(summaries))
+        let mut list = list::convert(summaries);
+        for observed in &mut list {
+            self.correct_ports(observed);
+        }
+        Ok(list)
+    }
+
+    /// Podman reports only 0.0.0.0 for a port that it forwards in both families.
+    fn correct_ports(&self, observed: &mut ObservedContainer) {
+        if let Some(networks) = &mut observed.networks
+            && self.connection.is_podman()
+        {
+            networks.extend_ipv4_wildcard();
+        }
     }
 
     /// Returns the IDs of the macvlan and ipvlan networks, or none if the request fails. Many socket
@@ -264,6 +277,7 @@ impl EngineClient {
             };
             observed.networks = Some(networks.unwrap_or_default().shared_by(id));
         }
+        self.correct_ports(&mut observed);
         Ok(observed)
     }
 
@@ -345,8 +359,48 @@ fn filter(name: &str, values: &[&str]) -> (String, Vec<String>) {
 #[cfg(test)]
 mod tests {
     use portolan_table::TableLayerId;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
 
     use super::*;
+    use crate::ports::PublishedPorts;
+
+    /// Returns a client of an engine that gives every request the same response.
+    async fn client_of(header: &str, body: &str, tasks: &Tasks) -> EngineClient {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("tcp://{}", listener.local_addr().unwrap());
+        let response = format!("HTTP/1.1 200 OK\r\n{header}\r\nConnection: close\r\n\r\n{body}");
+        tasks.spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                assert!(stream.read(&mut [0; 4_096]).await.unwrap() > 0);
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        EngineClient::new(&EngineEndpoint::parse(&url, None).unwrap(), tasks).unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_ipv4_wildcard_stands_for_both_families_only_with_podman() {
+        let (podman, docker) = ("Libpod-Api-Version: 5.8.2", "Server: Docker/28.2.2 (linux)");
+        let at = |address: &str| PublishedPorts::At([address.parse().unwrap()].into());
+        for (header, address, expected) in [
+            (podman, "0.0.0.0", PublishedPorts::Everywhere),
+            (podman, "192.0.2.2", at("192.0.2.2")),
+            (docker, "0.0.0.0", at("0.0.0.0")),
+        ] {
+            let list = r#"[{"Id": "c1", "NetworkSettings": {}, "Ports": [{"IP": "@", "PrivatePort": 80, "PublicPort": 80}]}]"#;
+            let inspection = r#"{"NetworkSettings": {"Ports": {"80/tcp": [{"HostIp": "@"}]}}}"#;
+            let tasks = Tasks::default();
+            let client = client_of(header, &list.replace('@', address), &tasks).await;
+            let listed = client.list_all().await.unwrap().remove(0);
+            let client = client_of(header, &inspection.replace('@', address), &tasks).await;
+            let inspected = client.inspect_with_shared_networks("c1").await.unwrap();
+            for observed in [listed, inspected] {
+                let ports = observed.networks.unwrap().ports(&LanNetworks::default());
+                assert_eq!(ports, expected, "{header}");
+            }
+        }
+    }
 
     #[test]
     fn by_default_only_events_of_containers_are_requested() {

@@ -2,6 +2,7 @@
 //! of its responses.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use hyper::Response;
@@ -41,6 +42,7 @@ pub(crate) struct EngineConnection {
     transport: EngineTransport,
     /// The API version prefix of request paths, as negotiated so far.
     prefix: Arc<Mutex<ApiVersionPrefix>>,
+    is_podman: Arc<AtomicBool>,
 }
 
 impl EngineConnection {
@@ -53,6 +55,7 @@ impl EngineConnection {
         Ok(Self {
             transport: EngineTransport::new(endpoint, tasks)?,
             prefix: Arc::new(Mutex::new(ApiVersionPrefix::for_engine(None))),
+            is_podman: Arc::default(),
         })
     }
 
@@ -60,21 +63,26 @@ impl EngineConnection {
     pub(crate) fn independent(&self) -> Self {
         Self {
             transport: self.transport.independent(),
-            prefix: Arc::clone(&self.prefix),
+            ..self.clone()
         }
     }
 
     /// Returns a connection whose requests do not change the API version of this one.
     pub(crate) fn with_own_prefix(&self) -> Self {
         Self {
-            transport: self.transport.clone(),
             prefix: Arc::new(Mutex::new(self.prefix())),
+            ..self.clone()
         }
     }
 
     /// Returns whether only one request is sent at a time.
     pub(crate) fn is_sequential(&self) -> bool {
         matches!(self.transport, EngineTransport::Ssh(_))
+    }
+
+    /// Returns whether the last successful response came from Podman.
+    pub(crate) fn is_podman(&self) -> bool {
+        self.is_podman.load(Ordering::Relaxed)
     }
 
     /// Checks that the engine responds, and learns its API version. A 403 or 404 from a proxy that
@@ -124,6 +132,8 @@ impl EngineConnection {
             return Err(error_from_response(answer).await);
         }
         self.set_prefix(prefix.proven());
+        let is_podman = answer.headers().contains_key("libpod-api-version");
+        self.is_podman.store(is_podman, Ordering::Relaxed);
         Ok(answer)
     }
 

@@ -104,6 +104,13 @@ impl ContainerNetworks {
         }
     }
 
+    /// Makes ports that are published at 0.0.0.0 count as published at all addresses of both families.
+    pub(crate) fn extend_ipv4_wildcard(&mut self) {
+        if self.ports.addresses().iter().any(IpAddr::is_unspecified) {
+            self.ports = PublishedPorts::Everywhere;
+        }
+    }
+
     /// Returns the addresses at which other hosts reach the container's ports.
     pub(crate) fn ports(&self, lan: &LanNetworks) -> PublishedPorts {
         let own = self.addresses(&[]);
