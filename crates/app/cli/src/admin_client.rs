@@ -17,6 +17,7 @@ use portolan_client::{ByteStream, HttpError, exchange, look_up_blocking};
 use portolan_daemon::{ConfigOrigin, ServerOptions};
 
 use self::local::{START_TIMEOUT, names_file, retry_while_starting, running_socket};
+use crate::terminal::print_error;
 
 /// The timeout for connecting, and for each read of a health check.
 const IO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -82,6 +83,27 @@ impl HealthAddressArgs {
     pub(crate) fn explicit(&self) -> Option<&str> {
         self.at.as_deref().or(self.address.as_deref())
     }
+
+    /// Sends a request, and returns the server that has taken it and the response body. A script may
+    /// have set `PORTOLAN_AT` for other commands, so the local server is asked if that one fails.
+    pub(crate) fn request(
+        &self,
+        options: &ServerOptions,
+        method: RouteMethod,
+        path: &str,
+    ) -> anyhow::Result<(AdminApiAddress, String)> {
+        let send =
+            |server: AdminApiAddress| server.request(method, path).map(|body| (server, body));
+        match send(AdminApiAddress::find(options, self.explicit())?) {
+            Err(error) if self.explicit().is_none() && named_address(None).is_some() => {
+                print_error(&format!(
+                    "warning: using the local server, because that of PORTOLAN_AT cannot take this command: {error:#}"
+                ));
+                send(AdminApiAddress::local(options, START_TIMEOUT)?)
+            }
+            result => result,
+        }
+    }
 }
 
 impl AdminApiAddress {
@@ -97,9 +119,13 @@ impl AdminApiAddress {
         at: Option<&str>,
         limit: Duration,
     ) -> anyhow::Result<Self> {
-        if let Some(address) = named_address(at) {
-            return Ok(Self::parse(address, limit));
+        match named_address(at) {
+            Some(address) => Ok(Self::parse(address, limit)),
+            None => Self::local(options, limit),
         }
+    }
+
+    fn local(options: &ServerOptions, limit: Duration) -> anyhow::Result<Self> {
         let socket = running_socket(options, limit)?;
         Ok(socket.map_or_else(|| configured_endpoint(options), Self::Socket))
     }

@@ -5,7 +5,7 @@ use portolan_admin::RouteMethod;
 use portolan_console::{CacheFlushReport, flush_path};
 use portolan_daemon::ServerOptions;
 
-use crate::admin_client::{AdminApiAddress, HealthAddressArgs};
+use crate::admin_client::HealthAddressArgs;
 use crate::terminal::{print, print_error};
 
 /// The arguments of `portolan flush`.
@@ -30,8 +30,7 @@ pub(super) struct FlushCacheArgs {
 pub(super) fn run(options: &ServerOptions, args: &FlushCacheArgs) -> anyhow::Result<()> {
     let path =
         flush_path(&args.name, args.qtype.as_deref(), args.below).map_err(anyhow::Error::msg)?;
-    let server = AdminApiAddress::find(options, args.address.explicit())?;
-    let body = server.request(RouteMethod::Post, &path)?;
+    let (_, body) = args.address.request(options, RouteMethod::Post, &path)?;
     let report = serde_json::from_str(&body)
         .context("cannot parse the server's response to the flush request")?;
     if args.json {

@@ -1,11 +1,12 @@
 //! `portolan members`: lists the members of the cluster.
 
 use anyhow::Context as _;
+use portolan_admin::RouteMethod;
 use portolan_cluster::MemberStatus;
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::log;
 
-use crate::admin_client::{AdminApiAddress, HealthAddressArgs};
+use crate::admin_client::HealthAddressArgs;
 use crate::api::parse_response;
 use crate::show::columns::table;
 use crate::show::show_member_problems;
@@ -23,8 +24,9 @@ pub(super) struct ClusterMembersArgs {
 
 /// Runs `portolan members`.
 pub(super) fn run(options: &ServerOptions, args: &ClusterMembersArgs) -> anyhow::Result<()> {
-    let server = AdminApiAddress::find(options, args.address.explicit())?;
-    let body = server.get("/members")?;
+    let (server, body) = args
+        .address
+        .request(options, RouteMethod::Get, "/members")?;
     let members: Vec<MemberStatus> =
         serde_json::from_str(&body).context("the server did not return a valid list of members")?;
     print(&if args.json {
