@@ -33,6 +33,47 @@ fn list_may_follow_each_listing_command_and_each_obeys_portolan_at() -> anyhow::
         assert_eq!(output(&format!("{command} list"))?, output(command)?);
     }
     ensure!(output("upstreams")?.concat().contains("unused"));
+
+    output("record set wishlist.home.arpa A 192.0.2.2")?;
+    for (line, has_nas) in [
+        ("records list", false),
+        ("record list", true),
+        ("records list home", true),
+    ] {
+        let text = output(line)?.concat();
+        ensure!(
+            text.contains("wishlist") && text.contains("nas") == has_nas,
+            "{line}: {text}"
+        );
+        ensure!(
+            text.contains("leave the word out") != has_nas,
+            "{line}: {text}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn flush_and_members_use_the_local_server_if_that_of_portolan_at_fails() -> anyhow::Result<()> {
+    let server = TestServer::start(".:@dns {\ncache\nforward . 127.0.0.1:@ready\n}\n")?;
+    // The file selects this server among those of other tests.
+    let file = server.process.directory().join("Corefile");
+    for (line, succeeds) in [
+        ("flush a.test", true),
+        ("members", true),
+        ("flush a.test --at 127.0.0.1:1", false),
+    ] {
+        let mut command = portolan()
+            .env("PORTOLAN_AT", "127.0.0.1:1")
+            .args(line.split(' ').chain(["-conf", &file.to_string_lossy()]))
+            .start()?;
+        let (status, text) = (command.wait()?, command.lines().concat());
+        ensure!(status.success() == succeeds, "{line}: {text}");
+        ensure!(
+            text.contains("using the local server") == succeeds,
+            "{line}: {text}"
+        );
+    }
     Ok(())
 }
 

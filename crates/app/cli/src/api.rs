@@ -10,10 +10,11 @@ use portolan_telemetry::log;
 use serde::de::DeserializeOwned;
 
 use crate::admin_client::AdminApiAddress;
-use crate::terminal::{is_plain, print};
+use crate::spellings::is_list_word;
+use crate::terminal::{is_plain, print, print_error};
 
 /// The arguments that select a running server and the output format.
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct ServerConnectionArgs {
     /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
     /// among several on this host [default: `PORTOLAN_AT` if set, otherwise the local server]
@@ -31,6 +32,26 @@ pub fn fetch(
     path: &str,
 ) -> anyhow::Result<String> {
     AdminApiAddress::find(options, server.at.as_deref())?.get(path)
+}
+
+/// Returns the text to search for at an endpoint. `list` and `ls` are searched for only if some item
+/// contains them, and otherwise ask for all items.
+pub fn search_text(
+    options: &ServerOptions,
+    server: &ServerConnectionArgs,
+    endpoint: &str,
+    text: Option<&String>,
+) -> anyhow::Result<Option<String>> {
+    if let Some(word) = text.filter(|text| is_list_word(text)) {
+        let body = fetch(options, server, &api_path(endpoint, &[("q", text)]))?;
+        if parse_response::<serde_json::Value>(&body)?["items"][0].is_null() {
+            return Ok(None);
+        }
+        print_error(&format!(
+            "These are the {endpoint} that contain \"{word}\". To see all, leave the word out."
+        ));
+    }
+    Ok(text.cloned())
 }
 
 /// Sends a `POST` request for `path` to the selected server, and returns the body.

@@ -9,7 +9,13 @@ use crate::plugin::PluginDefinition;
 /// The built-in commands that print a list.
 const LISTING_COMMANDS: [&str; 5] = ["records", "clients", "members", "upstreams", "pools"];
 
-/// Removes `list` or `ls` after a command that prints a list anyway. `record list` becomes `records`.
+/// Returns whether people may type `word` after a command that prints a list anyway.
+pub(crate) fn is_list_word(word: &str) -> bool {
+    matches!(word, "list" | "ls")
+}
+
+/// Removes a list word, unless it is the text of a search, which [`crate::api::search_text`] decides
+/// about. `record list` becomes `records`.
 pub(crate) fn remove_list_word(
     args: &mut Vec<OsString>,
     root: &clap::Command,
@@ -25,7 +31,16 @@ pub(crate) fn remove_list_word(
     else {
         return;
     };
-    if word != "list" && word != "ls" {
+    let is_search = || {
+        let matches = root
+            .clone()
+            .try_get_matches_from(&*args)
+            .unwrap_or_default();
+        matches
+            .subcommand()
+            .is_some_and(|(_, matches)| matches.ids().any(|id| id == "text"))
+    };
+    if !word.to_str().is_some_and(is_list_word) || is_search() {
         return;
     }
     let name = match command.to_str().unwrap_or_default() {

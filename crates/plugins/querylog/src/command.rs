@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_cli::api::{ServerConnectionArgs, api_path, fetch, parse_response, post, show};
+use portolan_cli::api::{
+    ServerConnectionArgs, api_path, fetch, parse_response, post, search_text, show,
+};
 use portolan_cli::exit::EXIT_DEGRADED;
 use portolan_cli::terminal::{print, print_error, try_print};
 use portolan_cli::{CommandGroup, PluginCommand};
@@ -18,7 +20,7 @@ use crate::console::text::{
 use crate::{HistoryClearReport, LoggedQuery};
 
 /// Search or clear the log of recent queries (exit code 4 if a member is not cleared)
-#[derive(Debug, clap::Parser)]
+#[derive(Clone, Debug, clap::Parser)]
 #[command(name = "queries")]
 pub(crate) struct QueriesArgs {
     /// Part of the name or a URL to search for, or `clear` to remove all entries or those of
@@ -87,12 +89,16 @@ impl PluginCommand for QueriesArgs {
     const PRINTS_LIST: bool = true;
 
     fn run(&self, options: &ServerOptions) -> anyhow::Result<u8> {
-        match (self.text.as_deref(), &self.top) {
+        let args = &Self {
+            text: search_text(options, &self.server, "queries", self.text.as_ref())?,
+            ..self.clone()
+        };
+        match (args.text.as_deref(), &args.top) {
             // This is not a subcommand, so that an option has the same effect before and after it.
-            (Some("clear"), _) => return clear(options, self),
-            (_, Some(field)) => top(options, self, field)?,
-            _ if self.follow => follow(options, self)?,
-            _ => list(options, self)?,
+            (Some("clear"), _) => return clear(options, args),
+            (_, Some(field)) => top(options, args, field)?,
+            _ if args.follow => follow(options, args)?,
+            _ => list(options, args)?,
         }
         Ok(0)
     }

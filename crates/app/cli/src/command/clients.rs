@@ -3,7 +3,7 @@
 use portolan_daemon::ServerOptions;
 use portolan_inspection::{ClientItem, ListPage};
 
-use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
+use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, search_text, show};
 use crate::show::clients::show_clients;
 use crate::terminal::print_error;
 
@@ -22,9 +22,10 @@ pub(super) struct ClientsArgs {
 /// Runs `portolan clients`.
 pub(super) fn run(options: &ServerOptions, args: &ClientsArgs) -> anyhow::Result<()> {
     let limit = "1000".to_owned();
+    let text = search_text(options, &args.server, "clients", args.text.as_ref())?;
     let page = |after: Option<&String>| {
         let parameters = [
-            ("q", args.text.as_ref()),
+            ("q", text.as_ref()),
             ("limit", Some(&limit)),
             ("after", after),
         ];

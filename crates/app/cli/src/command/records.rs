@@ -3,7 +3,7 @@
 use portolan_daemon::ServerOptions;
 use portolan_inspection::{ListPage, RecordItem};
 
-use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
+use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, search_text, show};
 use crate::exit::EXIT_NO_RECORDS;
 use crate::show::show_records;
 use crate::terminal::print_error;
@@ -33,11 +33,12 @@ pub(super) struct RecordsArgs {
 pub(super) fn run(options: &ServerOptions, args: &RecordsArgs) -> anyhow::Result<u8> {
     let state = args.hidden.then(|| "hidden".to_owned());
     let limit = "1000".to_owned();
+    let text = search_text(options, &args.server, "records", args.text.as_ref())?;
     let page = |after: Option<&String>| {
         let path = api_path(
             "records",
             &[
-                ("q", args.text.as_ref()),
+                ("q", text.as_ref()),
                 ("type", args.rtype.as_ref()),
                 ("host", args.host.as_ref()),
                 ("state", state.as_ref()),
