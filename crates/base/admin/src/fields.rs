@@ -88,6 +88,11 @@ impl Fields {
         };
     }
 
+    /// Removes a field that was sent without a value, and returns whether there was one.
+    pub fn take_empty(&mut self, name: &str) -> bool {
+        self.empty.extract_if(.., |empty| empty == name).count() > 0
+    }
+
     /// Removes and deserializes the fields of `T`, and leaves the others.
     pub fn take<T: DeserializeOwned + JsonSchema>(&mut self) -> Result<T, UrlParameterError> {
         let schemas = fields_of::<T>();

@@ -100,6 +100,8 @@ impl BlockingConsole {
         let applied = async {
             let mut fields = Fields::parse(&request.body)?;
             fields.take::<ReturnField>()?;
+            // A browser also sends the fields that are left blank, which must not clear a comment.
+            fields.take_empty("comment");
             self.apply_form(fields, &here, request).await
         };
         match applied.await {

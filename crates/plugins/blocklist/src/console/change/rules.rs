@@ -32,7 +32,9 @@ impl ChangeRequest {
         mut fields: Fields,
     ) -> ChangeResult<ChangeReport> {
         let (names, audience): (NamesParameters, _) = (fields.take()?, fields.take()?);
-        let options: RuleParameters = fields.finish()?;
+        let empty_comment = fields.take_empty("comment").then(String::new);
+        let mut options: RuleParameters = fields.finish()?;
+        options.comment = options.comment.or(empty_comment);
         let RequestedClients {
             durable,
             mut note,
