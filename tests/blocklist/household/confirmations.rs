@@ -1,5 +1,7 @@
 //! Tests of what the confirmation of a change says.
 
+use anyhow::ensure;
+
 use super::TABLET;
 use crate::blocklist::fixture::FilteringServer;
 use crate::blocklist::nginx::ListServer;
@@ -68,6 +70,66 @@ fn a_change_without_an_effect_says_why() -> anyhow::Result<()> {
     ] {
         site.ensure_output(line, 0, expected)?;
     }
+    Ok(())
+}
+
+#[test]
+fn a_name_whose_answer_is_blocked_is_not_confirmed_as_allowed() -> anyhow::Result<()> {
+    let directives =
+        "blocklist {;deny t.example.net;};blocklist {;rebind_protection;clients tablet;}";
+    let site = FilteringServer::start(directives, &[])?;
+    site.add_kids()?;
+    site.expect("alias.example.org", "private.example.org")?;
+    site.change(&["block deny alias.example.org"])?;
+    for (line, expected) in [
+        (
+            "block allow private.example.org --group kids",
+            "has no effect now",
+        ),
+        (
+            "block allow private.example.org --client tablet",
+            "add it to rebind_protection",
+        ),
+        (
+            "block allow private.example.org",
+            "stays blocked for the group kids. The answer contains the address 10.0.0.1.",
+        ),
+        (
+            "block forget alias.example.org",
+            "stays blocked. alias.example.org is an alias of",
+        ),
+    ] {
+        site.ensure_output(line, 0, expected)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_group_whose_view_answers_a_name_itself_is_named() -> anyhow::Result<()> {
+    let view = "view kids {;expr client_ip() == '127.0.0.7';};\
+                hosts {;192.0.2.9 nas.example.org;fallthrough;};forward . @upstream;}";
+    let site = FilteringServer::start(&format!("{view};.:@dns {{;bind 127.0.0.1;blocklist"), &[])?;
+    site.add_kids()?;
+    site.ensure_output(
+        "block deny nas.example.org",
+        0,
+        "no effect for the group kids. nas.example.org is answered by hosts",
+    )?;
+    site.ensure_output(
+        "block pause 5m --group kids",
+        0,
+        "has no blocklist directive",
+    )
+}
+
+#[test]
+fn an_empty_comment_clears_that_of_a_rule_unless_it_is_a_blank_field() -> anyhow::Result<()> {
+    let site = FilteringServer::start("blocklist", &[])?;
+    site.change(&["block deny a.example.org --comment homework"])?;
+    site.submit_form("action=deny&name=a.example.org&comment=")?;
+    site.ensure_output("block", 0, "homework")?;
+    site.change(&["block deny a.example.org --comment="])?;
+    ensure!(!site.command("block", "")?.stdout.contains("homework"));
     Ok(())
 }
 

@@ -221,7 +221,6 @@ fn a_change_that_takes_protection_from_a_group_says_so() -> anyhow::Result<()> {
             0,
             "Its devices lose the list ads.txt and the list adult.txt.",
         ),
-        ("group set kids --filtering on", 0, "kids"),
         (
             &format!("block list add {} --group default", lists.url("adult.txt")),
             0,

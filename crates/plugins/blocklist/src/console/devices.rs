@@ -14,7 +14,7 @@ use crate::BlocklistService;
 use crate::effect::{Device, Intent, ordinary_name};
 
 /// The number of devices whose server block is looked up. The others are assumed to use a usual one.
-const MAX_TRACED_DEVICES: usize = 256;
+pub(super) const MAX_TRACED_DEVICES: usize = 256;
 
 /// Returns the known devices, each with its name from `before` and its present one. Stand-ins follow
 /// for unknown devices and for empty groups.

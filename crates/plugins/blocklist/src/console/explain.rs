@@ -109,6 +109,27 @@ pub(super) async fn explain(
     }
 }
 
+/// Says why a query is blocked and what to do, to someone who may change the settings.
+pub(super) async fn describe_block(
+    service: &BlocklistService,
+    query: &BlockExplainQuery,
+    redact: fn(&str) -> String,
+) -> Option<String> {
+    let subject = BlockingSubject {
+        name: display_name(&query.name),
+        client: query.client.to_string(),
+        is_authorized: true,
+        has_chosen_client: false,
+        redact,
+    };
+    let finding = subject.describe(&service.explain(query).await.filter(is_block)?);
+    let remedy = finding
+        .details
+        .page_remedy
+        .map(|remedy| format!(" {remedy}"));
+    Some(finding.text + &remedy.unwrap_or_default())
+}
+
 fn is_block(found: &BlockExplanation) -> bool {
     !matches!(
         found,

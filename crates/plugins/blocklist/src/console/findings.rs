@@ -10,7 +10,7 @@ use portolan_inspection::clients::selection::durable_id;
 use portolan_inspection::text::{capitalize, display_name, join_abridged};
 
 use super::report::Warning;
-use crate::effect::{DecidingSetting, Effect, Finding, Intent, Judgment, Outcome, Trial};
+use crate::effect::{DecidingSetting, Device, Effect, Finding, Intent, Judgment, Outcome, Trial};
 
 /// An effect with everything that its description needs.
 pub(crate) struct EffectWording<'a> {
@@ -152,7 +152,8 @@ impl EffectWording<'_> {
             "allowed"
         };
         match self.intent {
-            Intent::Resume(_) | Intent::Online(_) => reasons,
+            Intent::Resume(_) => reasons,
+            Intent::Online(_) if first.after.is_offline() => reasons,
             Intent::Rule(_) | Intent::Removal(_) => {
                 format!("{name} stays {state}{scope}. {reasons}")
             }
@@ -360,13 +361,18 @@ impl EffectWording<'_> {
             let is_whole = !is_client && whole.pattern().is_none() && !incomplete.contains(&group);
             match is_whole || devices.iter().any(|device| device.stands_for.is_some()) {
                 true => audiences.extend([Audience::Group(group)]),
-                false => audiences.extend(devices.iter().map(|device| match device.after.name {
-                    Some(name) => Audience::client(name),
-                    None => Audience::Clients(ClientPattern::Id(durable_id(&device.after))),
-                })),
+                false => audiences.extend(devices.into_iter().map(audience_of)),
             }
         }
         audiences.into_iter().collect()
+    }
+}
+
+/// Returns the audience that consists of one device.
+pub(super) fn audience_of(device: &Device) -> Audience {
+    match device.after.name {
+        Some(name) => Audience::client(name),
+        None => Audience::Clients(ClientPattern::Id(durable_id(&device.after))),
     }
 }
 

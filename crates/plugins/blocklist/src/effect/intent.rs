@@ -122,12 +122,20 @@ impl Intent {
                     list.groups.names_explicitly(decision.group) || *audience != Audience::All;
                 let is_expected =
                     list.applies_to(decision.group) && (is_chosen || decision.is_filtered);
-                is_expected.then_some(is_blocked != list.is_allowlist)
+                let is_bypassed = matches!(
+                    decision.setting,
+                    DecidingSetting::FilteringOff(_)
+                        | DecidingSetting::Exemption
+                        | DecidingSetting::NoDirective
+                );
+                is_expected.then_some(is_blocked != list.is_allowlist && !is_bypassed)
             }
-            Self::Pause(_) => is_reached.then_some(decision.pause.is_some() && !is_offline),
+            // Nor is a pause for all clients expected to reach those whose queries are not filtered.
+            Self::Pause(Audience::All) if !is_reached => None,
+            Self::Pause(_) => Some(decision.pause.is_some() && !is_offline),
             Self::Resume(_) => Some(decision.pause.is_none()),
             Self::Offline(_) => Some(is_offline),
-            Self::Online(_) => Some(!is_offline),
+            Self::Online(_) => Some(is_reached && !is_offline),
             Self::Group(_) => Some(is_reached),
             Self::Client { .. } => None,
         }
@@ -148,7 +156,8 @@ impl Intent {
             }
             (Self::Rule(new), _) => !before.is_marked || new.audience != Audience::All,
             (Self::List(list, _), _) if list.is_allowlist => !before.is_marked,
-            (Self::List(..), _) => false,
+            // The reply itself names the groups that have lost the list.
+            (Self::List(list, _), _) => !list.applies_to(before.group),
             (Self::Client { from, to, .. }, setting) => {
                 let is_of_device = match setting {
                     DecidingSetting::Rule(Rule { audience, .. })

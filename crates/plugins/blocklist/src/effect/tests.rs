@@ -1,6 +1,8 @@
 //! Compares the effect of random requests with an oracle that tries every device, name and time.
+//! Both use `Intent::judge`, which `judgments` checks.
 
 mod house;
+mod judgments;
 
 use std::net::IpAddr;
 

@@ -1,7 +1,7 @@
 //! Adds to the report of a change what the change does for real devices.
 //!
 //! [`crate::effect`] finds that out. This module looks only for what the settings cannot show: a
-//! device that has sent no query, and a name that is never forwarded.
+//! device that has sent no query, a name that is never forwarded, and an answer that is blocked.
 
 mod path;
 
@@ -17,6 +17,7 @@ use portolan_household::{Audience, Moment, Remedy};
 use portolan_inspection::clients::devices::RECENT_HOURS;
 use portolan_inspection::scan;
 
+use self::path::Obstacle;
 use super::{ChangeRequest, ChangeResult, interrupted};
 use crate::console::devices::{known_devices, with_filters};
 use crate::console::findings::{EffectWording, PARTIAL_TRIAL};
@@ -76,14 +77,18 @@ impl ChangeRequest {
                 Intent::Removal(_) | Intent::Resume(_) | Intent::List(..) => None,
                 _ => known.missing_clients(&audience, lifts),
             };
-            let devices = with_filters(known.devices, &intent, view, &request.service);
-            match missing.or_else(|| path::obstacle(&intent, &devices, view)) {
-                Some(warning) => report.without_effect(warning),
-                None => {
-                    let trial = Trial::new(&request.before, &after, devices, Moment::now());
-                    add_effect(report, trial, &intent, view.redact)
-                }
+            if let Some(warning) = missing {
+                return report.without_effect(warning);
             }
+            let devices = with_filters(known.devices, &intent, view, &request.service);
+            match path::obstacle(&request, &intent, &devices, &after) {
+                Some(Obstacle::Unreached(warning)) => return report.without_effect(warning),
+                Some(Obstacle::AnswerBlocked(warning)) => report = report.without_effect(warning),
+                Some(Obstacle::Partial(warning)) => report.warn(warning),
+                None => {}
+            }
+            let trial = Trial::new(&request.before, &after, devices, Moment::now());
+            add_effect(report, trial, &intent, view.redact)
         });
         confirmed.await.map_err(interrupted)
     }

@@ -54,8 +54,23 @@ impl ChangeRequest {
             }
             list.configured.push((name, location));
         }
+        let household = &self.before.household;
+        let mut lists = household.lists().iter();
+        let former = lists.find(|former| former.url == list.url && !former.is_allowlist);
+        let losers = household.groups().filter(|group| {
+            former.is_some_and(|former| former.applies_to(group.name))
+                && !list.groups.includes(group.name)
+        });
+        let losers = Vec::from_iter(losers.map(|group| Audience::Group(group.name)));
         let name = self.store(|draft| draft.add_list(list)).await?;
-        self.report_list(&name, "added", None).await
+        let mut report = self.report_list(&name, "added", None).await?;
+        if !losers.is_empty() {
+            let losers = join_audiences(&losers);
+            report.warn(Warning::new(format!(
+                "It no longer applies for {losers}. To keep that, add it again with all of its groups."
+            )));
+        }
+        Ok(report)
     }
 
     pub(super) async fn remove_list(

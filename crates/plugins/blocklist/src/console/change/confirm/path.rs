@@ -1,30 +1,120 @@
-//! Finds a rule whose name never reaches the settings, because it is local or rewritten.
+//! Finds what keeps a rule from deciding, although no setting does: its name is local or rewritten, or
+//! its cached answer is blocked.
 
-use portolan_household::Remedy;
+use std::collections::{BTreeMap, BTreeSet};
+
+use portolan_filtering::index::HouseholdIndex;
 use portolan_household::rule::RuleAction;
-use portolan_inspection::ServerView;
+use portolan_household::{Audience, Moment, Remedy};
 use portolan_inspection::text::display_name;
 use portolan_proto::{Name, Rcode};
 use portolan_server::{BlockedResponse, QueryTrace, TraceStepOutcome};
+use tokio::runtime::Handle;
 
-use crate::console::devices::trace;
+use super::ChangeRequest;
+use crate::console::devices::{MAX_TRACED_DEVICES, trace};
+use crate::console::explain::describe_block;
+use crate::console::findings::{audience_of, join_audiences};
 use crate::console::report::Warning;
 use crate::effect::{Device, Intent};
+use crate::explanation::BlockExplainQuery;
 
-const MAX_TRACED_DEVICES: usize = 32;
+/// The warning about the devices for which a rule cannot decide.
+pub(super) enum Obstacle {
+    /// No device's query reaches the settings.
+    Unreached(Warning),
+    /// The answer is blocked for every device. The rule may still open other names.
+    AnswerBlocked(Warning),
+    /// The rule decides for some devices, but not for those that the warning names.
+    Partial(Warning),
+}
 
-/// Returns why a new rule cannot decide about its name for any of the devices, at any listener.
-pub(super) fn obstacle(intent: &Intent, devices: &[Device], view: &ServerView) -> Option<Warning> {
-    let Intent::Rule(rule) = intent else {
+/// The reason why a rule cannot decide about one device's query.
+enum Cause {
+    /// The query does not reach the settings. Single devices often use another view on purpose, so
+    /// this is reported only for whole groups.
+    Path(Warning),
+    /// The name passes, but an alias or address in its answer does not.
+    Answer(BlockExplainQuery),
+}
+
+/// Returns why a change of a rule cannot decide about its name for some of the devices. This blocks.
+pub(super) fn obstacle(
+    request: &ChangeRequest,
+    intent: &Intent,
+    devices: &[Device],
+    index: &HouseholdIndex,
+) -> Option<Obstacle> {
+    let (Intent::Rule(rule) | Intent::Removal(rule)) = intent else {
         return None;
     };
-    let (name, mut first) = (rule.names.name()?, None);
-    for device in devices.iter().take(MAX_TRACED_DEVICES) {
-        for (_, trace) in trace(view, device, name) {
-            first.get_or_insert(obstacle_in(rule.action, name, &trace)?);
+    let (name, view) = (rule.names.name()?, &request.console.view);
+    let is_new = matches!(intent, Intent::Rule(_));
+    let should_pass = is_new == (rule.action == RuleAction::Allow)
+        && index.household.is_within_time(rule, Moment::now());
+    let cause_in = |device: &Device, (block, trace): (Option<usize>, QueryTrace)| {
+        if let Some(warning) = obstacle_in(rule.action, name, &trace).filter(|_| is_new) {
+            return Some(Cause::Path(warning));
         }
-    }
-    first
+        let is_answer_blocked = trace.blocked.is_some() && trace.cached.is_some();
+        Some(Cause::Answer(BlockExplainQuery {
+            block: block.filter(|_| should_pass && is_answer_blocked)?,
+            name: trace.effective_name,
+            qtype: trace.effective_type,
+            client: device.after.address,
+            is_blocked: true,
+        }))
+    };
+    let causes = Vec::from_iter(devices.iter().take(MAX_TRACED_DEVICES).map(|device| {
+        // It is enough if the rule decides at one listener.
+        let traces = trace(view, device, name).into_iter();
+        let causes = Option::<Vec<_>>::from_iter(traces.map(|trace| cause_in(device, trace)));
+        (device, causes.into_iter().flatten().next())
+    }));
+    let is_for_all = causes.iter().all(|(_, cause)| cause.is_some());
+    let (scope, cause) = match is_for_all {
+        true => (String::new(), causes.first()?.1.as_ref()?),
+        false => affected(&causes, &rule.audience, index)?,
+    };
+    Some(match cause {
+        Cause::Path(warning) if is_for_all => Obstacle::Unreached(warning.clone()),
+        Cause::Path(warning) => Obstacle::Partial(Warning {
+            cause: format!("This has no effect{scope}. {}", warning.cause),
+            ..*warning
+        }),
+        Cause::Answer(query) => {
+            let reason = describe_block(&request.service, query, view.redact);
+            let (name, reason) = (display_name(name), Handle::current().block_on(reason)?);
+            let warning = Warning::new(format!("{name} stays blocked{scope}. {reason}"));
+            match is_for_all {
+                true => Obstacle::AnswerBlocked(warning),
+                false => Obstacle::Partial(warning),
+            }
+        }
+    })
+}
+
+/// Returns words such as ` for the group kids` for those within `audience` that a warning must name, and
+/// the first cause.
+fn affected<'a>(
+    causes: &'a [(&Device, Option<Cause>)],
+    audience: &Audience,
+    index: &HouseholdIndex,
+) -> Option<(String, &'a Cause)> {
+    let real = causes
+        .iter()
+        .filter(|(device, _)| device.stands_for.is_none());
+    let spared = real.clone().filter(|(_, cause)| cause.is_none());
+    let spared = BTreeSet::from_iter(spared.map(|(device, _)| device.group(index)));
+    let named = BTreeMap::from_iter(real.filter_map(|(device, cause)| {
+        let (group, cause) = (device.group(index), cause.as_ref()?);
+        match audience.pattern().is_none() && !spared.contains(&group) {
+            true => Some((Audience::Group(group), cause)),
+            false => matches!(cause, Cause::Answer(_)).then(|| (audience_of(device), cause)),
+        }
+    }));
+    let first = *named.values().next()?;
+    Some((format!(" for {}", join_audiences(named.keys())), first))
 }
 
 /// Returns why a rule for a name cannot decide about a traced query.
