@@ -137,6 +137,11 @@ old-member:
     scripts/old-releases debug
     PORTOLAN_RELEASES="$PWD/target/releases/debug" PORTOLAN_RECIPE=old-member scripts/nextest --profile releases
 
+# Run the integration tests of a commit of tests/releases.txt against today's binary, or those of some modules. Needs root.
+[group('long tests'), positional-arguments]
+old-tests commit *modules:
+    scripts/old-tests "$@"
+
 # Run the slowest tests, and without a filter also the usual ones with all their random cases. Needs root and `scripts/setup long`.
 [group('long tests')]
 test-long *filter:

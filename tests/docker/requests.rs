@@ -76,17 +76,18 @@ fn compare_requests(release: &Release) -> anyhow::Result<()> {
     } else {
         &INSPECTED[..]
     };
-    let old = record_requests(ProcessBuilder::new(&release.binary), "", inspected)?;
-    // No release looks for replacements among the created containers.
+    // Only later releases look for replacements among the created containers.
     let without_created = |request: &String| {
         request
             .replace("%22create%22%2C", "")
             .replace("%2C%22created%22", "")
     };
-    let mut new: BTreeSet<String> = record_requests(portolan(), "", &INSPECTED)?
-        .iter()
-        .map(without_created)
-        .collect();
+    let requests = |command, inspected| {
+        let requests = record_requests(command, "", inspected)?;
+        anyhow::Ok(BTreeSet::from_iter(requests.iter().map(without_created)))
+    };
+    let old = requests(ProcessBuilder::new(&release.binary), inspected)?;
+    let mut new = requests(portolan(), &INSPECTED)?;
     if release.is_first {
         // The first release does not check whether a container is restarting.
         new.retain(|question| !question.contains("/named/") && !question.contains("/last/"));
