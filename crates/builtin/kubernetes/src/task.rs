@@ -54,7 +54,7 @@ struct KubernetesTask {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum InitialListProgress {
     /// The API server has not yet answered the list request for some resource kind, or forbids all
-    /// kinds that are installed.
+    /// installed kinds that provide names.
     Waiting,
     /// The API server has answered the list requests for all resource kinds, but forbids at least
     /// one.
@@ -159,8 +159,8 @@ impl KubernetesTask {
                 Vec::new(),
             );
             let lists_any = self.watches.iter().any(|watch| {
-                let listing = watch.listing.borrow();
-                listing.is_known && listing.state != WatcherState::Absent
+                self.handle.config().kinds().contains(&watch.kind)
+                    && watch.listing.borrow().was_listed
             });
             let (mut listed, mut awaited) = (0, 0);
             for watch in &self.watches {

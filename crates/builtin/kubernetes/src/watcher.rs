@@ -24,6 +24,8 @@ pub(crate) struct WatchSnapshot {
     pub(crate) objects: ObjectSet,
     /// Whether the objects have been listed once, or the kind was found not to be installed.
     pub(crate) is_known: bool,
+    /// Whether a list request has succeeded once.
+    pub(crate) was_listed: bool,
     pub(crate) state: WatcherState,
 }
 
@@ -144,6 +146,8 @@ impl ResourceKindWatcher {
             self.shared
                 .increment(&self.shared.families.lists, kind, reason);
             self.shared.families.synced(self.shared.cluster());
+            self.listing
+                .send_modify(|listing| listing.was_listed = true);
             self.replace(list.objects);
             return Ok((path, list.revision));
         }
