@@ -194,7 +194,7 @@ impl EngineClient {
         Ok(list)
     }
 
-    /// Podman reports only 0.0.0.0 for a port that it forwards in both families.
+    /// Adds IPv6 for Podman, which reports only 0.0.0.0 for a port that it forwards in both families.
     fn correct_ports(&self, observed: &mut ObservedContainer) {
         if let Some(networks) = &mut observed.networks
             && self.connection.is_podman()
@@ -383,21 +383,27 @@ mod tests {
     async fn the_ipv4_wildcard_stands_for_both_families_only_with_podman() {
         let (podman, docker) = ("Libpod-Api-Version: 5.8.2", "Server: Docker/28.2.2 (linux)");
         let at = |address: &str| PublishedPorts::At([address.parse().unwrap()].into());
-        for (header, address, expected) in [
-            (podman, "0.0.0.0", PublishedPorts::Everywhere),
-            (podman, "192.0.2.2", at("192.0.2.2")),
-            (docker, "0.0.0.0", at("0.0.0.0")),
+        let ipv4 = r#""a": {"IPAddress": "10.88.0.2"}"#;
+        let both = r#""a": {"IPAddress": "10.89.0.2", "GlobalIPv6Address": "fd00::2"}"#;
+        for (header, networks, address, expected) in [
+            (podman, both, "0.0.0.0", PublishedPorts::Everywhere),
+            (podman, "", "0.0.0.0", PublishedPorts::Everywhere),
+            (podman, ipv4, "0.0.0.0", at("0.0.0.0")),
+            (podman, both, "192.0.2.2", at("192.0.2.2")),
+            (docker, both, "0.0.0.0", at("0.0.0.0")),
         ] {
-            let list = r#"[{"Id": "c1", "NetworkSettings": {}, "Ports": [{"IP": "@", "PrivatePort": 80, "PublicPort": 80}]}]"#;
-            let inspection = r#"{"NetworkSettings": {"Ports": {"80/tcp": [{"HostIp": "@"}]}}}"#;
+            let container = format!(
+                r#"{{"Id": "c1", "Ports": [{{"IP": "{address}", "Type": "tcp", "PrivatePort": 80, "PublicPort": 80}}],
+                "NetworkSettings": {{"Networks": {{{networks}}}, "Ports": {{"80/tcp": [{{"HostIp": "{address}"}}]}}}}}}"#
+            );
             let tasks = Tasks::default();
-            let client = client_of(header, &list.replace('@', address), &tasks).await;
+            let client = client_of(header, &format!("[{container}]"), &tasks).await;
             let listed = client.list_all().await.unwrap().remove(0);
-            let client = client_of(header, &inspection.replace('@', address), &tasks).await;
+            let client = client_of(header, &container, &tasks).await;
             let inspected = client.inspect_with_shared_networks("c1").await.unwrap();
             for observed in [listed, inspected] {
                 let ports = observed.networks.unwrap().ports(&LanNetworks::default());
-                assert_eq!(ports, expected, "{header}");
+                assert_eq!(ports, expected, "{header}: {container}");
             }
         }
     }

@@ -104,9 +104,12 @@ impl ContainerNetworks {
         }
     }
 
-    /// Makes ports that are published at 0.0.0.0 count as published at all addresses of both families.
+    /// Makes ports at 0.0.0.0 count as published in both families, unless the container's networks have
+    /// only IPv4. With pasta, the engine reports no network.
     pub(crate) fn extend_ipv4_wildcard(&mut self) {
-        if self.ports.addresses().iter().any(IpAddr::is_unspecified) {
+        let own = self.all_addresses();
+        let has_ipv6 = own.is_empty() || own.iter().any(IpAddr::is_ipv6);
+        if has_ipv6 && self.ports.addresses().iter().any(IpAddr::is_unspecified) {
             self.ports = PublishedPorts::Everywhere;
         }
     }
