@@ -145,7 +145,7 @@ impl MemberReporter {
             Instant::now() + request.wait(),
             self.view.settings.subscribe(),
         );
-        let mut lacks_change = self.view.settings.are_in_use();
+        let mut lacks_change = self.view.settings.accept_changes();
         if lacks_change {
             let arrival = snapshots.wait_for(|settings| {
                 request
@@ -162,7 +162,7 @@ impl MemberReporter {
         }
         Ok(json(&Confirmation {
             lacks_change,
-            accepts_tokens: self.view.settings.are_in_use(),
+            accepts_tokens: self.view.settings.accept_changes(),
             report: self.own_report(),
         })
         .into_bytes())

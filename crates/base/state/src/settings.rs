@@ -107,8 +107,8 @@ impl SharedSettings {
         self.0.is_on_standby.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the settings take changes, because they are open or on standby.
-    pub fn are_in_use(&self) -> bool {
+    /// Returns whether the settings are open or on standby.
+    pub fn accept_changes(&self) -> bool {
         self.is_on_standby() || *self.0.is_open.borrow()
     }
 
@@ -330,7 +330,7 @@ impl SharedSettings {
     ///
     /// # Errors
     ///
-    /// Fails if the settings are not in use.
+    /// Fails if the settings are neither open nor on standby.
     pub async fn merge(&self, records: Vec<SettingRecord>) -> Result<usize, SettingsError> {
         let received_at = now();
         if self.is_on_standby() {
@@ -408,7 +408,7 @@ impl SharedSettingsInner {
             .prepare(None)
             .or_else(|| stored().map(Path::to_owned));
         let store = SettingsStore::open(directory.as_deref(), self.shared.clone());
-        // In this order, the settings are in use at every moment.
+        // Open first, so that `accept_changes` is never false in between.
         self.is_open.send_replace(true);
         self.is_on_standby.store(false, Ordering::Relaxed);
         store

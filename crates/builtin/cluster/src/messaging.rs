@@ -31,7 +31,7 @@ mod tests;
 /// The process-wide handles that a member connects to the other members.
 #[derive(Clone, Debug)]
 pub struct MemberServices {
-    /// The settings, which are shared while they are in use.
+    /// The settings, which are shared while they accept changes.
     pub settings: SharedSettings,
     /// The requests to and from other members.
     pub requests: MemberRequests,
@@ -68,9 +68,10 @@ impl MemberMessaging {
 
     /// Follows a change of the members or of the settings.
     pub(crate) fn update(&mut self, roster: MemberRoster) {
-        let is_in_use = self.settings.are_in_use();
-        let is_shared = is_in_use && roster.has_secret;
-        let has_settings = is_in_use && self.settings.snapshot().active(now()).next().is_some();
+        let accepts_changes = self.settings.accept_changes();
+        let is_shared = accepts_changes && roster.has_secret;
+        let has_settings =
+            accepts_changes && self.settings.snapshot().active(now()).next().is_some();
         let earlier = roster.live.iter().filter(|(_, it)| !it.supports_messages);
         let earlier: BTreeSet<&str> = earlier.map(|(id, _)| id.name()).collect();
         let unshared = match (has_settings, is_shared) {

@@ -234,7 +234,6 @@ impl ClusterTask {
         let mut offers = self.shared.election.offers.subscribe();
         let (mut ballot, mut has_voted) = (self.shared.ballot.subscribe(), true);
         let mut are_settings_open = self.shared.services.settings.opened();
-        let mut snapshots = self.shared.services.settings.subscribe();
         let mut round = Instant::now();
         self.refresh();
         loop {
@@ -248,7 +247,6 @@ impl ClusterTask {
                 () = self.local_desired.changed() => self.is_dirty = true,
                 Ok(()) = offers.changed() => self.is_dirty = true,
                 Ok(()) = are_settings_open.changed() => self.is_dirty = true,
-                Ok(()) = snapshots.changed() => self.is_dirty = true,
                 Ok(()) = ballot.changed() => (self.is_dirty, has_voted) = (true, true),
                 _ = roster.tick() => self.on_roster().await,
                 Some(event) = self.events.recv() => self.on_event(event).await,

@@ -133,7 +133,7 @@ impl Console {
         let (access, settings) = (&self.access, &self.view.settings);
         // A member that does not share the settings cannot know whether the others have a password.
         let is_alone = access.has_private_pages() && self.view.clusters.members().is_empty();
-        (settings.are_in_use() || is_alone) && password::is_missing(settings).await
+        (settings.accept_changes() || is_alone) && password::is_missing(settings).await
     }
 
     /// Returns what the login form asks for.
