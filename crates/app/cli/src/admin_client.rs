@@ -94,12 +94,22 @@ impl HealthAddressArgs {
     ) -> anyhow::Result<(AdminApiAddress, String)> {
         let send =
             |server: AdminApiAddress| server.request(method, path).map(|body| (server, body));
-        match send(AdminApiAddress::find(options, self.explicit())?) {
-            Err(error) if self.explicit().is_none() && named_address(None).is_some() => {
+        let send_locally = || match AdminApiAddress::local(options, START_TIMEOUT) {
+            // Servers that share a DNS port still have different health endpoints.
+            Err(several) if !several.is::<ServerUnreachableError>() => {
+                send(configured_endpoint(options)).map_err(|error| error.context(several))
+            }
+            found => send(found?),
+        };
+        let Some(address) = named_address(self.explicit()) else {
+            return send_locally();
+        };
+        match send(AdminApiAddress::parse(address, START_TIMEOUT)) {
+            Err(error) if self.explicit().is_none() => {
                 print_error(&format!(
-                    "warning: using the local server, because that of PORTOLAN_AT cannot take this command: {error:#}"
+                    "warning: using the local server, because the one in PORTOLAN_AT failed: {error:#}"
                 ));
-                send(AdminApiAddress::local(options, START_TIMEOUT)?)
+                send_locally()
             }
             result => result,
         }
