@@ -34,7 +34,11 @@ fn list_may_follow_each_listing_command_and_each_obeys_portolan_at() -> anyhow::
     }
     ensure!(output("upstreams")?.concat().contains("unused"));
 
-    output("record set wishlist.home.arpa A 192.0.2.2")?;
+    output("record set wishlist.home.arpa AAAA 2001:db8::2")?;
+    assert_eq!(
+        output("records list --type A")?,
+        output("records --type A")?
+    );
     for (line, has_nas) in [
         ("records list", false),
         ("record list", true),
@@ -55,8 +59,13 @@ fn list_may_follow_each_listing_command_and_each_obeys_portolan_at() -> anyhow::
 
 #[test]
 fn flush_and_members_use_the_local_server_if_that_of_portolan_at_fails() -> anyhow::Result<()> {
-    let server = TestServer::start(".:@dns {\ncache\nforward . 127.0.0.1:@ready\n}\n")?;
-    // The file selects this server among those of other tests.
+    let corefile = ".:@dns {\nbind 127.0.0.1\nhealth 127.0.0.1:@health\ncache\nforward . 127.0.0.1:@ready\n}\n";
+    let server = TestServer::start(corefile)?;
+    // Only the health endpoint in the file tells the server from this one.
+    let _other = TestServer::start(&format!(
+        ".:{} {{\nbind 127.0.0.2\nwhoami\n}}\n",
+        server.ports.dns
+    ))?;
     let file = server.process.directory().join("Corefile");
     for (line, succeeds) in [
         ("flush a.test", true),

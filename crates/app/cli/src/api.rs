@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use portolan_admin::RouteMethod;
 use portolan_admin::url::escaped;
 use portolan_daemon::ServerOptions;
+use portolan_inspection::ListPage;
 use portolan_telemetry::log;
 use serde::de::DeserializeOwned;
 
@@ -34,21 +35,48 @@ pub fn fetch(
     AdminApiAddress::find(options, server.at.as_deref())?.get(path)
 }
 
-/// Returns the text to search for at an endpoint. `list` and `ls` are searched for only if some item
-/// contains them, and otherwise ask for all items.
-pub fn search_text(
+/// Fetches the items of an endpoint that contain `text`, from the position `after`. With `--json`, the
+/// caller handles pagination, so this fetches one page. Also returns the body of the first page.
+pub(crate) fn fetch_items<T: DeserializeOwned>(
     options: &ServerOptions,
     server: &ServerConnectionArgs,
     endpoint: &str,
     text: Option<&String>,
+    after: Option<&String>,
+    filters: &[(&str, Option<&String>)],
+) -> anyhow::Result<(ListPage<T>, String)> {
+    let path = |text: Option<&String>, after: Option<&String>| {
+        let limit = "1000".to_owned();
+        let own = [("q", text), ("limit", Some(&limit)), ("after", after)];
+        api_path(endpoint, &[&own, filters].concat())
+    };
+    let text = search_text(options, server, text, &path(text, None))?;
+    let body = fetch(options, server, &path(text.as_ref(), after))?;
+    let mut list: ListPage<T> = parse_response(&body)?;
+    while let Some(next) = list.next.take().filter(|_| !server.json) {
+        let body = fetch(options, server, &path(text.as_ref(), Some(&next)))?;
+        let more: ListPage<T> = parse_response(&body)?;
+        list.items.extend(more.items);
+        list.next = more.next;
+    }
+    Ok((list, body))
+}
+
+/// Returns the text to search for. `list` and `ls` ask for all items instead, unless the search at
+/// `path`, with the command's other filters, finds some.
+pub fn search_text(
+    options: &ServerOptions,
+    server: &ServerConnectionArgs,
+    text: Option<&String>,
+    path: &str,
 ) -> anyhow::Result<Option<String>> {
     if let Some(word) = text.filter(|text| is_list_word(text)) {
-        let body = fetch(options, server, &api_path(endpoint, &[("q", text)]))?;
-        if parse_response::<serde_json::Value>(&body)?["items"][0].is_null() {
+        let page: serde_json::Value = parse_response(&fetch(options, server, path)?)?;
+        if page["items"][0].is_null() {
             return Ok(None);
         }
         print_error(&format!(
-            "These are the {endpoint} that contain \"{word}\". To see all, leave the word out."
+            "These entries contain \"{word}\". To see all, leave the word out."
         ));
     }
     Ok(text.cloned())

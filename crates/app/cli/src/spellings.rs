@@ -14,8 +14,8 @@ pub(crate) fn is_list_word(word: &str) -> bool {
     matches!(word, "list" | "ls")
 }
 
-/// Removes a list word, unless it is the text of a search, which [`crate::api::search_text`] decides
-/// about. `record list` becomes `records`.
+/// Removes `list` or `ls` after a listing command, unless the command takes it as its argument `text`,
+/// for [`crate::api::search_text`]. `record list` becomes `records`.
 pub(crate) fn remove_list_word(
     args: &mut Vec<OsString>,
     root: &clap::Command,

@@ -89,8 +89,9 @@ impl PluginCommand for QueriesArgs {
     const PRINTS_LIST: bool = true;
 
     fn run(&self, options: &ServerOptions) -> anyhow::Result<u8> {
+        let search = self.path("queries", &[("since", self.since.as_ref())]);
         let args = &Self {
-            text: search_text(options, &self.server, "queries", self.text.as_ref())?,
+            text: search_text(options, &self.server, self.text.as_ref(), &search)?,
             ..self.clone()
         };
         match (args.text.as_deref(), &args.top) {

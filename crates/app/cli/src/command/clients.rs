@@ -1,9 +1,8 @@
 //! `portolan clients`: lists the clients of a running server.
 
 use portolan_daemon::ServerOptions;
-use portolan_inspection::{ClientItem, ListPage};
 
-use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, search_text, show};
+use crate::api::{ServerConnectionArgs, fetch_items, show};
 use crate::show::clients::show_clients;
 use crate::terminal::print_error;
 
@@ -21,24 +20,8 @@ pub(super) struct ClientsArgs {
 
 /// Runs `portolan clients`.
 pub(super) fn run(options: &ServerOptions, args: &ClientsArgs) -> anyhow::Result<()> {
-    let limit = "1000".to_owned();
-    let text = search_text(options, &args.server, "clients", args.text.as_ref())?;
-    let page = |after: Option<&String>| {
-        let parameters = [
-            ("q", text.as_ref()),
-            ("limit", Some(&limit)),
-            ("after", after),
-        ];
-        let body = fetch(options, &args.server, &api_path("clients", &parameters))?;
-        anyhow::Ok((parse_response::<ListPage<ClientItem>>(&body)?, body))
-    };
-    let (mut list, body) = page(args.after.as_ref())?;
-    // With `--json`, the caller handles pagination.
-    while let Some(next) = list.next.take().filter(|_| !args.server.json) {
-        let (more, _) = page(Some(&next))?;
-        list.items.extend(more.items);
-        list.next = more.next;
-    }
+    let (text, after) = (args.text.as_ref(), args.after.as_ref());
+    let (list, body) = fetch_items(options, &args.server, "clients", text, after, &[])?;
     show(&args.server, &body, show_clients(&list.items));
     if list.items.is_empty() && !args.server.json {
         print_error(

@@ -1,9 +1,8 @@
 //! `portolan records`: lists the local records of a running server.
 
 use portolan_daemon::ServerOptions;
-use portolan_inspection::{ListPage, RecordItem};
 
-use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, search_text, show};
+use crate::api::{ServerConnectionArgs, fetch_items, show};
 use crate::exit::EXIT_NO_RECORDS;
 use crate::show::show_records;
 use crate::terminal::print_error;
@@ -32,30 +31,13 @@ pub(super) struct RecordsArgs {
 /// Runs `portolan records`.
 pub(super) fn run(options: &ServerOptions, args: &RecordsArgs) -> anyhow::Result<u8> {
     let state = args.hidden.then(|| "hidden".to_owned());
-    let limit = "1000".to_owned();
-    let text = search_text(options, &args.server, "records", args.text.as_ref())?;
-    let page = |after: Option<&String>| {
-        let path = api_path(
-            "records",
-            &[
-                ("q", text.as_ref()),
-                ("type", args.rtype.as_ref()),
-                ("host", args.host.as_ref()),
-                ("state", state.as_ref()),
-                ("limit", Some(&limit)),
-                ("after", after),
-            ],
-        );
-        let body = fetch(options, &args.server, &path)?;
-        anyhow::Ok((parse_response::<ListPage<RecordItem>>(&body)?, body))
-    };
-    let (mut list, body) = page(args.after.as_ref())?;
-    // With `--json`, the caller handles pagination.
-    while let Some(next) = list.next.take().filter(|_| !args.server.json) {
-        let (more, _) = page(Some(&next))?;
-        list.items.extend(more.items);
-        list.next = more.next;
-    }
+    let filters = [
+        ("type", args.rtype.as_ref()),
+        ("host", args.host.as_ref()),
+        ("state", state.as_ref()),
+    ];
+    let (text, after) = (args.text.as_ref(), args.after.as_ref());
+    let (list, body) = fetch_items(options, &args.server, "records", text, after, &filters)?;
     show(&args.server, &body, show_records(&list));
     if list.items.is_empty() && !args.server.json {
         print_error("No records found. Run portolan explain NAME to see why a name has none.");
