@@ -95,6 +95,10 @@ fn a_name_whose_answer_is_blocked_is_not_confirmed_as_allowed() -> anyhow::Resul
             "stays blocked for the group kids. The answer contains the address 10.0.0.1.",
         ),
         (
+            r"block allow /^private\.example\.org$/",
+            "private.example.org stays blocked",
+        ),
+        (
             "block forget alias.example.org",
             "stays blocked. alias.example.org is an alias of",
         ),
@@ -105,21 +109,30 @@ fn a_name_whose_answer_is_blocked_is_not_confirmed_as_allowed() -> anyhow::Resul
 }
 
 #[test]
-fn a_group_whose_view_answers_a_name_itself_is_named() -> anyhow::Result<()> {
-    let view = "view kids {;expr client_ip() == '127.0.0.7';};\
-                hosts {;192.0.2.9 nas.example.org;fallthrough;};forward . @upstream;}";
-    let site = FilteringServer::start(&format!("{view};.:@dns {{;bind 127.0.0.1;blocklist"), &[])?;
-    site.add_kids()?;
-    site.ensure_output(
-        "block deny nas.example.org",
-        0,
-        "no effect for the group kids. nas.example.org is answered by hosts",
-    )?;
-    site.ensure_output(
-        "block pause 5m --group kids",
-        0,
-        "has no blocklist directive",
-    )
+fn a_group_is_named_if_its_view_keeps_a_change_from_it() -> anyhow::Result<()> {
+    for (directives, line, expected) in [
+        (
+            "blocklist;hosts {;192.0.2.9 nas.example.org;fallthrough;}",
+            "block deny nas.example.org",
+            "no effect for the group kids. nas.example.org is answered by hosts",
+        ),
+        (
+            "errors",
+            "block pause 5m --group kids",
+            "has no blocklist directive",
+        ),
+    ] {
+        let view = format!(
+            "view kids {{;expr client_ip() == '127.0.0.7';}};{directives};forward . @upstream"
+        );
+        let site = FilteringServer::start(
+            &format!("{view};}};.:@dns {{;bind 127.0.0.1;blocklist"),
+            &[],
+        )?;
+        site.add_kids()?;
+        site.ensure_output(line, 0, expected)?;
+    }
+    Ok(())
 }
 
 #[test]

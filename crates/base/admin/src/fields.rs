@@ -51,7 +51,7 @@ impl Fields {
     }
 
     /// Decodes a form or a query string, and fails on a field that is repeated, too long or not
-    /// UTF-8. Values are trimmed, and empty ones count as absent.
+    /// UTF-8. Values are trimmed, and empty ones count as absent except for [`Self::take_empty`].
     pub fn parse(text: &str) -> Result<Self, UrlParameterError> {
         let mut fields = Self::default();
         for (name, value) in Self::parse_verbatim(text)?.values {

@@ -22,7 +22,7 @@ use portolan_proto::{Name, Rtype};
 
 pub(crate) use self::decision::{DecidingSetting, Decision, Outcome};
 pub(crate) use self::intent::{Intent, Judgment};
-pub(crate) use self::names::ordinary_name;
+pub(crate) use self::names::{example_name, ordinary_name};
 use self::timeline::Timeline;
 
 /// The settings before and after a change, and the devices for which they are tried.

@@ -112,7 +112,7 @@ struct ListName {
 struct NewRuleArgs {
     #[command(flatten)]
     rule: RuleArgs,
-    /// Note on why the rule exists; "" clears that of an existing rule
+    /// Note on why the rule exists; "" removes the note
     #[arg(long)]
     comment: Option<String>,
     /// Time after which the rule ends, such as `15m`

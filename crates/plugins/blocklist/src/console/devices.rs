@@ -13,7 +13,7 @@ use portolan_server::{QueryTrace, QueryTraceRequest};
 use crate::BlocklistService;
 use crate::effect::{Device, Intent, ordinary_name};
 
-/// The number of devices whose server block is looked up. The others are assumed to use a usual one.
+/// The number of devices whose queries are traced. The others are assumed to use a usual one.
 pub(super) const MAX_TRACED_DEVICES: usize = 256;
 
 /// Returns the known devices, each with its name from `before` and its present one. Stand-ins follow
@@ -65,15 +65,19 @@ pub(super) fn with_filters(
         .find_map(filter_of);
     devices.retain(|device| intent.concerns(device, &index));
     for (position, device) in devices.iter_mut().enumerate() {
-        // A client that is known only by its MAC address has a link-local address, which no view expects.
-        let is_assumed = device.stands_for.is_some()
-            || matches!(device.after.address, IpAddr::V6(address) if address.is_unicast_link_local());
-        device.filter = match is_assumed || position >= MAX_TRACED_DEVICES {
+        device.filter = match is_assumed(device) || position >= MAX_TRACED_DEVICES {
             true => usual.clone(),
             false => filter_of(device),
         };
     }
     devices
+}
+
+/// Returns whether a device's address is only a placeholder, which no view expects. A client that is
+/// known only by its MAC address has a link-local one.
+pub(super) fn is_assumed(device: &Device) -> bool {
+    device.stands_for.is_some()
+        || matches!(device.after.address, IpAddr::V6(address) if address.is_unicast_link_local())
 }
 
 /// Traces a device's query at each listener, and returns each trace with its server block.

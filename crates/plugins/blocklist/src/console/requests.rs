@@ -35,7 +35,7 @@ pub(super) struct NamesParameters {
 
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct RuleParameters {
-    /// A note for people. A repeated rule keeps its note unless this is given, even as an empty text.
+    /// A note for people. If it is omitted, a repeated rule keeps its note. An empty text clears it.
     pub(super) comment: Option<String>,
     /// The time after which the rule ends, such as `15m`.
     #[serde(rename = "for")]

@@ -128,9 +128,10 @@ impl Intent {
                         | DecidingSetting::Exemption
                         | DecidingSetting::NoDirective
                 );
-                is_expected.then_some(is_blocked != list.is_allowlist && !is_bypassed)
+                is_expected
+                    .then_some(is_blocked != list.is_allowlist && !(is_chosen && is_bypassed))
             }
-            // Nor is a pause for all clients expected to reach those whose queries are not filtered.
+            // A pause for all clients is not expected to reach a block without the directive.
             Self::Pause(Audience::All) if !is_reached => None,
             Self::Pause(_) => Some(decision.pause.is_some() && !is_offline),
             Self::Resume(_) => Some(decision.pause.is_none()),

@@ -45,6 +45,19 @@ pub(crate) fn ordinary_name() -> Name {
     "any-site.com".parse().unwrap_or_else(|_| Name::root())
 }
 
+/// Returns the first name with which a pattern is tried.
+pub(crate) fn example_name(pattern: &NamePattern, index: &HouseholdIndex) -> Option<Name> {
+    let catalog = index.catalog_rules();
+    let mut choice = NameChoice {
+        names: Vec::new(),
+        is_partial: false,
+        scope: scope_of(pattern, &catalog),
+        budget: &mut Budget(super::MAX_WORK),
+    };
+    choice.add_pattern(pattern, &catalog);
+    choice.names.into_iter().next()
+}
+
 /// Returns the names to try, those of the changed setting first, and whether a limit has left some out.
 pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool) {
     if intent.is_only_for_now() {

@@ -67,7 +67,7 @@ impl ChangeRequest {
         if !losers.is_empty() {
             let losers = join_audiences(&losers);
             report.warn(Warning::new(format!(
-                "It no longer applies for {losers}. To keep that, add it again with all of its groups."
+                "It no longer applies for {losers}. To keep it for them, add it again with all of its groups."
             )));
         }
         Ok(report)

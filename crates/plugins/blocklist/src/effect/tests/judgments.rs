@@ -18,7 +18,7 @@ fn each_pair_of_decisions_gets_the_expected_judgment() {
         ("deny", "listed", "denied", Some(AlreadyMet)),
         ("deny", "allowed", "allowed", Some(Unmet)),
         ("deny", "paused", "paused", Some(Unmet)),
-        ("deny", "no directive", "no directive", Some(Unmet)),
+        ("deny", "outside", "outside", Some(Unmet)),
         ("deny", "offline", "offline", None),
         ("allow", "listed", "allowed", Some(Met)),
         ("allow", "open", "allowed", Some(AlreadyMet)),
@@ -33,43 +33,29 @@ fn each_pair_of_decisions_gets_the_expected_judgment() {
         ("block list", "open", "listed", Some(Met)),
         ("block list", "exempt", "exempt", Some(Unmet)),
         ("block list", "marked", "paused", Some(Lost)),
-        ("block list", "unfiltered", "unfiltered", None),
-        (
-            "block list for kids",
-            "unfiltered",
-            "unfiltered",
-            Some(Unmet),
-        ),
+        ("block list", "off", "off", None),
+        ("block list for kids", "off", "off", Some(Unmet)),
         ("block list for others", "listed", "open", None),
         ("allow list", "listed", "open", Some(Met)),
         ("allow list", "marked", "marked", Some(Unmet)),
-        ("allow list", "exempt", "exempt", Some(Unmet)),
+        ("allow list", "exempt", "exempt", Some(AlreadyMet)),
+        ("allow list for kids", "exempt", "exempt", Some(Unmet)),
         ("allow list for kids", "marked", "open", Some(Lost)),
-        (
-            "allow list for kids",
-            "unfiltered",
-            "unfiltered",
-            Some(Unmet),
-        ),
+        ("allow list for kids", "off", "off", Some(Unmet)),
         ("pause", "open", "paused", Some(Met)),
         ("pause", "paused", "paused", Some(AlreadyMet)),
         ("pause", "offline", "offline", Some(Unmet)),
-        ("pause", "no directive", "no directive", None),
-        (
-            "pause for kids",
-            "no directive",
-            "no directive",
-            Some(Unmet),
-        ),
+        ("pause", "outside", "outside", None),
+        ("pause for kids", "outside", "outside", Some(Unmet)),
         ("resume", "paused", "open", Some(Met)),
         ("resume", "paused", "paused", Some(Unmet)),
         ("offline", "open", "offline", Some(Met)),
         ("offline", "allowed", "allowed", Some(Unmet)),
         ("online", "offline", "open", Some(Met)),
         ("online", "offline", "offline", Some(Unmet)),
-        ("online", "no directive", "no directive", Some(Unmet)),
+        ("online", "outside", "outside", Some(Unmet)),
         ("group", "offline", "open", Some(AlreadyMet)),
-        ("group", "no directive", "no directive", Some(Unmet)),
+        ("group", "outside", "outside", Some(Unmet)),
         ("rename", "denied", "open", Some(Lost)),
         ("rename", "open", "denied", None),
     ] {
@@ -134,15 +120,16 @@ fn intent(request: &str) -> Intent {
     }
 }
 
+/// Returns a decision. `off` means that the group does not filter, and `outside` that the block has no directive.
 fn decision(state: &str) -> Decision {
     let own_rule = |action| DecidingSetting::Rule(rule(action, Audience::Group(kids())));
     let (outcome, setting) = match state {
         "open" => (Outcome::Open, DecidingSetting::Nothing),
         "allowed" => (Outcome::Open, own_rule(RuleAction::Allow)),
         "paused" => (Outcome::Open, DecidingSetting::Pause(Audience::All)),
-        "unfiltered" => (Outcome::Open, DecidingSetting::FilteringOff(kids())),
+        "off" => (Outcome::Open, DecidingSetting::FilteringOff(kids())),
         "exempt" => (Outcome::Open, DecidingSetting::Exemption),
-        "no directive" => (Outcome::Open, DecidingSetting::NoDirective),
+        "outside" => (Outcome::Open, DecidingSetting::NoDirective),
         "denied" => (Outcome::Blocked, own_rule(RuleAction::Deny)),
         "listed" | "marked" => (
             Outcome::Blocked,
@@ -163,6 +150,6 @@ fn decision(state: &str) -> Decision {
         is_marked: state == "marked",
         pause: (state == "paused").then_some(Audience::All),
         group: kids(),
-        is_filtered: state != "unfiltered",
+        is_filtered: state != "off",
     }
 }

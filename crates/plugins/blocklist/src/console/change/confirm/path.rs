@@ -1,7 +1,8 @@
-//! Finds what keeps a rule from deciding, although no setting does: its name is local or rewritten, or
+//! Finds why a rule has no effect although no setting overrides it: its name is local or rewritten, or
 //! its cached answer is blocked.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 
 use portolan_filtering::index::HouseholdIndex;
 use portolan_household::rule::RuleAction;
@@ -12,11 +13,11 @@ use portolan_server::{BlockedResponse, QueryTrace, TraceStepOutcome};
 use tokio::runtime::Handle;
 
 use super::ChangeRequest;
-use crate::console::devices::{MAX_TRACED_DEVICES, trace};
+use crate::console::devices::{MAX_TRACED_DEVICES, is_assumed, trace};
 use crate::console::explain::describe_block;
 use crate::console::findings::{audience_of, join_audiences};
 use crate::console::report::Warning;
-use crate::effect::{Device, Intent};
+use crate::effect::{Device, Intent, example_name};
 use crate::explanation::BlockExplainQuery;
 
 /// The warning about the devices for which a rule cannot decide.
@@ -25,7 +26,7 @@ pub(super) enum Obstacle {
     Unreached(Warning),
     /// The answer is blocked for every device. The rule may still open other names.
     AnswerBlocked(Warning),
-    /// The rule decides for some devices, but not for those that the warning names.
+    /// The rule decides for other devices or names than those in the warning.
     Partial(Warning),
 }
 
@@ -48,12 +49,18 @@ pub(super) fn obstacle(
     let (Intent::Rule(rule) | Intent::Removal(rule)) = intent else {
         return None;
     };
-    let (name, view) = (rule.names.name()?, &request.console.view);
-    let is_new = matches!(intent, Intent::Rule(_));
+    let (name, view) = (&example_name(&rule.names, index)?, &request.console.view);
+    // An example says nothing about the other names of a service or a regular expression.
+    let (is_new, is_own_name) = (
+        matches!(intent, Intent::Rule(_)),
+        rule.names.name().is_some(),
+    );
     let should_pass = is_new == (rule.action == RuleAction::Allow)
         && index.household.is_within_time(rule, Moment::now());
     let cause_in = |device: &Device, (block, trace): (Option<usize>, QueryTrace)| {
-        if let Some(warning) = obstacle_in(rule.action, name, &trace).filter(|_| is_new) {
+        if let Some(warning) =
+            obstacle_in(rule.action, name, &trace).filter(|_| is_new && is_own_name)
+        {
             return Some(Cause::Path(warning));
         }
         let is_answer_blocked = trace.blocked.is_some() && trace.cached.is_some();
@@ -86,7 +93,7 @@ pub(super) fn obstacle(
             let reason = describe_block(&request.service, query, view.redact);
             let (name, reason) = (display_name(name), Handle::current().block_on(reason)?);
             let warning = Warning::new(format!("{name} stays blocked{scope}. {reason}"));
-            match is_for_all {
+            match is_for_all && is_own_name {
                 true => Obstacle::AnswerBlocked(warning),
                 false => Obstacle::Partial(warning),
             }
@@ -94,19 +101,19 @@ pub(super) fn obstacle(
     })
 }
 
-/// Returns words such as ` for the group kids` for those within `audience` that a warning must name, and
-/// the first cause.
+/// Returns the affected audiences, as in ` for the group kids`, and the first cause.
 fn affected<'a>(
     causes: &'a [(&Device, Option<Cause>)],
     audience: &Audience,
     index: &HouseholdIndex,
 ) -> Option<(String, &'a Cause)> {
+    // The effect names the devices whose block has no directive.
     let real = causes
         .iter()
-        .filter(|(device, _)| device.stands_for.is_none());
+        .filter(|(device, _)| !is_assumed(device) && device.filter.is_some());
     let spared = real.clone().filter(|(_, cause)| cause.is_none());
     let spared = BTreeSet::from_iter(spared.map(|(device, _)| device.group(index)));
-    let named = BTreeMap::from_iter(real.filter_map(|(device, cause)| {
+    let mut named = BTreeMap::from_iter(real.filter_map(|(device, cause)| {
         let (group, cause) = (device.group(index), cause.as_ref()?);
         match audience.pattern().is_none() && !spared.contains(&group) {
             true => Some((Audience::Group(group), cause)),
@@ -114,6 +121,7 @@ fn affected<'a>(
         }
     }));
     let first = *named.values().next()?;
+    named.retain(|_, cause| discriminant(*cause) == discriminant(first));
     Some((format!(" for {}", join_audiences(named.keys())), first))
 }
 
