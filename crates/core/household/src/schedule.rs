@@ -133,14 +133,17 @@ impl FromStr for Schedule {
             Some((start @ ..MINUTES_PER_DAY, end)) => Self { days, start, end },
             _ => return Err(invalid("has no valid times")),
         };
-        // Beside a time with am or pm, 9:00 may mean 9pm. Nobody means that if it makes the period longer.
+        // Next to a time with am or pm, 9:00 may mean 9pm. That reading is plausible only if it shortens
+        // the period, so only periods over 12 hours are ambiguous.
         let is_long = schedule.end_after_start() - schedule.start > MINUTES_PER_DAY / 2;
         let has_half = |time: &str| time.trim_end().ends_with('m');
         let lacks_half = |time: &str| {
             read_time(&format!("{time}pm")).is_some() && !time.trim_start().starts_with('0')
         };
         if is_long && (has_half(from) && lacks_half(to) || has_half(to) && lacks_half(from)) {
-            return Err(invalid("has am or pm after only one of its times"));
+            return Err(invalid(
+                "has two readings, because one of its times lacks am or pm",
+            ));
         }
         Ok(schedule)
     }
