@@ -53,12 +53,13 @@ use_cross_compiler() {
     done
 }
 
-# Unpacks a released commit into target/releases/source. All commits use one target directory, so that they share compiled
+# Checks out a released commit into target/releases/source. All commits use one target directory, so that they share compiled
 # dependencies. Their files get the current time, or Cargo would take a crate of the previous commit to be up to date.
-unpack_release() {
+check_out_release() {
     rm -rf target/releases/source
-    mkdir -p target/releases/source target/releases/target
-    git archive "$1" | tar --extract --touch --directory target/releases/source
+    mkdir -p target/releases/target
+    git clone --quiet --shared --no-checkout . target/releases/source
+    git -C target/releases/source checkout --quiet --detach "$1"
     ln -s ../target target/releases/source/target
 }
 
