@@ -465,10 +465,11 @@ fn only_health_ignores_portolan_at() -> anyhow::Result<()> {
             .corefile(&site.ports.fill(corefile))
             .args(arguments.iter().copied())
             .start()?;
+        let (status, text) = (process.wait()?, process.lines().concat());
+        let has_tried = text.contains("PORTOLAN_AT");
         ensure!(
-            process.wait()?.success() == (arguments == ["health"]),
-            "{:?}",
-            process.lines()
+            status.success() && has_tried != (arguments == ["health"]),
+            "{text}"
         );
     }
     Ok(())

@@ -240,7 +240,9 @@ async fn without_a_secret_nothing_is_sent_or_accepted() {
         counter.fetch_add(1, Ordering::Relaxed);
         std::future::ready(Ok(Vec::new()))
     });
+    assert!(a.problem_subjects().is_empty());
     a.set("local").await;
+    a.meet(&[&b]);
     let record = r#"{"key":"k","version":1,"member":"a","author":"","value":"deny"}"#;
     b.inject(&a, &b.id, &json!("settings"), record);
     b.inject(
@@ -271,6 +273,7 @@ async fn a_member_of_an_earlier_release_is_named_and_is_sent_nothing() {
     };
     roster.live.insert(MemberId::new("old", 1), old);
     roster.absent.push(MemberId::new("powered-off", 1));
+    a.set("first").await;
     a.messaging.lock().update(roster);
 
     a.set("rule").await;
