@@ -11,6 +11,7 @@ use hickory_proto::rr::{Name, RData, RecordType};
 use hickory_proto::serialize::binary::BinEncodable as _;
 use portolan_runtime::clock::unix_time;
 use portolan_testkit::client::DnsClient;
+use portolan_testkit::wait::TEST_TIMEOUT;
 use portolan_tsig::{TsigAlgorithm, TsigExchange, TsigKey};
 
 use super::fixture::SECRET;
@@ -128,7 +129,8 @@ impl Update {
         client: DnsClient,
         expected: ResponseCode,
     ) -> anyhow::Result<UpdateReply> {
-        let reply = self.send(client)?;
+        // The response follows the write to the disk, which a busy machine can delay for seconds.
+        let reply = self.send(client.timeout(TEST_TIMEOUT))?;
         ensure!(reply.rcode == expected, "not {expected:?}: {reply:?}");
         Ok(reply)
     }

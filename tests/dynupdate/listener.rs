@@ -3,7 +3,6 @@
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::wait::TEST_TIMEOUT;
 
 use super::client::{Update, send_bytes};
 use super::fixture::{ALLOW_ADMIN, UpdateServer, ZONE, corefile};
@@ -71,5 +70,5 @@ fn an_update_that_is_too_large_for_udp_is_logged_with_the_fix() -> anyhow::Resul
     let reply = send_bytes(server.udp(), update.encode()?, None)?;
     ensure!(reply.rcode == ResponseCode::FormErr, "{reply:?}");
     ensure_logged(&server, "update rejected", &["over TCP"])?;
-    update.apply(DnsClient::tcp(server.addr()).timeout(TEST_TIMEOUT))
+    update.apply(DnsClient::tcp(server.addr()))
 }

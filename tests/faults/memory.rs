@@ -179,8 +179,6 @@ fn hosts_files_that_do_not_fit_are_refused() -> anyhow::Result<()> {
 #[ignore = "needs cgroups"]
 fn oversized_zone_files_and_keys_are_refused() -> anyhow::Result<()> {
     let site = LimitedServer::start("", &[])?;
-    let many = site.write("many", format!("{SOA}$GENERATE 1-999990 h$ A 192.0.2.1\n"))?;
-    site.ensure_reload_refused(&format!("file {many} example.org"), REFUSAL)?;
     let long = site.write("long", SOA)?;
     File::options()
         .write(true)
@@ -188,6 +186,14 @@ fn oversized_zone_files_and_keys_are_refused() -> anyhow::Result<()> {
         .set_len(256 << 20)?;
     site.ensure_reload_refused(&format!("file {long} example.org"), REFUSAL)?;
     site.ensure_reload_refused(&format!("zone example.org {{;ns ns.example.net;}};dnssec example.org {{;pem_key {long} ECDSAP256SHA256;}}"), "the limit is 1 MiB")
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn a_zone_file_that_generates_too_many_records_is_refused() -> anyhow::Result<()> {
+    let site = LimitedServer::start("", &[])?;
+    let many = site.write("many", format!("{SOA}$GENERATE 1-999990 h$ A 192.0.2.1\n"))?;
+    site.ensure_reload_refused(&format!("file {many} example.org"), REFUSAL)
 }
 
 #[test]

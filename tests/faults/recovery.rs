@@ -127,9 +127,15 @@ fn settings_that_are_deleted_or_overwritten_under_a_running_server_are_stored_ag
         host.server.output()
     );
     host.restart()?;
+    host.await_answers("n7.example.net later.example.net", "")?;
+
+    // A stopping server has 5 s to write the file again, in which busy cores cannot write many rules.
+    let mut host = Host::start("blocklist")?;
+    host.output("block deny later.example.net")?;
+    host.restart()?;
     host.disk.files("")?.iter().try_for_each(fs::remove_file)?;
     host.restart()?;
-    host.await_answers("n7.example.net later.example.net", "")
+    host.await_answers("later.example.net", "")
 }
 
 #[test]

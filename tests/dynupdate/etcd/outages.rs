@@ -10,7 +10,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::program::require;
-use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause, time_limit};
+use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
 use super::proxy::{Loss, LossyProxy};
 use super::{
@@ -76,7 +76,7 @@ fn timing_without_a_quorum_updates_fail_and_queries_are_answered() -> anyhow::Re
         etcd.kill(2);
         let start = clock();
         ensure_reason(
-            &add("new").expect(host.tcp().timeout(TEST_TIMEOUT), ResponseCode::ServFail)?,
+            &add("new").expect(host.tcp(), ResponseCode::ServFail)?,
             "in etcd",
         )?;
         ensure!(start.elapsed() < time_limit(Duration::from_secs(3)));
