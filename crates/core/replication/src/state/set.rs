@@ -22,7 +22,7 @@ const MAX_HELD: usize = 64;
 /// members with other rules may pull the set from us.
 #[derive(Debug, Default)]
 pub(super) struct RemoteRecordSet {
-    /// The epoch and version of the copy. Epoch 0 means that nothing has been received.
+    /// The epoch and version of the copy. Two zeros mean that nothing has been received.
     stamp: RecordSetVersion,
     /// Whether the member that owns the record set has finished the initial sync of its sources.
     complete: bool,
@@ -59,7 +59,7 @@ impl RemoteRecordSet {
 
     /// Returns whether any version of the member's record set has been received.
     pub(super) fn is_known(&self) -> bool {
-        self.stamp.epoch > 0
+        self.stamp != RecordSetVersion::default()
     }
 
     pub(super) fn is_complete(&self) -> bool {

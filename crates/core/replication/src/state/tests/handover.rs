@@ -50,6 +50,21 @@ fn a_recipient_that_has_only_heard_the_bye_accepts_the_records_and_probes_the_ho
 }
 
 #[test]
+fn a_member_that_had_the_records_from_their_owner_ignores_a_copy() {
+    for epoch in [0, 1] {
+        let (a, mut fixture) = (id("a", 1), newcomer());
+        fixture.joined(&a, 2);
+        let ClusterMessage::HeldSet(mut held) = handed_over(Ending::Stop) else {
+            panic!("no held set");
+        };
+        held.set.stamp.epoch = epoch;
+        fixture.receive(&ClusterMessage::Snapshot(held.set));
+        fixture.receive(&bye(&a, DEFAULT_HOLD_MS));
+        assert!(fixture.receive(&handed_over(Ending::Stop)).changes.is_empty());
+    }
+}
+
+#[test]
 fn the_next_process_serves_its_former_records_until_it_has_listed_its_containers() {
     let mut message = handed_over(Ending::Stop);
     if let ClusterMessage::HeldSet(held) = &mut message {
