@@ -12,7 +12,6 @@
 //! violations: see [`InjectedBug`].
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use self::history::{HistoryStep, NetworkImpairment, SimulationHistory};
 use self::votes::VotingScenario;
@@ -184,9 +183,8 @@ fn is_detected(bug: InjectedBug) -> bool {
     outcome.is_err()
 }
 
-/// Configures `factor` times the number of cases in `PROPTEST_CASES` (256 by default). The seed is
-/// fixed, so that unrelated changes do not hit new histories; set `PROPTEST_RNG_SEED` to try
-/// others. Outside `just test-long`, a quarter of them run.
+/// Configures `factor` times the number of cases in `PROPTEST_CASES` (256 by default). Outside
+/// `just test-long`, a quarter of them run.
 fn cases(factor: f64) -> ProptestConfig {
     let config = ProptestConfig::default();
     let share = match std::env::var_os("PORTOLAN_ALL_CASES") {
@@ -197,10 +195,6 @@ fn cases(factor: f64) -> ProptestConfig {
     ProptestConfig {
         cases: format!("{cases:.0}").parse().unwrap(),
         failure_persistence: None,
-        rng_seed: match config.rng_seed {
-            RngSeed::Random => RngSeed::Fixed(1),
-            seed @ RngSeed::Fixed(_) => seed,
-        },
         ..config
     }
 }
