@@ -5,9 +5,10 @@ use std::fmt::Write as _;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 
 use super::{NetworkNamespace, filter};
+use crate::wait::eventually;
 
 /// A virtual /24 network of hosts connected by a switch.
 ///
@@ -52,6 +53,13 @@ impl VirtualNetwork {
         for _ in 0..count.min(GATEWAY) {
             network.add_host()?;
         }
+        // The kernel opens the bridge and its ports in the background, and drops packets until then.
+        eventually(|| {
+            let links = network.switch.run(&["ip", "-brief", "link"], "")?;
+            let up = links.lines().filter(|link| link.contains(" UP "));
+            ensure!(network.is_empty() || up.count() > network.len(), "{links}");
+            Ok(())
+        })?;
         Ok(network)
     }
 
