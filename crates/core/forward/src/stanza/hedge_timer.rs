@@ -82,7 +82,7 @@ impl HedgeTimer {
 
 /// The minimum delay before a query is repeated over a connection. TCP retransmits lost data, so
 /// only a dead connection justifies a repeat.
-const MIN_TCP_REPEAT_DELAY: Duration = crate::upstream::stream::connection::SILENCE_TIMEOUT;
+const MIN_TCP_REPEAT_DELAY: Duration = crate::upstream::stream::activity::SILENCE_TIMEOUT;
 
 /// The minimum delay before a datagram is repeated to an upstream that has the query to itself. It
 /// spreads the repeats over the time that a probe may take.

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::sockets::SocketRegistry;
-use crate::upstream::stream::connections::ConnectionLimits;
+use crate::upstream::stream::activity::ConnectionLimits;
 use crate::{DohMethod, ForwardConfig, ForwardContext, Question};
 
 /// The settings and handles that all upstreams of one `forward` directive share.

@@ -4,12 +4,12 @@
 //! reset. A query on a connection that has gone silent is therefore repeated on a new one. The name
 //! or the line may just be slow, so the old connection stays in use if it responds first.
 
+pub(crate) mod activity;
 pub(crate) mod connection;
 pub(crate) mod connections;
 mod dial;
 mod https;
 mod large_responses;
-mod progress;
 pub(crate) mod tcp;
 
 use std::time::Duration;

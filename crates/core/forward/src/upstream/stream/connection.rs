@@ -5,9 +5,7 @@
 //! that a burst of a hundred queries opens only one.
 //!
 //! A task drives the connection. It ends when the peer closes, when the connection has been idle
-//! for too long, or when the last [`PipelinedConnection`] is dropped. An upstream can announce its
-//! own idle timeout (RFC 7828); the connection is then closed before that expires, so that no query
-//! is sent on a closing connection.
+//! for too long, or when the last [`PipelinedConnection`] is dropped.
 //!
 //! Large responses are read only when memory is available for them
 //! ([`crate::upstream::stream::large_responses`]).
@@ -23,33 +21,21 @@ use tokio::io::{
     AsyncBufRead, AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite,
     AsyncWriteExt as _, BufReader,
 };
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::upstream::error::{ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep};
+use crate::upstream::stream::activity::{ConnectionActivity, ConnectionLimits, PendingQueryGuard};
 use crate::upstream::stream::dial::{DialedStream, with_timeout};
 use crate::upstream::stream::large_responses::{
     LARGE_RESPONSES, LARGE_THRESHOLD, MemoryReservation, ResponseMemoryBudget,
 };
-use crate::upstream::stream::progress::ConnectionProgress;
 
 /// Maximum number of pending queries on one connection.
 const MAX_WAITING: usize = 1024;
 
 /// The timeout for establishing a connection.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The time without progress after which a connection gets no new queries, even if it has never
-/// responded.
-pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The margin by which a connection is closed before the upstream's idle timeout, at most half of
-/// that timeout.
-const KEEPALIVE_MARGIN: Duration = Duration::from_millis(500);
-
-/// The interval at which a connection that is due to close is checked for whether its last pending
-/// response has arrived.
-const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The number of octets up to which queries are combined into one write.
 const WRITE_BATCH_SIZE: usize = 16 * 1024;
@@ -62,10 +48,7 @@ pub(crate) struct PipelinedConnection {
     outbox: mpsc::Sender<Vec<u8>>,
     /// The state that the task and all clones share.
     state: Arc<Mutex<ConnectionState>>,
-    /// Notified when the idle timeout has changed.
-    changed: Arc<Notify>,
-    /// The time at which dialing started.
-    created: Instant,
+    pub(super) activity: Arc<ConnectionActivity>,
 }
 
 /// A query that has been queued on a connection and awaits its response.
@@ -85,6 +68,7 @@ struct ResponseWaiter {
     number: u64,
     /// The time since which the query has been waiting for the upstream.
     since: Instant,
+    _pending: PendingQueryGuard,
 }
 
 /// The response to a query on a connection, or the error that ended the wait.
@@ -103,7 +87,7 @@ struct RawMessage {
 #[derive(Debug)]
 struct ConnectionState {
     phase: ConnectionPhase,
-    progress: Arc<ConnectionProgress>,
+    activity: Arc<ConnectionActivity>,
     /// The pending queries, by message id.
     waiting: BTreeMap<u16, ResponseWaiter>,
     /// The number of queries sent on the connection so far.
@@ -112,20 +96,6 @@ struct ConnectionState {
     has_overtaken: bool,
     /// The number of responses received.
     answered: u32,
-    /// The time since which a query has been pending without any response arriving.
-    silent_since: Option<Instant>,
-    /// The time of the last query or response.
-    used: Instant,
-    expire: IdleTimeouts,
-}
-
-/// The idle timeouts of a connection: ours and the upstream's.
-#[derive(Clone, Copy, Debug)]
-struct IdleTimeouts {
-    /// The configured timeout.
-    own: Duration,
-    /// The timeout in the latest response's keepalive option, if it had one.
-    theirs: Option<Duration>,
 }
 
 /// The lifecycle phase of a pipelined connection.
@@ -154,43 +124,30 @@ pub(crate) struct ConnectionStatus {
     pub(crate) open: bool,
     /// The number of pending queries.
     pub(crate) waiting: usize,
-    /// The time at which dialing started.
-    pub(crate) created: Instant,
-    /// The time of the last query or response.
-    pub(crate) used: Instant,
 }
 
 impl PipelinedConnection {
-    /// Returns a connection that `dial` establishes, and the future that drives it. The connection
-    /// is closed after being idle for `expire`.
+    /// Returns a connection that `dial` establishes, and the future that drives it.
     pub(crate) fn new(
         dial: impl Future<Output = Result<DialedStream, ExchangeStepError>> + Send + 'static,
-        expire: Duration,
+        limits: ConnectionLimits,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (outbox, frames) = mpsc::channel(MAX_WAITING);
-        let now = Instant::now();
+        let activity = ConnectionActivity::new(limits, Instant::now());
         let state = Arc::new(Mutex::new(ConnectionState {
             phase: ConnectionPhase::Dialing,
-            progress: Arc::default(),
+            activity: Arc::clone(&activity),
             waiting: BTreeMap::new(),
             sent: 0,
             has_overtaken: false,
             answered: 0,
-            silent_since: None,
-            used: now,
-            expire: IdleTimeouts {
-                own: expire,
-                theirs: None,
-            },
         }));
-        let changed = Arc::new(Notify::new());
         let connection = Self {
             outbox,
             state: Arc::clone(&state),
-            changed: Arc::clone(&changed),
-            created: now,
+            activity: Arc::clone(&activity),
         };
-        (connection, drive(dial, state, frames, changed))
+        (connection, drive(dial, state, frames, activity))
     }
 
     /// Sends the query that `frame` builds for a message id, and waits for the response with that
@@ -216,28 +173,14 @@ impl PipelinedConnection {
         Ok(sent_query)
     }
 
-    /// Records the upstream's idle timeout, in units of 100 ms. `None` means that the response had
-    /// no keepalive option, which cancels an earlier timeout (RFC 7828 §3.2.2).
-    pub(crate) fn keep_alive(&self, theirs: Option<u16>) {
-        let theirs = theirs.map(|units| Duration::from_millis(100) * u32::from(units));
-        self.state.lock().expire.theirs = theirs;
-        self.changed.notify_one();
-    }
-
     pub(crate) fn status(&self, now: Instant) -> ConnectionStatus {
         let state = self.state.lock();
-        let speaks = state
-            .silent_since
-            .is_none_or(|since| now.saturating_duration_since(since) < SILENCE_TIMEOUT);
         ConnectionStatus {
-            usable: speaks
-                && !state.expire.is_over()
+            usable: self.activity.is_usable(now)
                 && !matches!(state.phase, ConnectionPhase::Closed(_))
                 && state.waiting.len() < MAX_WAITING,
             open: matches!(state.phase, ConnectionPhase::Open(_)),
             waiting: state.waiting.len(),
-            created: self.created,
-            used: state.used,
         }
     }
 
@@ -245,11 +188,6 @@ impl PipelinedConnection {
     /// queries do not block each other.
     pub(crate) fn has_overtaken(&self) -> bool {
         self.state.lock().has_overtaken
-    }
-
-    /// Returns the times of the handshake and of the last response.
-    pub(crate) fn progress(&self) -> Arc<ConnectionProgress> {
-        Arc::clone(&self.state.lock().progress)
     }
 
     /// Returns whether `other` is a handle to the same connection.
@@ -284,8 +222,6 @@ impl PipelinedConnection {
             ));
         }
         let now = Instant::now();
-        state.used = now;
-        state.silent_since.get_or_insert(now);
         let is_behind = !state.waiting.is_empty();
         let (sender, response) = oneshot::channel();
         // Ids are random on connections too (RFC 5452 §9.2). There are far more ids than pending
@@ -301,6 +237,7 @@ impl PipelinedConnection {
             response: sender,
             number: state.sent,
             since: now,
+            _pending: self.activity.on_query(now),
         };
         state.waiting.insert(id, waiter);
         Ok(PipelinedQuery {
@@ -348,8 +285,7 @@ impl ConnectionState {
     /// Marks the connection as established.
     fn open(&mut self, local: Option<SocketAddr>, now: Instant) {
         self.phase = ConnectionPhase::Open(local);
-        self.progress.on_open(now);
-        self.silent_since = self.silent_since.and(Some(now));
+        self.activity.on_open(now);
         for waiter in self.waiting.values_mut() {
             waiter.since = now;
         }
@@ -368,11 +304,9 @@ impl ConnectionState {
             .first_chunk::<2>()
             .map(|octets| u16::from_be_bytes(*octets));
         let waiter = id.and_then(|id| self.waiting.remove(&id));
-        self.used = now;
-        self.progress
+        self.activity
             .on_response(waiter.as_ref().map(|waiter| waiter.since), now);
         self.answered = self.answered.saturating_add(1);
-        self.silent_since = (!self.waiting.is_empty()).then_some(now);
         if let Some(waiter) = waiter {
             self.has_overtaken = self.has_overtaken || self.has_before(waiter.number);
             waiter.response.send(Ok(message)).ok();
@@ -388,22 +322,6 @@ impl ConnectionState {
     }
 }
 
-impl IdleTimeouts {
-    /// Returns the effective idle timeout: the shorter of ours and slightly less than the
-    /// upstream's (RFC 7828 §3.2.2: the client closes first).
-    fn duration(self) -> Duration {
-        let theirs = self
-            .theirs
-            .map(|theirs| theirs - KEEPALIVE_MARGIN.min(theirs / 2));
-        theirs.map_or(self.own, |theirs| theirs.min(self.own))
-    }
-
-    /// Returns whether the upstream wants no more queries (RFC 7828 §3.2.2: a timeout of 0).
-    fn is_over(self) -> bool {
-        self.theirs.is_some_and(|theirs| theirs.is_zero())
-    }
-}
-
 impl Drop for ResponseWaiterGuard {
     fn drop(&mut self) {
         self.state.lock().waiting.remove(&self.id);
@@ -415,7 +333,7 @@ async fn drive(
     dial: impl Future<Output = Result<DialedStream, ExchangeStepError>> + Send,
     state: Arc<Mutex<ConnectionState>>,
     frames: mpsc::Receiver<Vec<u8>>,
-    changed: Arc<Notify>,
+    activity: Arc<ConnectionActivity>,
 ) {
     let dialed = match with_timeout(DIAL_TIMEOUT, dial).await {
         Ok(Ok(dialed)) => dialed,
@@ -426,7 +344,7 @@ async fn drive(
     let error = tokio::select! {
         error = read(reader, &state) => error,
         error = write(writer, frames) => error,
-        () = idle(&state, &changed) => ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Closed),
+        () = activity.idle() => ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Closed),
     };
     state.lock().close(&error);
 }
@@ -495,28 +413,6 @@ async fn write(
     ExchangeStepError::new(UpstreamExchangeStep::Write, ExchangeErrorKind::Closed)
 }
 
-/// Completes when the idle timeout expires.
-async fn idle(state: &Mutex<ConnectionState>, changed: &Notify) {
-    loop {
-        let due = {
-            let state = state.lock();
-            let expire = state.expire.duration();
-            if state.waiting.is_empty() && state.used.elapsed() >= expire {
-                return;
-            }
-            if state.waiting.is_empty() {
-                state.used + expire
-            } else {
-                Instant::now() + expire.max(RECHECK_INTERVAL)
-            }
-        };
-        tokio::select! {
-            () = tokio::time::sleep_until(due) => {}
-            () = changed.notified() => {}
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
@@ -526,6 +422,7 @@ mod tests {
     use tokio_util::task::TaskTracker;
 
     use super::*;
+    use crate::upstream::stream::activity::SILENCE_TIMEOUT;
 
     #[tokio::test]
     async fn responses_come_in_any_order() {
@@ -556,7 +453,8 @@ mod tests {
                 ExchangeErrorKind::Timeout,
             ))
         };
-        let (connection, driver) = PipelinedConnection::new(refused, Duration::from_secs(10));
+        let (connection, driver) =
+            PipelinedConnection::new(refused, limits(Duration::from_secs(10)));
         let (a, b, ()) = tokio::join!(
             connection.query(|id| frame(id, b'a')),
             connection.query(|id| frame(id, b'b')),
@@ -629,8 +527,8 @@ mod tests {
             let (connection, _peer) = open(Duration::from_millis(own)).await;
             // Let the connection's task start sleeping toward its own timeout.
             tokio::time::sleep(Duration::from_millis(10)).await;
-            connection.keep_alive(Some(1_000));
-            connection.keep_alive(announced);
+            connection.activity.keep_alive(Some(1_000));
+            connection.activity.keep_alive(announced);
             let usable = || connection.status(Instant::now()).usable;
             tokio::time::sleep(Duration::from_millis(is - 10)).await;
             assert!(usable(), "{announced:?} after {is} ms");
@@ -645,7 +543,7 @@ mod tests {
         let response = connection.query(|id| frame(id, b'a'));
         let serve = async {
             let query = next(&mut peer).await;
-            connection.keep_alive(Some(0));
+            connection.activity.keep_alive(Some(0));
             assert!(!connection.status(Instant::now()).usable);
             tokio::time::sleep(Duration::from_secs(1)).await;
             peer.write_u16(3).await.unwrap();
@@ -660,7 +558,8 @@ mod tests {
     #[tokio::test]
     async fn a_connection_ends_when_its_last_handle_is_dropped() {
         let (near, mut peer) = tokio::io::duplex(1024);
-        let (connection, driver) = PipelinedConnection::new(dialed(near), Duration::from_secs(10));
+        let (connection, driver) =
+            PipelinedConnection::new(dialed(near), limits(Duration::from_secs(10)));
         drop(connection);
         driver.await;
         assert_eq!(peer.read(&mut [0]).await.unwrap(), 0);
@@ -758,12 +657,20 @@ mod tests {
     /// Opens a connection to an in-memory peer.
     async fn open(expire: Duration) -> (PipelinedConnection, DuplexStream) {
         let (near, far) = tokio::io::duplex(64 * 1024);
-        let (connection, driver) = PipelinedConnection::new(dialed(near), expire);
+        let (connection, driver) = PipelinedConnection::new(dialed(near), limits(expire));
         TaskTracker::new().spawn(driver);
         while !connection.status(Instant::now()).open {
             tokio::task::yield_now().await;
         }
         (connection, far)
+    }
+
+    fn limits(expire: Duration) -> ConnectionLimits {
+        ConnectionLimits {
+            expire,
+            max_age: None,
+            max_idle: 0,
+        }
     }
 
     /// Returns a dial future that is already complete.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::upstream::stream::activity::ConnectionLimits;
 use crate::upstream::stream::connection::{ConnectionStatus, PipelinedConnection};
 
 /// The number of pending queries per connection at which another connection is opened.
@@ -25,17 +26,6 @@ pub(crate) struct ConnectionPool {
     limits: ConnectionLimits,
     /// Whether the upstream closes a connection after one response.
     is_serial: AtomicBool,
-}
-
-/// The limits on the idle time, age and idle count of connections to an upstream.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ConnectionLimits {
-    /// The idle timeout.
-    pub(crate) expire: Duration,
-    /// The age at which a connection gets no more queries.
-    pub(crate) max_age: Option<Duration>,
-    /// Maximum number of idle connections; 0 means no extra limit.
-    pub(crate) max_idle: usize,
 }
 
 /// The connection that a pool chose for a query, and whether it was reused.
@@ -62,7 +52,7 @@ impl ConnectionPool {
         open: impl FnOnce() -> PipelinedConnection,
     ) -> ChosenConnection {
         let mut connections = self.connections.lock();
-        connections.retain(|connection| self.limits.allow(connection.status(now), now));
+        connections.retain(|connection| connection.status(now).usable);
         let (depth, limit) = if self.is_serial.load(Ordering::Relaxed) {
             (1, MAX_SERIAL_CONNECTIONS)
         } else {
@@ -92,7 +82,7 @@ impl ConnectionPool {
         if connections.iter().any(PipelinedConnection::has_overtaken) {
             return None;
         }
-        connections.retain(|connection| self.limits.allow(connection.status(now), now));
+        connections.retain(|connection| connection.status(now).usable);
         let statuses = connections
             .iter()
             .rev()
@@ -113,7 +103,7 @@ impl ConnectionPool {
             return;
         }
         let now = Instant::now();
-        connections.retain(|known| self.limits.allow(known.status(now), now));
+        connections.retain(|known| known.status(now).usable);
         if connections.len() < MAX_CONNECTIONS {
             connections.push(connection);
         }
@@ -124,7 +114,7 @@ impl ConnectionPool {
     pub(crate) fn remove_silent(&self, timeout: Duration, now: Instant) {
         self.connections
             .lock()
-            .retain(|connection| !connection.progress().has_gone_silent(timeout, now));
+            .retain(|connection| !connection.activity.has_gone_silent(timeout, now));
     }
 
     /// Drops idle connections, oldest first, until at most `max_idle` are left.
@@ -159,9 +149,8 @@ impl ConnectionPool {
         self.is_serial.store(false, Ordering::Relaxed);
     }
 
-    /// Returns the idle timeout of connections.
-    pub(crate) fn expire(&self) -> Duration {
-        self.limits.expire
+    pub(crate) fn limits(&self) -> ConnectionLimits {
+        self.limits
     }
 }
 
@@ -180,17 +169,6 @@ impl ChosenConnection {
             connection,
             reused: false,
         }
-    }
-}
-
-impl ConnectionLimits {
-    /// Returns whether a connection may be given another query.
-    fn allow(&self, status: ConnectionStatus, now: Instant) -> bool {
-        let young = self
-            .max_age
-            .is_none_or(|age| now.saturating_duration_since(status.created) < age);
-        let idle = status.waiting == 0 && now.saturating_duration_since(status.used) >= self.expire;
-        status.usable && young && !idle
     }
 }
 
@@ -279,6 +257,7 @@ mod tests {
 
     /// Adds a query that never gets a response to the pool.
     async fn wait_on(connections: &ConnectionPool) {
+        let open = || open_with(connections.limits);
         hold(connections.choose(Instant::now(), open).connection).await;
     }
 
@@ -294,6 +273,10 @@ mod tests {
 
     /// Opens a connection to a peer that never responds.
     fn open() -> PipelinedConnection {
+        open_with(connections(None, 0).limits)
+    }
+
+    fn open_with(limits: ConnectionLimits) -> PipelinedConnection {
         let dialed = async {
             let (near, far) = tokio::io::duplex(64 * 1024);
             TaskTracker::new().spawn(async move {
@@ -305,7 +288,7 @@ mod tests {
                 local: None,
             })
         };
-        let (connection, driver) = PipelinedConnection::new(dialed, Duration::from_secs(10));
+        let (connection, driver) = PipelinedConnection::new(dialed, limits);
         TaskTracker::new().spawn(driver);
         connection
     }

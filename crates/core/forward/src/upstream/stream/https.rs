@@ -34,14 +34,13 @@ use crate::upstream::error::{
 };
 use crate::upstream::exchange::{ExchangeDeadline, ExchangeResponse, UDP_PAYLOAD};
 use crate::upstream::round_trip::RttEstimate;
-use crate::upstream::stream::connection::{DIAL_TIMEOUT, SILENCE_TIMEOUT};
-use crate::upstream::stream::connections::ConnectionLimits;
+use crate::upstream::stream::activity::{ConnectionActivity, ConnectionLimits};
+use crate::upstream::stream::connection::DIAL_TIMEOUT;
 use crate::upstream::stream::dial::{UpstreamDialer, with_timeout};
 use crate::upstream::stream::https::message::{
     MEDIA_TYPE, age, base64url, check, http_error, read_body, uri,
 };
 use crate::upstream::stream::large_responses::{LARGE_RESPONSES, ResponseMemoryBudget};
-use crate::upstream::stream::progress::ConnectionProgress;
 use crate::upstream::stream::tcp::{read, read_rcode};
 use crate::{DohMethod, DohPath, Question};
 
@@ -79,10 +78,7 @@ pub(crate) struct HttpsTransport {
 struct HttpConnection {
     /// The connection's phase. The connection is closed when the last clone is dropped.
     phase: watch::Receiver<HttpConnectionPhase>,
-    usage: Arc<Mutex<HttpConnectionActivity>>,
-    progress: Arc<ConnectionProgress>,
-    /// The time at which dialing started.
-    created: Instant,
+    activity: Arc<ConnectionActivity>,
 }
 
 /// The lifecycle phase of an HTTP/2 connection.
@@ -96,17 +92,6 @@ enum HttpConnectionPhase {
     Closed(ExchangeStepError),
 }
 
-/// The activity on an HTTP/2 connection, used to detect idleness and silence.
-#[derive(Debug)]
-struct HttpConnectionActivity {
-    /// The number of pending queries.
-    waiting: usize,
-    /// The time since which a query has been pending without any response arriving.
-    silent_since: Option<Instant>,
-    /// The time of the last query or response.
-    used: Instant,
-}
-
 /// The body and age of a DNS over HTTPS response.
 struct DohResponse {
     /// The DNS message.
@@ -114,9 +99,6 @@ struct DohResponse {
     /// The time that the response spent in HTTP caches, in seconds.
     age: u32,
 }
-
-/// A guard that counts a query as pending on a connection until it is dropped.
-struct PendingRequestGuard(Arc<Mutex<HttpConnectionActivity>>);
 
 /// A spawner of connection tasks that are cancelled when their `forward` directive is dropped. It
 /// is also hyper's executor.
@@ -173,7 +155,7 @@ impl HttpsTransport {
         loop {
             let (connection, reused) = self.choose(Instant::now());
             let pending = pin!(self.query_or_replace(&connection, question, edns, round_trip));
-            let result = connection.progress.run_until(deadline, pending).await;
+            let result = connection.activity.run_until(deadline, pending).await;
             let result = result.and_then(|DohResponse { octets, age }| {
                 let mut message = read(octets, question, ID, edns)?;
                 // RFC 8484 §5.1: subtract the time spent in HTTP caches.
@@ -208,7 +190,7 @@ impl HttpsTransport {
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open(step_timeout);
         let pending = pin!(self.query(&connection, question, false));
-        let result = connection.progress.run_until(deadline, pending).await;
+        let result = connection.activity.run_until(deadline, pending).await;
         let rcode = result
             .and_then(|response| read_rcode(&response.octets, ID))
             .map_err(|error| self.error(error))?;
@@ -226,8 +208,8 @@ impl HttpsTransport {
     ) -> Result<DohResponse, ExchangeStepError> {
         let mut is_retired = false;
         let repeated = async {
-            let silence = connection.progress.silence_timeout(round_trip);
-            connection.progress.silence(silence).await;
+            let silence = connection.activity.silence_timeout(round_trip);
+            connection.activity.silence(silence).await;
             self.retire(connection);
             is_retired = true;
             let (other, _) = self.choose(Instant::now());
@@ -248,7 +230,7 @@ impl HttpsTransport {
     fn choose(&self, now: Instant) -> (HttpConnection, bool) {
         let mut current = self.current.lock();
         if let Some(connection) = current.as_ref()
-            && connection.is_usable(&self.limits, now)
+            && connection.is_usable(now)
         {
             let open = matches!(*connection.phase.borrow(), HttpConnectionPhase::Open(_));
             return (connection.clone(), open);
@@ -260,37 +242,24 @@ impl HttpsTransport {
 
     /// Stops using `connection` for new queries.
     fn retire(&self, connection: &HttpConnection) {
-        let is_it = |current: &mut HttpConnection| Arc::ptr_eq(&current.usage, &connection.usage);
+        let is_it =
+            |current: &mut HttpConnection| Arc::ptr_eq(&current.activity, &connection.activity);
         self.current.lock().take_if(is_it);
     }
 
     /// Starts establishing a new connection.
     fn open(&self, step_timeout: Duration) -> HttpConnection {
         let (sender, phase) = watch::channel(HttpConnectionPhase::Dialing);
-        let now = Instant::now();
-        let usage = Arc::new(Mutex::new(HttpConnectionActivity {
-            waiting: 0,
-            silent_since: None,
-            used: now,
-        }));
-        let connection = HttpConnection {
-            phase,
-            usage: Arc::clone(&usage),
-            progress: Arc::default(),
-            created: now,
-        };
+        let activity = ConnectionActivity::new(self.limits, Instant::now());
         let (dialer, spawner) = (self.dialer.clone(), self.spawner.clone());
-        let progress = Arc::clone(&connection.progress);
         self.spawner.run(drive(
             dialer,
             step_timeout,
             spawner,
             sender,
-            usage,
-            progress,
-            self.limits.expire,
+            Arc::clone(&activity),
         ));
-        connection
+        HttpConnection { phase, activity }
     }
 
     /// Sends a query on `connection` and waits for its response.
@@ -300,17 +269,15 @@ impl HttpsTransport {
         question: &Question,
         edns: bool,
     ) -> Result<DohResponse, ExchangeStepError> {
-        let waiting = PendingRequestGuard::begin(&connection.usage);
+        let _pending = connection.activity.on_query(Instant::now());
         let mut sender = connection.opened().await?;
         let request = self.request(question, edns)?;
         let sent = Instant::now();
         let response = sender.send_request(request).await.map_err(request_error)?;
-        waiting.on_response();
-        connection.progress.on_response(Some(sent), Instant::now());
+        connection.activity.on_response(Some(sent), Instant::now());
         check(&response)?;
         let age = age(response.headers());
         let octets = read_body(response.into_body(), self.memory).await?;
-        waiting.on_response();
         Ok(DohResponse { octets, age })
     }
 
@@ -352,20 +319,13 @@ impl HttpsTransport {
 
 impl HttpConnection {
     /// Returns whether the connection can accept another query.
-    fn is_usable(&self, limits: &ConnectionLimits, now: Instant) -> bool {
-        let young = limits
-            .max_age
-            .is_none_or(|age| now.saturating_duration_since(self.created) < age);
+    fn is_usable(&self, now: Instant) -> bool {
         let closed = match &*self.phase.borrow() {
             HttpConnectionPhase::Dialing => false,
             HttpConnectionPhase::Open(sender) => sender.is_closed(),
             HttpConnectionPhase::Closed(_) => true,
         };
-        let usage = self.usage.lock();
-        let speaks = usage
-            .silent_since
-            .is_none_or(|since| now.saturating_duration_since(since) < SILENCE_TIMEOUT);
-        young && !closed && speaks
+        !closed && self.activity.is_usable(now)
     }
 
     /// Waits until the connection accepts requests.
@@ -386,32 +346,6 @@ impl HttpConnection {
                 ExchangeErrorKind::Closed,
             )),
         }
-    }
-}
-
-impl PendingRequestGuard {
-    /// Counts a query as pending until the guard is dropped.
-    fn begin(usage: &Arc<Mutex<HttpConnectionActivity>>) -> Self {
-        let mut held = usage.lock();
-        let now = Instant::now();
-        held.waiting += 1;
-        held.used = now;
-        held.silent_since.get_or_insert(now);
-        Self(Arc::clone(usage))
-    }
-
-    /// Records that the upstream responded.
-    fn on_response(&self) {
-        let mut usage = self.0.lock();
-        let now = Instant::now();
-        usage.used = now;
-        usage.silent_since = (usage.waiting > 1).then_some(now);
-    }
-}
-
-impl Drop for PendingRequestGuard {
-    fn drop(&mut self) {
-        self.0.lock().waiting -= 1;
     }
 }
 
@@ -446,9 +380,7 @@ async fn drive(
     step_timeout: Duration,
     spawner: TaskSpawner,
     phase: watch::Sender<HttpConnectionPhase>,
-    usage: Arc<Mutex<HttpConnectionActivity>>,
-    progress: Arc<ConnectionProgress>,
-    expire: Duration,
+    activity: Arc<ConnectionActivity>,
 ) {
     let connecting = async {
         let stream = dialer.dial_http(step_timeout).await?;
@@ -466,11 +398,7 @@ async fn drive(
     };
     let error = match with_timeout(DIAL_TIMEOUT, connecting).await {
         Ok(Ok((sender, connection))) => {
-            let now = Instant::now();
-            progress.on_open(now);
-            if let Some(since) = &mut usage.lock().silent_since {
-                *since = now;
-            }
+            activity.on_open(Instant::now());
             phase.send_replace(HttpConnectionPhase::Open(sender));
             tokio::select! {
                 // A query that gets this error has not been sent.
@@ -478,28 +406,13 @@ async fn drive(
                     || ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Declined),
                     |error| http_error(error_chain(&error)),
                 ),
-                () = idle(&usage, expire) => ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Declined),
+                () = activity.idle() => ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Declined),
                 () = phase.closed() => return,
             }
         }
         Ok(Err(error)) | Err(error) => error,
     };
     phase.send_replace(HttpConnectionPhase::Closed(error));
-}
-
-/// Completes when the connection has been idle for `expire`.
-async fn idle(usage: &Mutex<HttpConnectionActivity>, expire: Duration) {
-    loop {
-        let due = {
-            let usage = usage.lock();
-            match usage.waiting {
-                0 if usage.used.elapsed() >= expire => return,
-                0 => usage.used + expire,
-                _ => Instant::now() + expire,
-            }
-        };
-        tokio::time::sleep_until(due).await;
-    }
 }
 
 /// Classifies the error of a request that got no response.

@@ -6,6 +6,7 @@
 //! separate connection.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_proto::{Message, Rcode};
@@ -69,15 +70,15 @@ impl TcpTransport {
                 .connections
                 .choose(Instant::now(), || self.open(DIAL_TIMEOUT));
             let frame = |id| self.frame(question, id, edns);
-            let progress = chosen.connection.progress();
-            let result = progress
+            let activity = Arc::clone(&chosen.connection.activity);
+            let result = activity
                 .run_until(deadline, pin!(self.query(&mut chosen, frame, round_trip)))
                 .await;
             let result = result.and_then(|(id, octets)| read(octets, question, id, edns));
             let ChosenConnection { connection, reused } = chosen;
             match result {
                 Ok(message) => {
-                    connection.keep_alive(message.tcp_keepalive());
+                    connection.activity.keep_alive(message.tcp_keepalive());
                     if reused {
                         self.connections.carried_several();
                     }
@@ -106,10 +107,10 @@ impl TcpTransport {
         frame: impl Fn(u16) -> Vec<u8>,
         round_trip: Option<RttEstimate>,
     ) -> Result<(u16, Vec<u8>), ExchangeStepError> {
-        let progress = chosen.connection.progress();
-        let silence = progress.silence_timeout(round_trip);
+        let activity = Arc::clone(&chosen.connection.activity);
+        let silence = activity.silence_timeout(round_trip);
         let repeated = async {
-            progress.silence(silence).await;
+            activity.silence(silence).await;
             self.connections.remove_silent(silence, Instant::now());
             let other = self
                 .connections
@@ -169,7 +170,7 @@ impl TcpTransport {
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open(step_timeout);
         let pending = pin!(connection.query(|id| self.frame(question, id, false)));
-        let result = connection.progress().run_until(deadline, pending).await;
+        let result = connection.activity.run_until(deadline, pending).await;
         let result = result.and_then(|(id, octets)| read_rcode(&octets, id));
         match result {
             Ok(rcode) => {
@@ -185,7 +186,7 @@ impl TcpTransport {
     fn open(&self, step_timeout: Duration) -> PipelinedConnection {
         let dialer = self.dialer.clone();
         let dial = async move { dialer.dial(step_timeout).await };
-        let (connection, driver) = PipelinedConnection::new(dial, self.connections.expire());
+        let (connection, driver) = PipelinedConnection::new(dial, self.connections.limits());
         let token = self.token.clone();
         self.tracker.spawn(async move {
             tokio::select! {

@@ -1,0 +1,227 @@
+//! The record of a TCP, TLS or HTTPS connection's activity, and the timeouts that depend on it.
+
+use std::future::pending;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, SetOnce};
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use crate::upstream::error::{ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep};
+use crate::upstream::exchange::ExchangeDeadline;
+use crate::upstream::round_trip::RttEstimate;
+
+/// The minimum silence after which a connection is replaced. With less, many of a resolver's cache
+/// misses would cost a handshake.
+const MIN_SILENCE: Duration = Duration::from_millis(125);
+
+/// The time without a response after which a connection gets no new queries, even if it has never
+/// responded.
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The margin by which a connection is closed before the upstream's idle timeout, at most half of
+/// that timeout.
+const KEEPALIVE_MARGIN: Duration = Duration::from_millis(500);
+
+/// The interval at which a connection that is due to close is checked for pending queries.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The limits on the idle time, age and idle count of connections to an upstream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ConnectionLimits {
+    /// The idle timeout.
+    pub(crate) expire: Duration,
+    /// The age at which a connection gets no more queries.
+    pub(crate) max_age: Option<Duration>,
+    /// Maximum number of idle connections; 0 means no extra limit.
+    pub(crate) max_idle: usize,
+}
+
+/// What has happened on a connection, which tells whether it is idle or has gone silent.
+#[derive(Debug)]
+pub(crate) struct ConnectionActivity {
+    limits: ConnectionLimits,
+    /// The time at which dialing started.
+    created: Instant,
+    opened: SetOnce<Instant>,
+    traffic: Mutex<ConnectionTraffic>,
+    /// Notified when the upstream's idle timeout has changed.
+    keepalive_changed: Notify,
+}
+
+#[derive(Debug)]
+struct ConnectionTraffic {
+    /// The number of pending queries.
+    waiting: usize,
+    /// The time since which a query has been pending without any response arriving.
+    silent_since: Option<Instant>,
+    /// The time of the last query or response.
+    used: Instant,
+    last_response: Option<Instant>,
+    /// The time that the last answered query took, without the handshake.
+    last_round_trip: Option<Duration>,
+    /// The idle timeout in the latest response's keepalive option, if it had one.
+    keepalive: Option<Duration>,
+}
+
+/// A guard that counts a query as pending on a connection until it is dropped.
+#[derive(Debug)]
+pub(super) struct PendingQueryGuard(Arc<ConnectionActivity>);
+
+impl ConnectionActivity {
+    pub(super) fn new(limits: ConnectionLimits, now: Instant) -> Arc<Self> {
+        Arc::new(Self {
+            limits,
+            created: now,
+            opened: SetOnce::new(),
+            traffic: Mutex::new(ConnectionTraffic {
+                waiting: 0,
+                silent_since: None,
+                used: now,
+                last_response: None,
+                last_round_trip: None,
+                keepalive: None,
+            }),
+            keepalive_changed: Notify::new(),
+        })
+    }
+
+    /// Records the end of the handshake.
+    pub(super) fn on_open(&self, now: Instant) {
+        self.opened.set(now).ok();
+        let mut traffic = self.traffic.lock();
+        traffic.silent_since = traffic.silent_since.and(Some(now));
+    }
+
+    /// Records a query, which is pending until the guard is dropped.
+    pub(super) fn on_query(self: &Arc<Self>, now: Instant) -> PendingQueryGuard {
+        let mut traffic = self.traffic.lock();
+        (traffic.waiting, traffic.used) = (traffic.waiting + 1, now);
+        traffic.silent_since.get_or_insert(now);
+        PendingQueryGuard(Arc::clone(self))
+    }
+
+    /// Records a response. `sent` is the time of its query, if that is still pending.
+    pub(super) fn on_response(&self, sent: Option<Instant>, now: Instant) {
+        let mut traffic = self.traffic.lock();
+        (traffic.used, traffic.last_response) = (now, Some(now));
+        traffic.silent_since = (traffic.waiting > usize::from(sent.is_some())).then_some(now);
+        traffic.last_round_trip = sent.map(|sent| now - sent).or(traffic.last_round_trip);
+    }
+
+    /// Records the upstream's idle timeout, in units of 100 ms. `None` means that the response had
+    /// no keepalive option, which cancels an earlier timeout (RFC 7828 §3.2.2).
+    pub(super) fn keep_alive(&self, timeout: Option<u16>) {
+        let timeout = timeout.map(|units| Duration::from_millis(100) * u32::from(units));
+        if std::mem::replace(&mut self.traffic.lock().keepalive, timeout) != timeout {
+            self.keepalive_changed.notify_one();
+        }
+    }
+
+    /// Returns whether the connection may be given another query, unless it has closed.
+    pub(super) fn is_usable(&self, now: Instant) -> bool {
+        let traffic = self.traffic.lock();
+        let is_expired = traffic.waiting == 0 && now >= traffic.used + self.limits.expire;
+        // RFC 7828 §3.2.2: with a timeout of 0, the upstream wants no more queries.
+        traffic.keepalive != Some(Duration::ZERO)
+            && !is_expired
+            && traffic
+                .silent_since
+                .is_none_or(|since| now < since + SILENCE_TIMEOUT)
+            && self
+                .limits
+                .max_age
+                .is_none_or(|age| now < self.created + age)
+    }
+
+    /// Completes when the connection has been idle for `expire`, or just before the upstream would
+    /// close it (RFC 7828 §3.2.2), so that no query is sent on a closing connection.
+    pub(super) async fn idle(&self) {
+        loop {
+            let due = {
+                let (traffic, now) = (self.traffic.lock(), Instant::now());
+                let theirs = traffic
+                    .keepalive
+                    .map(|theirs| theirs - KEEPALIVE_MARGIN.min(theirs / 2));
+                let expire = theirs.unwrap_or(Duration::MAX).min(self.limits.expire);
+                match traffic.waiting {
+                    0 if now >= traffic.used + expire => return,
+                    0 => traffic.used + expire,
+                    _ => now + expire.max(RECHECK_INTERVAL),
+                }
+            };
+            timeout_at(due, self.keepalive_changed.notified())
+                .await
+                .ok();
+        }
+    }
+
+    /// Returns the silence after which the connection is replaced: three round trips. The upstream's
+    /// `estimate` includes handshakes, and the last query may have been for a slow name, so the
+    /// shorter time counts.
+    pub(super) fn silence_timeout(&self, estimate: Option<RttEstimate>) -> Duration {
+        let times = [
+            self.traffic.lock().last_round_trip,
+            estimate.map(|estimate| estimate.smoothed),
+        ];
+        MIN_SILENCE.max(3 * times.into_iter().flatten().min().unwrap_or_default())
+    }
+
+    /// Returns whether the connection has delivered a response, but none within `timeout`.
+    pub(super) fn has_gone_silent(&self, timeout: Duration, now: Instant) -> bool {
+        self.traffic
+            .lock()
+            .last_response
+            .is_some_and(|last| last + timeout <= now)
+    }
+
+    /// Runs `exchange` until `deadline`, which is postponed by the wait for the handshake. A future that
+    /// is passed by value would be stored twice for each waiting query.
+    pub(super) async fn run_until<T>(
+        &self,
+        deadline: ExchangeDeadline,
+        exchange: Pin<&mut impl Future<Output = Result<T, ExchangeStepError>>>,
+    ) -> Result<T, ExchangeStepError> {
+        let started = Instant::now();
+        let expiry = async {
+            let Ok(opened) = timeout_at(deadline.latest, self.opened.wait()).await else {
+                return;
+            };
+            let handshake = opened.saturating_duration_since(started);
+            sleep_until(deadline.latest.min(deadline.response + handshake)).await;
+        };
+        tokio::select! {
+            biased;
+            result = exchange => return result,
+            () = expiry => {}
+        }
+        let step = match self.opened.get() {
+            Some(_) => UpstreamExchangeStep::Read,
+            None => UpstreamExchangeStep::Dial,
+        };
+        Err(ExchangeStepError::new(step, ExchangeErrorKind::Timeout))
+    }
+
+    /// Completes once a further `timeout` has passed without a response. It never does so on a
+    /// connection that has yet to respond, because another new one would do no better.
+    pub(super) async fn silence(&self, timeout: Duration) {
+        let started = Instant::now();
+        loop {
+            let Some(last) = self.traffic.lock().last_response else {
+                return pending().await;
+            };
+            sleep_until(last.max(started) + timeout).await;
+            if self.has_gone_silent(timeout, Instant::now()) {
+                return;
+            }
+        }
+    }
+}
+
+impl Drop for PendingQueryGuard {
+    fn drop(&mut self) {
+        self.0.traffic.lock().waiting -= 1;
+    }
+}
