@@ -89,9 +89,11 @@ pub struct ForwardConfig {
     /// Whether to return SERVFAIL immediately when all upstreams are down, instead of trying them.
     /// Default: false.
     pub failfast_all_unhealthy_upstreams: bool,
-    /// Extra response codes after which another upstream is tried, as after SERVFAIL, REFUSED and
-    /// the like. Default: none.
+    /// The response codes after which another upstream is tried. With `sequential` they replace the
+    /// default ones, and otherwise they add to them.
     pub failover: Vec<Rcode>,
+    /// Whether `failover none` turns the default codes off.
+    pub failover_none: bool,
     /// The local address to send from. Default: chosen by the system.
     pub source_address: Option<IpAddr>,
     /// The servers that resolve the host names of upstreams. Default: those of the system.
@@ -200,11 +202,6 @@ impl ForwardConfig {
         self.local_zones.iter().any(|zone| contains(zone, name))
     }
 
-    /// Returns whether a property says that the next upstream is to be tried after this code.
-    pub(crate) fn asks_for_failover(&self, rcode: Rcode) -> bool {
-        self.failover.contains(&rcode) || self.health_check.strict && rcode == Rcode::SERVFAIL
-    }
-
     /// Returns whether `from` stands for the names without a dot.
     pub fn is_for_single_labels(&self) -> bool {
         single_label::is_zone(&self.from)
@@ -269,6 +266,7 @@ impl Default for ForwardConfig {
             next_on_nodata: false,
             failfast_all_unhealthy_upstreams: false,
             failover: Vec::new(),
+            failover_none: false,
             source_address: None,
             resolver: Vec::new(),
             allow_from: None,

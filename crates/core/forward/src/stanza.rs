@@ -2,10 +2,10 @@
 
 mod availability;
 pub(crate) mod error;
-mod exclusive;
+mod failover;
 mod hedge;
 mod hedge_timer;
-mod lookup;
+pub(crate) mod lookup;
 pub(crate) mod maintenance;
 mod merge;
 mod monitor;
@@ -39,13 +39,11 @@ use crate::stanza::hedge_timer::HedgeTimer;
 use crate::stanza::maintenance::{PreviousForwardStanzas, UnstartedForwardStanza};
 use crate::stanza::origin::{ResolvedUpstreamAddresses, origins, targets};
 use crate::stanza::policy::{PlannedUpstreamAttempt, UpstreamAttemptPlan, UpstreamCandidate};
-use crate::stanza::race::{
-    HedgedUpstreamQuery, LateAnswerHandler, NO_HEALTHY, TOTAL_BUDGET, triggers_failover,
-};
+use crate::stanza::race::{HedgedUpstreamQuery, LateAnswerHandler, NO_HEALTHY, TOTAL_BUDGET};
 use crate::stanza::refusals::RefusedClients;
 use crate::stanza::upstreams::UpstreamSet;
 use crate::upstream::Upstream;
-use crate::upstream::health::UpstreamHealthState;
+use crate::upstream::health::UpstreamCondition;
 use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::target::UpstreamTarget;
 use crate::upstream::udp::StartedUdpExchange;
@@ -175,7 +173,7 @@ impl ForwardStanza {
             context,
             token.clone(),
         ));
-        let upstreams = upstreams(&targets, &[], &settings, context);
+        let upstreams = upstreams(&targets, &[], &settings);
         let mut withheld_zones = WithheldZones::default();
         withheld_zones.add(&config);
         let forward = Arc::new(Self {
@@ -244,6 +242,11 @@ impl ForwardStanza {
         (!is_explicit).then_some(special)
     }
 
+    /// Returns whether this directive is for single zones, or the name is in a private or special-use one.
+    pub(crate) fn is_private(&self, qname: &Qname, qtype: Rtype) -> bool {
+        !self.settings.health.is_for_root || self.withheld_zones.find(qname, qtype).is_some()
+    }
+
     /// Returns the upstreams that may be queried for a name.
     pub(crate) fn upstreams_for(&self, qname: &Qname, qtype: Rtype) -> Arc<Vec<Arc<Upstream>>> {
         Arc::clone(
@@ -304,9 +307,9 @@ impl ForwardStanza {
             return None;
         }
         let upstreams = self.upstreams_for(&question.qname, question.qtype);
-        let candidates = candidates(&upstreams, question, now);
+        let candidates = candidates(&upstreams, question);
         let is_good =
-            |candidate: &UpstreamCandidate| candidate.health_state == UpstreamHealthState::Good;
+            |candidate: &UpstreamCandidate| candidate.condition == UpstreamCondition::Good;
         if !candidates.iter().any(is_good) {
             return None;
         }
@@ -396,13 +399,13 @@ impl ForwardStanza {
         upstreams: &[Arc<Upstream>],
         question: &Question,
     ) -> Result<UpstreamAttemptPlan, ForwardError> {
-        let candidates = candidates(upstreams, question, Instant::now());
+        let candidates = candidates(upstreams, question);
         let plan = self.plan_for(&candidates, self.turn.fetch_add(1, Ordering::Relaxed));
         if plan.all_down() {
             self.context.families.count_all_down();
             if self.config.failfast_all_unhealthy_upstreams {
                 for upstream in upstreams {
-                    upstream.missed();
+                    upstream.probe_soon();
                 }
                 return Err(ForwardError::unreachable(NO_HEALTHY.into()));
             }
@@ -425,13 +428,17 @@ impl ForwardStanza {
     /// state.
     pub(crate) fn order(&self, question: &Question) -> Vec<UpstreamStatus> {
         let upstreams = self.upstreams_for(&question.qname, question.qtype);
-        let now = Instant::now();
-        let candidates = candidates(&upstreams, question, now);
+        let any_resolves = self.any_resolves();
+        let candidates = candidates(&upstreams, question);
         let mut plan = self.plan_for(&candidates, self.turn.load(Ordering::Relaxed));
         let mut order = Vec::with_capacity(upstreams.len());
         while let Some(attempt) = plan.next() {
             plan.settle(attempt.upstream);
-            order.extend(upstreams.get(attempt.upstream).map(|it| it.state(now)));
+            order.extend(
+                upstreams
+                    .get(attempt.upstream)
+                    .map(|it| it.state(any_resolves)),
+            );
         }
         order.extend(
             self.unavailable
@@ -445,13 +452,13 @@ impl ForwardStanza {
     /// Returns the state of every upstream, in configuration order. Host names and files that yield
     /// no address come last.
     pub fn states(&self) -> Vec<UpstreamStatus> {
-        let now = Instant::now();
+        let any_resolves = self.any_resolves();
         let upstreams = Arc::clone(self.upstreams.load().all());
         let unavailable = self.unavailable.load();
         let unavailable = unavailable.iter().map(UpstreamStatus::unavailable);
         upstreams
             .iter()
-            .map(|it| it.state(now))
+            .map(|it| it.state(any_resolves))
             .chain(unavailable)
             .collect()
     }
@@ -507,7 +514,7 @@ impl FirstUpstreamAttempt {
     /// Returns whether a response with this code is final, so that no other upstream has to be
     /// tried. An async task judges all other responses, including a validator's verdict.
     pub(crate) fn is_final(&self, rcode: Rcode) -> bool {
-        !triggers_failover(&self.stanza.config.failover, rcode)
+        failover::is_final_rcode(&self.stanza.config.failover, rcode)
     }
 
     /// Records that the query got its final answer.
@@ -533,14 +540,13 @@ impl Drop for ConcurrencyGuard<'_> {
 /// query to an async task.
 const MAX_INLINE_WAIT: Duration = Duration::from_millis(250);
 
-/// Collects the health and round-trip time of each upstream, for planning.
+/// Collects the condition and round-trip time of each upstream, for planning.
 fn candidates(
     upstreams: &[Arc<Upstream>],
     question: &Question,
-    now: Instant,
 ) -> SmallVec<[UpstreamCandidate; 4]> {
     let candidate = |upstream: &Arc<Upstream>| UpstreamCandidate {
-        health_state: upstream.health_state(now),
+        condition: upstream.condition(),
         round_trip: upstream
             .transports
             .round_trip(upstream.transports.transport(question))
@@ -554,19 +560,13 @@ fn upstreams(
     targets: &[UpstreamTarget],
     known: &[Arc<Upstream>],
     settings: &Arc<UpstreamSettings>,
-    context: &ForwardContext,
 ) -> Vec<Arc<Upstream>> {
     targets
         .iter()
         .take(MAX_UPSTREAMS)
         .map(|target| match known.iter().find(|u| u.target() == target) {
             Some(upstream) => Arc::clone(upstream),
-            None => Arc::new(Upstream::new(
-                target.clone(),
-                Arc::clone(settings),
-                context,
-                &[],
-            )),
+            None => Upstream::new(target.clone(), settings, &[]),
         })
         .collect()
 }

@@ -136,7 +136,7 @@ impl LoopDetector {
                     upstream.looped();
                     Some(true)
                 }
-                responds = upstream.responds(&marked, deadline) => responds.then_some(false),
+                response = upstream.query(&marked, deadline) => response.is_ok().then_some(false),
             }
         };
         let mut checks: FuturesUnordered<_> = upstreams.iter().map(check).collect();

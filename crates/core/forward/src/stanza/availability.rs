@@ -1,12 +1,12 @@
 //! Whether clients can expect answers from the upstreams, as far as queries and probes have shown.
 
 use portolan_proto::{Name, Rcode};
-use tokio::time::Instant;
 
 use super::ForwardStanza;
 use crate::Resolver;
 use crate::upstream::Upstream;
 use crate::upstream::error::ExchangeErrorKind;
+use crate::upstream::health::UpstreamCondition;
 
 impl Resolver {
     /// Returns whether the `forward` directives for all names work, or `None` if there are none.
@@ -60,23 +60,26 @@ impl ForwardStanza {
 
     /// Returns whether an upstream works, and none denies every name.
     pub fn works(&self) -> bool {
-        let (now, upstreams) = (Instant::now(), self.upstreams.load());
-        let works = |upstream: &Upstream| {
-            !upstream.state(now).fails()
-                && !upstream.evidence.with(|evidence| evidence.only_loops(now))
-        };
-        upstreams.all().iter().any(|upstream| works(upstream))
-            && !upstreams
-                .all()
-                .iter()
-                .any(|upstream| upstream.denies_everything())
+        let upstreams = self.upstreams.load();
+        let mut conditions = upstreams.all().iter().map(|upstream| upstream.condition());
+        self.any_resolves() && conditions.all(|condition| condition != UpstreamCondition::DeniesAll)
+    }
+
+    /// Returns whether clients can expect answers from any upstream.
+    pub(super) fn any_resolves(&self) -> bool {
+        let upstreams = self.upstreams.load();
+        upstreams
+            .all()
+            .iter()
+            .any(|upstream| upstream.condition().resolves())
     }
 
     /// Returns whether an upstream fails with a response code that `next` names.
     pub(super) fn passes_its_errors_on(&self) -> bool {
         self.upstreams.load().all().iter().any(|upstream| {
-            let verdict = upstream.evidence.with(|evidence| evidence.verdict(Instant::now()));
-            matches!(verdict, Some((ExchangeErrorKind::ServerFailure(rcode), _)) if self.config.next.contains(&rcode))
+            let (cause, _) = upstream.failure();
+            !upstream.condition().resolves()
+                && matches!(cause, Some(ExchangeErrorKind::ServerFailure(rcode)) if self.config.next.contains(&rcode))
         })
     }
 }

@@ -97,7 +97,7 @@ async fn query_upstream(
 }
 
 /// Returns the address in an A or AAAA record.
-fn address(record: &Record<'_>) -> Option<IpAddr> {
+pub(crate) fn address(record: &Record<'_>) -> Option<IpAddr> {
     match record.rtype {
         Rtype::A => Some(<[u8; 4]>::try_from(record.rdata()).ok()?.into()),
         Rtype::AAAA => Some(<[u8; 16]>::try_from(record.rdata()).ok()?.into()),

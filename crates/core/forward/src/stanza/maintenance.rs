@@ -155,12 +155,7 @@ impl UpstreamRefreshTask {
     /// the upstreams.
     fn publish(&self, forward: &ForwardStanza) -> Arc<Vec<Arc<Upstream>>> {
         let known = Arc::clone(forward.upstreams.load().all());
-        let now = upstreams(
-            &targets(&self.origins),
-            &known,
-            &forward.settings,
-            &forward.context,
-        );
+        let now = upstreams(&targets(&self.origins), &known, &forward.settings);
         let mut has_changed = !now
             .iter()
             .map(Arc::as_ptr)
@@ -209,17 +204,7 @@ fn inherit(
         .iter()
         .flat_map(|old| old.upstreams.load().all().to_vec())
         .collect();
-    let create = |target| {
-        let settings = Arc::clone(&forward.settings);
-        let upstream = Arc::new(Upstream::new(
-            target,
-            settings,
-            &forward.context,
-            &old_upstreams,
-        ));
-        upstream.inherit_outage(&old_upstreams);
-        upstream
-    };
+    let create = |target| Upstream::new(target, &forward.settings, &old_upstreams);
     let upstreams = targets(origins).into_iter().take(MAX_UPSTREAMS).map(create);
     forward
         .upstreams

@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use portolan_runtime::clock::{next_tick, now};
@@ -21,6 +20,7 @@ use crate::problems::{
     UpstreamOutage, {self},
 };
 use crate::upstream::Upstream;
+use crate::upstream::health::{UpstreamCondition, UpstreamHealth};
 
 /// The time between two checks for upstream problems while something is failing.
 const INTERVAL: Duration = Duration::from_millis(400);
@@ -59,63 +59,52 @@ pub(super) async fn run(
         forwarded: 0,
         quality: UpstreamQuality::default(),
     };
-    let mut next_denial_test = Instant::now();
     loop {
         let Some(stanza) = forward.upgrade() else {
             return;
         };
-        let upstreams = Arc::clone(stanza.upstreams.load().all());
-        let is_unsettled = monitor.inspect(&stanza, &upstreams, Instant::now());
+        let is_unsettled = monitor.inspect(&stanza);
         drop(stanza);
         let next_check = next_tick(now(), CHECK_INTERVAL).into();
         if is_unsettled || timeout_at(next_check, wakeup.notified()).await.is_ok() {
             sleep(INTERVAL).await;
-        }
-        join_all(upstreams.iter().map(|upstream| upstream.control())).await;
-        if next_denial_test <= Instant::now() {
-            join_all(upstreams.iter().map(|upstream| upstream.test_denials())).await;
-            if upstreams
-                .iter()
-                .any(|upstream| upstream.denies_everything())
-            {
-                next_denial_test = Instant::now() + CHECK_INTERVAL;
-            }
         }
     }
 }
 
 impl UpstreamProblemMonitor {
     /// Raises and clears the problem reports about the upstreams. Returns whether they can change
-    /// without a new failure, and so must be checked again.
-    fn inspect(
-        &mut self,
-        stanza: &ForwardStanza,
-        upstreams: &[Arc<Upstream>],
-        now: Instant,
-    ) -> bool {
-        self.report_outages(stanza, upstreams, now);
-        let degraded = self.quality.inspect(upstreams, now).into_iter();
+    /// without a wakeup, and so must be checked again.
+    fn inspect(&mut self, stanza: &ForwardStanza) -> bool {
+        let upstreams = &Arc::clone(stanza.upstreams.load().all());
+        let any_resolves = stanza.any_resolves();
+        self.report_outages(stanza, upstreams, any_resolves);
+        let degraded = self.quality.inspect(upstreams, any_resolves).into_iter();
         let degraded = degraded.map(|problem| self.scoped(problem));
         self.reporter.replace(problems::UPSTREAM_DEGRADED, degraded);
-        let denying = upstreams.iter().filter(|it| it.denies_everything());
+        let denying = upstreams
+            .iter()
+            .filter(|it| it.condition() == UpstreamCondition::DeniesAll);
         let denying = denying.map(|it| problems::upstream_denies_all(it.label()));
         self.reporter
             .replace(problems::UPSTREAM_DENIES_ALL, denying);
-        self.report_loops(upstreams, now);
-        self.report_tcp(upstreams, now);
-        self.report_sockets(upstreams, now);
-        let are_all_refused = self.report_refusals(stanza, now);
-        are_all_refused || upstreams.iter().any(|upstream| upstream.is_unsettled(now))
+        self.report_loops(upstreams);
+        self.report_tcp(upstreams);
+        let lacks_sockets = self.report_sockets(upstreams);
+        let are_all_refused = self.report_refusals(stanza, Instant::now());
+        are_all_refused || lacks_sockets || self.suspects != self.down
     }
 
     fn report_outages(
         &mut self,
         stanza: &ForwardStanza,
         upstreams: &[Arc<Upstream>],
-        now: Instant,
+        any_resolves: bool,
     ) {
-        let mut outages: Vec<UpstreamOutage> =
-            upstreams.iter().filter_map(|it| it.outage(now)).collect();
+        let outages = upstreams
+            .iter()
+            .filter_map(|upstream| upstream.outage(any_resolves));
+        let mut outages: Vec<UpstreamOutage> = outages.collect();
         let suspects = std::mem::replace(&mut self.suspects, names(&outages));
         outages.retain(|outage| suspects.contains(&outage.upstream));
         let is_rescued = self.has_next && stanza.passes_its_errors_on();
@@ -158,22 +147,22 @@ impl UpstreamProblemMonitor {
         self.reporter.replace(problems::NO_UPSTREAM, total);
     }
 
-    fn report_tcp(&self, upstreams: &[Arc<Upstream>], now: Instant) {
+    fn report_tcp(&self, upstreams: &[Arc<Upstream>]) {
         let working = upstreams
             .iter()
             .filter(|it| !self.down.contains(&**it.label()));
         let failures = working.filter_map(|upstream| {
-            let cause = upstream.evidence.with(|it| it.tcp_error(now))?;
+            let cause = upstream.inspect(|health, now| health.transport.tcp_error(now))?;
             Some(self.scoped(problems::upstream_tcp_fails(upstream.label(), &cause)))
         });
         self.reporter
             .replace(problems::UPSTREAM_TCP_FAILS, failures);
     }
 
-    fn report_loops(&self, upstreams: &[Arc<Upstream>], now: Instant) {
+    fn report_loops(&self, upstreams: &[Arc<Upstream>]) {
         let looping = upstreams
             .iter()
-            .filter(|it| it.evidence.with(|it| it.is_looping(now)));
+            .filter(|it| it.inspect(UpstreamHealth::has_looped));
         let loops = looping.map(|it| self.scoped(problems::forwarding_loop(it.label())));
         self.reporter
             .replace_with(problems::LOOP, loops, |problem| {
@@ -187,12 +176,16 @@ impl UpstreamProblemMonitor {
             });
     }
 
-    fn report_sockets(&self, upstreams: &[Arc<Upstream>], now: Instant) {
+    /// Reports the upstreams to which no socket can be opened, and returns whether there are any.
+    fn report_sockets(&self, upstreams: &[Arc<Upstream>]) -> bool {
+        let mut are_lacking = false;
         for upstream in upstreams {
-            let Some(cause) = upstream.evidence.with(|it| it.socket_error(now)) else {
+            let Some(cause) = upstream.inspect(|health, now| health.transport.socket_error(now))
+            else {
                 self.reporter.clear(problems::NO_SOCKETS, upstream.label());
                 continue;
             };
+            are_lacking = true;
             let problem = self.scoped(problems::no_sockets(upstream.label(), &cause));
             self.reporter.raise_with(problem, |problem| {
                 tracing::warn!(
@@ -206,6 +199,7 @@ impl UpstreamProblemMonitor {
         }
         let is_in_use = |subject: &str| upstreams.iter().any(|it| **it.label() == *subject);
         self.reporter.retain(problems::NO_SOCKETS, is_in_use);
+        are_lacking
     }
 
     /// Raises or clears the problem reports about refused clients. Returns whether all clients are

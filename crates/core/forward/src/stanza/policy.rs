@@ -10,7 +10,7 @@ use rand::Rng;
 use rand::seq::SliceRandom as _;
 use smallvec::SmallVec;
 
-use crate::upstream::health::UpstreamHealthState;
+use crate::upstream::health::UpstreamCondition;
 use crate::{MAX_UPSTREAMS, UpstreamSelectionPolicy};
 
 /// Maximum number of times that one query is sent to one upstream over one transport (RFC 9520
@@ -22,10 +22,10 @@ pub(crate) const MAX_SENDS: u8 = 3;
 /// retransmits.
 const ROUNDS: u8 = MAX_SENDS + 1;
 
-/// The health and round-trip time of an upstream, as input for planning a query.
+/// The condition and round-trip time of an upstream, as input for planning a query.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct UpstreamCandidate {
-    pub(crate) health_state: UpstreamHealthState,
+    pub(crate) condition: UpstreamCondition,
     /// The smoothed round-trip time, or `None` before the first response.
     pub(crate) round_trip: Option<Duration>,
 }
@@ -87,15 +87,14 @@ impl UpstreamSelectionPolicy {
         order
     }
 
-    /// Returns the key by which upstreams in this health state are sorted. The `sequential` policy
-    /// keeps the configured order until a probe fails, because later upstreams may not know the
-    /// same names.
-    fn rank(self, health_state: Option<UpstreamHealthState>) -> Option<UpstreamHealthState> {
-        match (self, health_state) {
-            (Self::Sequential, Some(UpstreamHealthState::Suspect)) => {
-                Some(UpstreamHealthState::Good)
-            }
-            _ => health_state,
+    /// Returns the key by which upstreams in this condition are sorted. One that responds keeps its
+    /// position, because the others may not know its names. With `sequential`, so does a suspect one.
+    fn rank(self, condition: UpstreamCondition) -> u8 {
+        match condition {
+            UpstreamCondition::Down => 3,
+            UpstreamCondition::Silent => 2,
+            UpstreamCondition::Suspect if self != Self::Sequential => 1,
+            _ => 0,
         }
     }
 }
@@ -113,21 +112,20 @@ impl UpstreamAttemptPlan {
         rng: &mut impl Rng,
     ) -> Self {
         let count = candidates.len();
-        let health_state = |index: usize| {
-            candidates
-                .get(index)
-                .map(|candidate| candidate.health_state)
-        };
         let all_down = candidates
             .iter()
-            .all(|candidate| candidate.health_state == UpstreamHealthState::Down);
+            .all(|candidate| candidate.condition == UpstreamCondition::Down);
         let policy = if all_down && policy != UpstreamSelectionPolicy::Sequential {
             UpstreamSelectionPolicy::Random
         } else {
             policy
         };
         let mut order = policy.order(candidates, turn, rng);
-        order.sort_by_key(|&index| policy.rank(health_state(index)));
+        order.sort_by_key(|&index| {
+            candidates
+                .get(index)
+                .map(|candidate| policy.rank(candidate.condition))
+        });
         let counts_slow = all_down || max_failures.is_some();
         let max_failures = match max_failures {
             None => 2 * count,
@@ -215,7 +213,7 @@ fn is_second_much_faster(order: &[usize], candidates: &[UpstreamCandidate]) -> b
         let candidate = candidates.get(*order.get(position)?)?;
         candidate
             .round_trip
-            .filter(|_| candidate.health_state < UpstreamHealthState::Failing)
+            .filter(|_| candidate.condition.resolves())
     };
     round_trip(0)
         .zip(round_trip(1))
@@ -233,7 +231,7 @@ mod tests {
     use rand::rngs::StdRng;
     use rand::{RngExt as _, SeedableRng as _};
 
-    use super::UpstreamHealthState::{Down, Failing, Good, Suspect};
+    use super::UpstreamCondition::{Down, Good, Silent, Suspect};
     use super::*;
     use crate::upstream::hedge_delay::HedgeDelay;
     use crate::upstream::round_trip::RttEstimate;
@@ -292,7 +290,7 @@ mod tests {
             UpstreamSelectionPolicy::RoundRobin,
             UpstreamSelectionPolicy::Sequential,
         ] {
-            let mut plan = plan(policy, &[Down, Failing, Good], 0, None);
+            let mut plan = plan(policy, &[Down, Silent, Good], 0, None);
             let order = all_failing(&mut plan);
             assert_eq!(order[..3], [2, 1, 0], "{policy:?}");
         }
@@ -300,13 +298,13 @@ mod tests {
 
     #[test]
     fn a_fixed_order_is_kept_until_a_probe_has_failed() {
-        for (policy, health_state, first) in [
+        for (policy, condition, first) in [
             (UpstreamSelectionPolicy::Sequential, Suspect, 0),
-            (UpstreamSelectionPolicy::Sequential, Failing, 1),
+            (UpstreamSelectionPolicy::Sequential, Silent, 1),
             (UpstreamSelectionPolicy::RoundRobin, Suspect, 1),
             (UpstreamSelectionPolicy::Random, Suspect, 1),
         ] {
-            let mut plan = plan(policy, &[health_state, Good], 0, None);
+            let mut plan = plan(policy, &[condition, Good], 0, None);
             assert_eq!(plan.next().unwrap().upstream, first, "{policy:?}");
         }
     }
@@ -454,7 +452,7 @@ mod tests {
     #[test]
     fn fastest_tries_unmeasured_upstreams_first_and_then_by_round_trip() {
         let with = |millis: Option<u64>| UpstreamCandidate {
-            health_state: Good,
+            condition: Good,
             round_trip: millis.map(Duration::from_millis),
         };
         let candidates = [with(Some(30)), with(Some(10)), with(None), with(Some(20))];
@@ -468,7 +466,7 @@ mod tests {
         );
         assert_eq!(all_failing(&mut plan)[..4], [2, 1, 3, 0]);
         let mut candidates = candidates;
-        candidates[2].health_state = Suspect;
+        candidates[2].condition = Suspect;
         let mut plan = UpstreamAttemptPlan::new(
             UpstreamSelectionPolicy::Fastest,
             &candidates,
@@ -482,7 +480,7 @@ mod tests {
     #[test]
     fn fastest_occasionally_tries_other_upstreams() {
         let with = |millis| UpstreamCandidate {
-            health_state: Good,
+            condition: Good,
             round_trip: Some(Duration::from_millis(millis)),
         };
         let mut rng = StdRng::seed_from_u64(1);
@@ -508,26 +506,26 @@ mod tests {
         variation: Duration::ZERO,
     };
 
-    /// Builds candidates with these health states and no round-trip time.
-    fn candidates(health_states: &[UpstreamHealthState]) -> Vec<UpstreamCandidate> {
-        let candidate = |&health_state| UpstreamCandidate {
-            health_state,
+    /// Builds candidates with these conditions and no round-trip time.
+    fn candidates(conditions: &[UpstreamCondition]) -> Vec<UpstreamCandidate> {
+        let candidate = |&condition| UpstreamCandidate {
+            condition,
             round_trip: None,
         };
-        health_states.iter().map(candidate).collect()
+        conditions.iter().map(candidate).collect()
     }
 
     /// Builds a plan with a fixed seed.
     fn plan(
         policy: UpstreamSelectionPolicy,
-        health_states: &[UpstreamHealthState],
+        conditions: &[UpstreamCondition],
         turn: usize,
         max_failures: Option<usize>,
     ) -> UpstreamAttemptPlan {
         let mut rng = StdRng::seed_from_u64(7);
         UpstreamAttemptPlan::new(
             policy,
-            &candidates(health_states),
+            &candidates(conditions),
             turn,
             max_failures,
             &mut rng,

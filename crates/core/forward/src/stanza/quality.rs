@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_problems::Problem;
-use tokio::time::Instant;
 
 use crate::problems;
 use crate::upstream::Upstream;
@@ -40,11 +39,15 @@ pub(crate) struct QueryCounts {
 
 impl UpstreamQuality {
     /// Updates the samples, and returns the problems of the upstreams that are not down.
-    pub(super) fn inspect(&mut self, upstreams: &[Arc<Upstream>], now: Instant) -> Vec<Problem> {
+    pub(super) fn inspect(
+        &mut self,
+        upstreams: &[Arc<Upstream>],
+        any_resolves: bool,
+    ) -> Vec<Problem> {
         // An outage is reported as such, so its failures must not count afterwards.
         let working: Vec<_> = upstreams
             .iter()
-            .filter(|it| it.outage(now).is_none())
+            .filter(|it| !it.condition().is_outage(any_resolves))
             .collect();
         self.0
             .retain(|label, _| working.iter().any(|it| it.label() == label));
@@ -58,7 +61,7 @@ impl UpstreamQuality {
                     last: QueryCounts::default(),
                 });
             let QueryCounts { sent, failed } = sample.update(counts);
-            let symptom = match upstream.state(now).round_trip {
+            let symptom = match upstream.round_trip() {
                 _ if sent > 0 && failed * ONE_IN >= sent => {
                     format!("{failed} of {sent} recent queries got an error or no response.")
                 }

@@ -3,7 +3,12 @@
 //! An attempt that exceeds its hedge delay is not cancelled: the next upstream is queried too, and
 //! the first answer wins. A slow upstream therefore costs an extra query instead of failing the
 //! client's. The remaining attempts continue in the background to measure their round-trip times.
-//! [`super::exclusive`] has the exception for `policy sequential`.
+//!
+//! With `policy sequential`, an upstream has the query to itself for `read_timeout`, unless it fails
+//! earlier. The backups may not filter, not know an office's names, or not encrypt.
+//!
+//! Nobody waits for an upstream that does not resolve. It is still asked, alongside the next one,
+//! because it may have local names.
 //!
 //! Attempts also continue after the client has been sent an error at the deadline: a resolver with
 //! a cold cache may need longer, and its answer is cached for the next client.
@@ -15,24 +20,25 @@
 //! oldest and its newest attempt, and none continues in the background.
 
 use std::collections::BTreeSet;
-use std::future::poll_fn;
+use std::future::{pending, poll_fn, ready};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
-use portolan_proto::{Message, Rcode};
+use futures_util::future::{BoxFuture, OptionFuture};
+use portolan_proto::Message;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
-use crate::stanza::exclusive::{ExclusiveUpstream, probe_failure};
+use crate::stanza::failover::{Failover, is_final};
 use crate::stanza::hedge::{HedgeBudget, LOSS_GRACE};
 use crate::stanza::hedge_timer::HedgeTimer;
 use crate::stanza::policy::{MAX_SENDS, PlannedUpstreamAttempt, UpstreamAttemptPlan};
 use crate::upstream::Upstream;
 use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
-use crate::upstream::exchange::{ExchangeDeadline, is_usable_rcode};
+use crate::upstream::exchange::ExchangeDeadline;
+use crate::upstream::health::{AttemptRole, UpstreamCondition};
 use crate::upstream::transports::UpstreamSendOptions;
 use crate::upstream::udp::StartedUdpExchange;
 use crate::{
@@ -43,6 +49,9 @@ use crate::{
 /// The total time that a query waits for upstreams, across all attempts. The client gets a response
 /// within 3 s, well before a stub resolver gives up after 5 s.
 pub const TOTAL_BUDGET: Duration = Duration::from_millis(2900);
+
+/// The time up to which a handshake can postpone a backup, which then still has half a second.
+const HANDSHAKE_LIMIT: Duration = Duration::from_millis(2400);
 
 /// The time for which upstream attempts continue after the query's deadline, so that a late answer
 /// can be cached.
@@ -87,12 +96,21 @@ struct QueryAttempts<'a> {
     plan: UpstreamAttemptPlan,
     running: RunningUpstreamAttempts,
     newest: Option<NewestUpstreamAttempt<'a>>,
-    exclusive: Option<ExclusiveUpstream<'a>>,
+    exclusive: Option<ExclusiveUpstream>,
     /// The number of attempts that were started.
     count: u32,
     /// The number of those that were charged to the hedge budget.
     hedges: usize,
     fallback: UpstreamFallbackResult,
+}
+
+/// The upstream that has a query to itself, so that slow attempts are only repeated to it.
+#[derive(Clone, Copy)]
+struct ExclusiveUpstream {
+    /// The index of the upstream in its stanza.
+    index: usize,
+    /// The time at which the next upstream is asked, unless an attempt has timed out by then.
+    until: Instant,
 }
 
 /// The most recently started attempt, tracked until it becomes slow.
@@ -143,28 +161,42 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
             if attempts.running.0.is_empty() {
                 break;
             }
-            let newest = attempts.newest.as_ref();
-            let wake = newest.map_or(self.deadline, |newest| {
-                newest.timer.due().min(self.deadline)
-            });
-            tokio::select! {
+            let wake = attempts
+                .newest
+                .as_ref()
+                .map_or(self.deadline, |newest| newest.timer.due());
+            let limit = attempts
+                .exclusive
+                .map_or(self.deadline, |exclusive| exclusive.until);
+            let wake = wake.min(limit).min(self.deadline);
+            let exclusive = attempts
+                .exclusive
+                .and_then(|exclusive| self.upstreams.get(exclusive.index));
+            let finished = tokio::select! {
                 biased;
-                Some(finished) = attempts.running.next() => {
-                    if let Some(answer) = self.on_finished(&mut attempts, finished) {
-                        self.continue_in_background(attempts.running, attempts.hedges);
-                        return Ok(answer);
-                    }
+                finished = attempts.running.next() => finished,
+                () = gone(attempts.newest.as_ref(), exclusive) => {
+                    self.move_on(&mut attempts);
+                    None
                 }
-                () = refusal(newest) => self.on_gone(&mut attempts),
-                () = probe_failure(attempts.exclusive) => self.on_gone(&mut attempts),
                 () = tokio::time::sleep_until(wake) => {
                     if wake >= self.deadline {
                         attempts.fallback.error = attempts.fallback.error.or_else(|| self.timeout());
                         self.continue_late(attempts.running);
                         break;
                     }
-                    self.on_timer(&mut attempts);
+                    match wake >= limit {
+                        true => self.move_on(&mut attempts),
+                        false => self.on_timer(&mut attempts),
+                    }
+                    None
                 }
+            };
+            if let Some(finished) = finished
+                && let Some(answer) = self.on_finished(&mut attempts, finished).await
+            {
+                self.continue_in_background(attempts.running, attempts.hedges);
+                return Ok(answer);
             }
         }
         self.hedging.refund(attempts.hedges);
@@ -211,12 +243,27 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         attempts.count += 1;
         let number = attempts.count;
         let is_repeat = attempts.plan.has_tried_all();
+        let condition = upstream.condition();
         if round == 0
             && self.config.policy == UpstreamSelectionPolicy::Sequential
             && index + 1 < self.upstreams.len()
+            && !condition.is_outage(true)
         {
-            attempts.exclusive = ExclusiveUpstream::new(index, upstream);
+            let until = at + self.config.read_timeout.max(HANDSHAKE_LIMIT);
+            attempts.exclusive = Some(ExclusiveUpstream { index, until });
         }
+        let any_resolves = || {
+            self.upstreams
+                .iter()
+                .any(|other| other.condition().resolves())
+        };
+        let role = match condition {
+            UpstreamCondition::Unresolving if !is_repeat && any_resolves() => {
+                AttemptRole::Alongside
+            }
+            _ if number == 1 => AttemptRole::First,
+            _ => AttemptRole::Later,
+        };
         // A datagram between attempts over TCP keeps their pace, so that they do not pile up.
         let pace = match options.transport {
             Transport::Udp => upstream.transports.transport(self.question),
@@ -229,7 +276,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         let is_refused = resumed
             .as_ref()
             .is_some_and(|exchange| exchange.is_refused(upstream.refusals()));
-        attempts.newest = Some(NewestUpstreamAttempt {
+        attempts.newest = (role != AttemptRole::Alongside).then_some(NewestUpstreamAttempt {
             number,
             upstream,
             timer,
@@ -245,7 +292,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
             self.until(at),
         );
         attempts.running.0.push(Box::pin(async move {
-            let exchange = upstream.attempt(&question, options, resumed, until);
+            let exchange = upstream.attempt(&question, role, options, resumed, until);
             (number, index, exchange.await)
         }));
     }
@@ -275,32 +322,35 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
     }
 
     /// Handles the result of an attempt, and returns the answer if it ends the query.
-    fn on_finished(
+    async fn on_finished(
         &self,
         attempts: &mut QueryAttempts<'a>,
         (number, index, result): FinishedUpstreamAttempt,
     ) -> Option<ForwardAnswer> {
+        let upstream = self.upstreams.get(index)?;
         let is_newest = attempts
             .newest
             .take_if(|newest| newest.number == number)
             .is_some();
-        let exclusive = attempts
+        let is_exclusive = attempts
             .exclusive
-            .filter(|exclusive| exclusive.index == index);
+            .is_some_and(|exclusive| exclusive.index == index);
         match result {
             Ok(message) => {
-                let answer = self.answer(index, message);
-                let is_accepted =
-                    exclusive.is_some() && !self.config.asks_for_failover(answer.message.rcode());
-                if is_accepted || is_final(&self.config.failover, &answer.message) {
+                let answer = ForwardAnswer::from_upstream(message, Arc::clone(upstream.label()));
+                attempts.plan.settle(index);
+                if is_final(&self.config.failover, &answer.message)
+                    || attempts.plan.has_next() && !self.fails_over(upstream, &answer.message).await
+                {
                     return Some(answer);
                 }
-                attempts.plan.settle(index);
                 attempts.fallback.response = Some(answer);
             }
             Err(error) => {
-                let is_kept =
-                    exclusive.is_some_and(|exclusive| exclusive.keeps_query_after(&error));
+                let may_lack_tcp = error.network == "tcp"
+                    && !error.is_timeout()
+                    && upstream.transports.allows_udp();
+                let is_kept = is_exclusive && (error.is_local() || may_lack_tcp);
                 attempts.fallback.error = Some(error);
                 if is_kept {
                     return None;
@@ -308,10 +358,19 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
                 attempts.plan.failed(!is_newest);
             }
         }
-        if exclusive.is_some() {
+        if is_exclusive {
             (attempts.exclusive, attempts.newest) = (None, None);
         }
         None
+    }
+
+    /// Returns whether the next upstream is asked after a response that is not final.
+    async fn fails_over(&self, upstream: &Upstream, message: &Message) -> bool {
+        match Failover::after(message, upstream.condition(), self.config) {
+            Failover::No => false,
+            Failover::Yes => true,
+            Failover::UnlessFiltered => Box::pin(upstream.refuses_any_name(self.deadline)).await,
+        }
     }
 
     /// Probes the upstream of an attempt that is overdue, or moves on from one that is slow.
@@ -322,18 +381,18 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         if newest.timer.handle_timeout(self.hedging.can_spend()) {
             return self.on_slow(attempts);
         }
-        newest.upstream.on_overdue();
+        newest.upstream.probe_soon();
         // Several silent upstreams in a row must not cost the time of a probe each.
         if let Some(exclusive) = attempts.exclusive {
             let between = self
                 .upstreams
                 .get(exclusive.index + 1..self.upstreams.len() - 1);
-            between.into_iter().flatten().for_each(Upstream::on_overdue);
+            between.into_iter().flatten().for_each(Upstream::probe_soon);
         }
     }
 
-    /// Moves on from an upstream that has exited or gone silent.
-    fn on_gone(&self, attempts: &mut QueryAttempts<'a>) {
+    /// Moves on from an upstream that is gone, or whose time is up.
+    fn move_on(&self, attempts: &mut QueryAttempts<'a>) {
         attempts.exclusive = None;
         self.on_slow(attempts);
     }
@@ -343,13 +402,13 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         let Some(NewestUpstreamAttempt { upstream, .. }) = attempts.newest.take() else {
             return;
         };
-        upstream.failed();
+        upstream.suspect();
         if attempts.exclusive.is_some() {
             return;
         }
         attempts.plan.slow();
         if attempts.plan.has_next() {
-            upstream.hedged();
+            upstream.transports.metrics().hedged();
             self.hedging.spend();
             attempts.hedges += 1;
         }
@@ -464,13 +523,6 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
             }
         });
     }
-
-    /// Wraps a response from the upstream at `index` in an answer.
-    fn answer(&self, index: usize, message: Message) -> ForwardAnswer {
-        let upstream = self.upstreams.get(index);
-        let label = upstream.map_or_else(Default::default, |it| Arc::clone(it.label()));
-        ForwardAnswer::from_upstream(message, label)
-    }
 }
 
 impl RunningUpstreamAttempts {
@@ -509,26 +561,14 @@ impl UpstreamFallbackResult {
     }
 }
 
-/// Returns whether a response ends the query. A validator's verdict does so even if `failover` lists
-/// SERVFAIL, because an upstream that does not validate would return the rejected records.
-fn is_final(failover: &[Rcode], message: &Message) -> bool {
-    message.is_bogus() || !triggers_failover(failover, message.rcode())
-}
-
-/// Returns whether a response code is a reason to try another upstream: either it says nothing about
-/// the name, or it is listed in `failover`.
-pub(crate) fn triggers_failover(failover: &[Rcode], rcode: Rcode) -> bool {
-    !is_usable_rcode(rcode) || failover.contains(&rcode)
-}
-
-/// Completes when the upstream refuses any datagram (ICMP), or immediately if it already has. A
-/// refusal shows that the upstream process has exited, which a query that it accepted just before
-/// exiting would never reveal.
-async fn refusal(newest: Option<&NewestUpstreamAttempt<'_>>) {
-    match newest {
-        Some(newest) if newest.is_refused => {}
-        Some(newest) => newest.upstream.refusal().await,
-        None => std::future::pending().await,
+/// Completes when the exclusive upstream fails a probe, or when the newest one refuses any datagram
+/// (ICMP). That shows that its process has exited, which a query that it had accepted would never reveal.
+async fn gone(newest: Option<&NewestUpstreamAttempt<'_>>, exclusive: Option<&Arc<Upstream>>) {
+    tokio::select! {
+        () = ready(()), if newest.is_some_and(|newest| newest.is_refused) => {}
+        Some(()) = OptionFuture::from(newest.map(|newest| newest.upstream.refusal.notified())) => {}
+        Some(()) = OptionFuture::from(exclusive.map(|upstream| upstream.probe_failure.notified())) => {}
+        else => pending().await,
     }
 }
 

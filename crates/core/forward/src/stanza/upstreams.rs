@@ -116,7 +116,7 @@ mod tests {
         ));
         let upstream = |address: &&str| {
             let target = UpstreamTarget::plain(address.parse().unwrap());
-            Arc::new(Upstream::new(target, Arc::clone(&settings), &context, &[]))
+            Upstream::new(target, &settings, &[])
         };
         UpstreamSet::new(addresses.iter().map(upstream).collect())
     }

@@ -104,15 +104,15 @@ impl ExchangeError {
     }
 
     /// Returns whether ICMP reported the upstream's UDP port or host as unreachable.
-    pub(crate) fn is_refusal(&self) -> bool {
-        let is_refusal = |kind| {
+    pub(crate) fn is_unreachable(&self) -> bool {
+        let is_icmp = |kind| {
             matches!(
                 kind,
                 io::ErrorKind::ConnectionRefused | io::ErrorKind::HostUnreachable
             )
         };
         self.network == "udp"
-            && matches!(&self.cause, ExchangeErrorKind::Io(error) if is_refusal(error.kind()))
+            && matches!(&self.cause, ExchangeErrorKind::Io(error) if is_icmp(error.kind()))
     }
 
     /// Returns whether the upstream is alive despite the error, because it sent a DNS response.
@@ -181,10 +181,17 @@ impl ExchangeErrorKind {
 
     /// Returns whether this error can be caused by a broken domain, even though the upstream works.
     pub(crate) fn can_depend_on_name(&self) -> bool {
-        matches!(
-            self,
-            Self::Timeout | Self::ServerFailure(_) | Self::HopRcode(_)
-        )
+        matches!(self, Self::Timeout) || self.is_error_response()
+    }
+
+    /// Returns whether the upstream has responded with an error code.
+    pub(crate) fn is_error_response(&self) -> bool {
+        matches!(self, Self::ServerFailure(_) | Self::HopRcode(_))
+    }
+
+    /// Returns whether the upstream has responded with REFUSED.
+    pub(crate) fn is_refused(&self) -> bool {
+        matches!(self, Self::ServerFailure(Rcode::REFUSED))
     }
 
     /// Describes the symptom as a verb phrase, such as `times out`.

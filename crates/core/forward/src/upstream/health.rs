@@ -1,516 +1,567 @@
-//! The health state machine of an upstream, and its probe schedule.
+//! The state machine that decides whether an upstream works.
 //!
-//! ```text
-//!          failed                    probe fails, more than max_fails in a row
-//!  good ──────────> suspect (probed) ─────────────────────────> down (probed)
-//!    ^                 │                                           │
-//!    └─────────────────┴──────── any response: a probe's, a query's ┘
-//! ```
+//! It takes the results of queries and tests, and yields the upstream's [`UpstreamCondition`] and
+//! its next [`UpstreamTest`]. A failed query may be the fault of the name, so it only prompts a
+//! test. Only a success ends a failure.
 //!
-//! A failed query makes an upstream suspect immediately, so that the next query tries the others
-//! first. With a fixed order, a probe has to fail as well.
-//!
-//! The first probe follows a failure without delay. However many queries fail, the next probe
-//! waits: for the interval after a failed probe, and for a short gap after a successful one, so
-//! that an upstream that refuses connections but answers probes is not flooded. Probes of an
-//! upstream that stays down back off up to [`MAX_BACKOFF`], unless queries need it: a query that
-//! failed there, or had no other upstream, requests a probe as soon as the interval allows.
+//! | After | The test is | and if it fails, the condition is |
+//! |---|---|---|
+//! | no response | a probe | `Silent`, then `Down` |
+//! | an error response | the zone, then a name that was answered before | `Refusing` or `Unresolving` |
+//! | failures for five domains in a row | a name that cannot be cached | the same, or `Partial` |
+//! | ten denials in a row | the root and `com` | `DeniesAll` |
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+mod probes;
+#[cfg(test)]
+mod tests;
+mod transport;
 
-use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::time::Duration;
 
-/// Minimum time between two probes.
-const MIN_INTERVAL: Duration = Duration::from_millis(50);
+use portolan_proto::{Message, Name, Qname, Rcode, Section};
+use tokio::time::Instant;
 
-/// Upper limit of the pause that is enforced between a successful probe and the next one, so that
-/// an upstream that breaks right afterwards does not go unnoticed for a long interval.
-const MAX_GAP: Duration = Duration::from_millis(500);
+use self::probes::ProbeSchedule;
+use self::transport::TransportFaults;
+use crate::Question;
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind};
+use crate::upstream::exchange::is_usable_rcode;
 
-/// Maximum time between probes of an upstream that stays down, unless the configured interval is
-/// longer.
-const MAX_BACKOFF: Duration = Duration::from_secs(5);
-
-/// The time for which an upstream stays suspect if probes are disabled.
-const SUSPECT_HOLD: Duration = Duration::from_secs(1);
-
-/// Maximum number of times that the interval is doubled, which is enough to reach `MAX_BACKOFF`
-/// from `MIN_INTERVAL`.
-const MAX_DOUBLINGS: u32 = 8;
-
-/// The health of an upstream, ordered from best to worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum UpstreamHealthState {
-    /// There has been no recent failure.
+/// What is known about whether an upstream works.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UpstreamCondition {
     Good,
-    /// A query has failed or was slow.
+    /// A query has failed or was slow, and a probe has yet to decide.
     Suspect,
-    /// A probe has failed as well.
-    Failing,
-    /// More than `max_fails` probes in a row have failed.
+    /// It answers NXDOMAIN or 0.0.0.0 even for names that certainly exist.
+    DeniesAll,
+    /// It sends the queries back to this server.
+    Looping,
+    /// It refuses new names but has some of its own, as the server of an office does.
+    Partial,
+    /// It refuses every test.
+    Refusing,
+    /// It responds but does not resolve, as a resolver does that has lost its own network.
+    Unresolving,
+    /// It has failed a probe.
+    Silent,
+    /// It has failed more than `max_fails` probes in a row.
     Down,
 }
 
-/// The state machine that tracks one upstream's health and schedules its probes.
-#[derive(Debug)]
-pub(crate) struct UpstreamHealthTracker {
-    /// The number of consecutive failed probes above which the upstream is down; 0 disables probes.
-    max_fails: u32,
-    /// Time between probes while they fail.
-    interval: Duration,
-    /// The number of consecutive failed probes.
-    fails: u32,
-    /// The number of responses that have arrived while the upstream was in doubt.
-    signs_of_life: u64,
-    /// Whether the upstream is suspect, and until when.
-    suspect: UpstreamSuspectStatus,
-    /// The time of the next probe, or `None` if none is scheduled.
-    next_probe: Option<Instant>,
-    last_probe: Option<Instant>,
-    /// Whether a task is waiting for [`Self::poll_timeout`].
-    watched: bool,
+/// A query that tests an upstream.
+#[derive(Clone, Debug)]
+pub(crate) enum UpstreamTest {
+    /// The probe of `health_check`, to which any response is a sign of life.
+    Probe,
+    /// The NS records of the forwarded zone.
+    Zone,
+    /// A question that the upstream has answered before.
+    KnownName(Box<Question>),
+    /// A name that cannot be in the upstream's cache.
+    NewName,
+    /// The NS records of the root.
+    Root,
+    /// The name `com`, because some forwarders treat the root specially.
+    TopLevelDomain,
 }
 
-/// A thread-safe `UpstreamHealthTracker` that takes no lock while the upstream is healthy.
-#[derive(Debug)]
-pub(crate) struct SharedUpstreamHealth {
-    /// Whether the upstream is fully healthy. That is the usual case, and the lock is then not
-    /// taken.
-    is_healthy: AtomicBool,
-    health: Mutex<UpstreamHealthTracker>,
+/// The properties of a `forward` directive that affect the health of its upstreams.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HealthRules {
+    /// The number of consecutive failed probes above which an upstream is down. 0 turns all tests off.
+    pub(crate) max_fails: u32,
+    /// The time between probes while they fail.
+    pub(crate) interval: Duration,
+    /// Whether SERVFAIL counts as a failed probe.
+    pub(crate) is_strict: bool,
+    /// Whether the directive forwards the root. The server of one zone need not resolve new names.
+    pub(crate) is_for_root: bool,
+    /// Whether the directive has the last word on all names, so that some of them must exist.
+    pub(crate) is_for_all_names: bool,
 }
 
-/// The state of an upstream's "suspect" mark, which a failed or slow query sets, and the condition
-/// that clears the mark.
+/// The reason why an upstream gets a client's query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum UpstreamSuspectStatus {
-    /// The upstream is not suspect.
-    None,
-    /// Suspect until this time.
-    Until(Instant),
-    /// Suspect until the upstream responds to a probe or a query.
-    Probed,
+pub(crate) enum AttemptRole {
+    /// It is the query's first attempt.
+    First,
+    /// An earlier attempt has failed or is slow.
+    Later,
+    /// The upstream does not resolve, and is asked alongside one that does.
+    Alongside,
 }
 
-impl UpstreamHealthTracker {
-    /// Creates a tracker for an upstream that is assumed to be healthy.
-    pub(crate) fn new(max_fails: u32, interval: Duration) -> Self {
+/// An attempt to get an answer for a client from an upstream.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SentQuery<'a> {
+    pub(crate) qname: &'a Qname,
+    pub(crate) at: Instant,
+    pub(crate) role: AttemptRole,
+}
+
+/// The health of one upstream.
+#[derive(Debug)]
+pub(crate) struct UpstreamHealth {
+    rules: HealthRules,
+    pub(super) probes: ProbeSchedule,
+    pub(crate) transport: TransportFaults,
+    streak: Option<FailureStreak>,
+    /// The end of the last streak. Queries that were sent earlier do not start a new one.
+    recovered: Option<Instant>,
+    /// The number of denials since the last answer with records.
+    denials: u32,
+    denies_all: bool,
+    last_loop: Option<Instant>,
+    /// The number of loops since the last usable answer.
+    loops: usize,
+    known_name: Option<Box<Question>>,
+    /// The time of the next test other than a probe.
+    test_at: Option<Instant>,
+    /// That test, if it continues the previous one.
+    follow_up: Option<UpstreamTest>,
+    last_test: Option<Instant>,
+    /// The cause of the last query or probe without a response.
+    last_error: Option<ExchangeErrorKind>,
+    /// The number of such queries and probes.
+    errors: u64,
+    /// The number of queries that got an error response or none.
+    pub(super) failed_queries: u64,
+}
+
+/// An upstream's consecutive failures since its last usable answer.
+#[derive(Clone, Debug)]
+struct FailureStreak {
+    cause: ExchangeErrorKind,
+    count: u64,
+    /// The distinct domains whose queries failed, at most [`MANY_DOMAINS`].
+    domains: BTreeSet<Name>,
+    /// The number of failures that cannot be the fault of the name, such as a refused connection.
+    transport_errors: usize,
+    has_timed_out: bool,
+    /// The condition that the tests have found.
+    finding: Option<UpstreamCondition>,
+}
+
+/// The number of domains that fail in a row before the upstream is asked for a new name.
+const MANY_DOMAINS: usize = 5;
+
+/// The number of denials in a row before the upstream is asked for names that certainly exist.
+const MANY_DENIALS: u32 = 10;
+
+/// The time between a failure and its test, in which an answer can make the test needless.
+const TEST_DELAY: Duration = Duration::from_millis(400);
+
+/// The shortest time between two tests, and the time between those of a failing upstream.
+const TEST_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The time between the tests of a partial upstream, which is often meant to stay so.
+const PARTIAL_TEST_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The time for which a forwarding loop explains failures, and is reported at least.
+const LOOP_AFTERMATH: Duration = Duration::from_secs(60);
+
+/// The time for which a loop is reported if nothing is answered. A test would loop too.
+const LOOP_LIFETIME: Duration = Duration::from_secs(300);
+
+impl UpstreamCondition {
+    /// Returns whether clients can expect answers from the upstream.
+    pub(crate) fn resolves(self) -> bool {
+        matches!(self, Self::Good | Self::Suspect)
+    }
+
+    /// Returns whether the upstream counts as failing. A partial one does so only if no other
+    /// resolves. Loops and denials are problems of their own.
+    pub(crate) fn is_outage(self, another_resolves: bool) -> bool {
+        match self {
+            Self::Good | Self::Suspect | Self::DeniesAll | Self::Looping => false,
+            Self::Partial => !another_resolves,
+            Self::Refusing | Self::Unresolving | Self::Silent | Self::Down => true,
+        }
+    }
+}
+
+/// # Results
+impl UpstreamHealth {
+    /// Creates the health of an upstream that is assumed to work.
+    pub(crate) fn new(rules: HealthRules) -> Self {
         Self {
-            max_fails,
-            interval: interval.max(MIN_INTERVAL),
-            fails: 0,
-            signs_of_life: 0,
-            suspect: UpstreamSuspectStatus::None,
-            next_probe: None,
-            last_probe: None,
-            watched: false,
+            rules,
+            probes: ProbeSchedule::new(rules.max_fails, rules.interval),
+            transport: TransportFaults::default(),
+            streak: None,
+            recovered: None,
+            denials: 0,
+            denies_all: false,
+            last_loop: None,
+            loops: 0,
+            known_name: None,
+            test_at: None,
+            follow_up: None,
+            last_test: None,
+            last_error: None,
+            errors: 0,
+            failed_queries: 0,
         }
     }
 
-    pub(crate) fn health_state(&self, now: Instant) -> UpstreamHealthState {
-        if self.is_down() {
-            return UpstreamHealthState::Down;
+    /// Takes over the failure that the upstream had before a reload, until a test succeeds.
+    pub(crate) fn inherit(&mut self, old: &Self, now: Instant) {
+        if self.rules.max_fails == 0 {
+            return;
         }
-        match self.suspect {
-            UpstreamSuspectStatus::None => UpstreamHealthState::Good,
-            UpstreamSuspectStatus::Until(until) if now >= until => UpstreamHealthState::Good,
-            UpstreamSuspectStatus::Probed if self.fails > 0 => UpstreamHealthState::Failing,
-            UpstreamSuspectStatus::Until(_) | UpstreamSuspectStatus::Probed => {
-                UpstreamHealthState::Suspect
-            }
-        }
-    }
-
-    /// Records a failed query. Returns `true` if a task has to be started to wait for
-    /// [`Self::poll_timeout`].
-    pub(crate) fn failed(&mut self, now: Instant) -> bool {
-        if self.max_fails == 0 {
-            self.suspect = UpstreamSuspectStatus::Until(now + SUSPECT_HOLD);
-            return false;
-        }
-        self.expedite_probe(now);
-        self.suspect = UpstreamSuspectStatus::Probed;
-        !std::mem::replace(&mut self.watched, true)
-    }
-
-    /// Records an overdue response. The name may be at fault, so this schedules a probe but does
-    /// not make the upstream suspect. Returns `true` if a task has to be started to wait for
-    /// [`Self::poll_timeout`].
-    pub(crate) fn on_overdue(&mut self, now: Instant) -> bool {
-        if self.max_fails == 0 {
-            return false;
-        }
-        self.expedite_probe(now);
-        !std::mem::replace(&mut self.watched, true)
-    }
-
-    /// Records that a query failed without being sent because all upstreams are down. Returns
-    /// whether that brought the next probe forward.
-    pub(crate) fn missed(&mut self, now: Instant) -> bool {
-        let before = self.next_probe;
-        before.is_some_and(|before| self.expedite_probe(now) < before)
-    }
-
-    /// Records a response to a query.
-    pub(crate) fn answered(&mut self) {
-        self.fails = 0;
-        self.signs_of_life += 1;
-        self.suspect = UpstreamSuspectStatus::None;
-        self.next_probe = None;
-    }
-
-    /// Returns when to call [`Self::handle_timeout`]. `None` means that the waiting task should
-    /// end.
-    pub(crate) fn poll_timeout(&mut self) -> Option<Instant> {
-        self.watched = self.next_probe.is_some();
-        self.next_probe
-    }
-
-    /// Returns whether to send a probe now. `jitter` is between 0 and 1.
-    pub(crate) fn handle_timeout(&mut self, now: Instant, jitter: f64) -> bool {
-        if self.next_probe.is_none_or(|due| now < due) {
-            return false;
-        }
-        self.last_probe = Some(now);
-        // Add up to 20 % of jitter, so that probes do not synchronize.
-        self.next_probe = Some(
-            now + self
-                .probe_delay()
-                .mul_f64(1.0 + 0.2 * jitter.clamp(0.0, 1.0)),
-        );
-        true
-    }
-
-    /// Records the result of a probe.
-    pub(crate) fn probed(&mut self, alive: bool) {
-        if alive {
-            return self.answered();
-        }
-        self.fails = self.fails.saturating_add(1);
-        // Queries that failed during the probe scheduled the next one after the short gap; enforce
-        // the full interval.
-        if let Some((next, last)) = self.next_probe.zip(self.last_probe) {
-            self.suspect = UpstreamSuspectStatus::Probed;
-            self.next_probe = Some(next.max(last + self.interval));
+        self.known_name.clone_from(&old.known_name);
+        if old.probes.is_failing() {
+            self.probes.probed(false);
+            self.probes.failed(now);
+        } else if old.finding().is_some() {
+            (self.streak, self.test_at) = (old.streak.clone(), Some(now));
         }
     }
 
-    /// Returns whether the upstream is fully healthy, so that a response would change nothing.
-    fn is_healthy(&self) -> bool {
-        self.fails == 0 && self.suspect == UpstreamSuspectStatus::None && self.next_probe.is_none()
+    /// Records the response to a client's query.
+    pub(crate) fn on_response(&mut self, query: SentQuery<'_>, message: &Message, now: Instant) {
+        let rcode = message.rcode();
+        let cause = ExchangeErrorKind::ServerFailure(rcode);
+        if message.is_bogus() {
+            // A verdict is the fault of the name, unless the validator rejects the test too.
+            self.probes.answered();
+            return self.failed(&cause, None, query.at, now);
+        }
+        match self.rules.is_strict && rcode == Rcode::SERVFAIL {
+            true => self.probes.failed(now),
+            false => self.probes.answered(),
+        }
+        if !is_usable_rcode(rcode) {
+            self.failed_queries += 1;
+            self.failed(&cause, Some(query), query.at, now);
+        // An upstream that does not resolve still has a cache, so only a test can tell that it is back.
+        } else if query.role != AttemptRole::Alongside || self.rules.max_fails == 0 {
+            self.on_answer(message, now);
+        }
     }
 
-    fn is_down(&self) -> bool {
-        self.max_fails > 0 && self.fails > self.max_fails
-    }
-
-    /// Schedules a probe as soon as the interval allows, and returns its time.
-    fn expedite_probe(&mut self, now: Instant) -> Instant {
-        let gap = if self.fails > 0 {
-            self.interval
+    /// Records a client's query without a usable response. A failure on a fallback transport is
+    /// only counted, because not every server supports TCP.
+    pub(crate) fn on_error(
+        &mut self,
+        query: SentQuery<'_>,
+        error: &ExchangeError,
+        is_fallback: bool,
+        now: Instant,
+    ) {
+        if error.is_local() {
+            return self.transport.lacked_socket(&error.cause, now);
+        }
+        if error.is_answer() {
+            self.probes.answered();
         } else {
-            self.gap()
+            self.count_error(error);
+            self.failed_queries += 1;
+            if is_fallback {
+                return;
+            }
+            self.probes.failed(now);
+        }
+        self.failed(&error.cause, Some(query), query.at, now);
+    }
+
+    /// Records a forwarding loop, which explains the failures so far.
+    pub(crate) fn on_loop(&mut self, now: Instant) {
+        (self.last_loop, self.loops) = (Some(now), self.loops.saturating_add(1));
+        self.streak = None;
+    }
+
+    /// Records the end of a probe, and returns whether it counts as a failure.
+    pub(crate) fn on_probe(&mut self, error: Option<&ExchangeError>, now: Instant) -> bool {
+        match error {
+            // The failures so far belong to the outage that has just ended.
+            None if self.probes.is_failing() && self.finding().is_none() => self.recover(now),
+            None => {}
+            Some(error) if error.is_local() || self.probes.is_refuted(error.is_timeout()) => {
+                return false;
+            }
+            Some(error) => {
+                self.count_error(error);
+                self.transport.probe_failed(now);
+            }
+        }
+        self.probes.probed(error.is_none());
+        error.is_some()
+    }
+
+    /// Records the result of a test other than a probe.
+    pub(crate) fn on_test(
+        &mut self,
+        test: &UpstreamTest,
+        result: Result<&Message, &ExchangeError>,
+        now: Instant,
+    ) {
+        match (test, result) {
+            (UpstreamTest::Root | UpstreamTest::TopLevelDomain, Err(_)) => {}
+            (UpstreamTest::Root | UpstreamTest::TopLevelDomain, Ok(it)) if is_denial(it) => {
+                self.denies_all = self.denials > 0;
+            }
+            (UpstreamTest::Root, Ok(_)) => self.follow_up = Some(UpstreamTest::TopLevelDomain),
+            (UpstreamTest::TopLevelDomain, Ok(_)) => (self.denials, self.denies_all) = (0, false),
+            (_, Ok(message)) if is_usable_rcode(message.rcode()) => self.test_passed(test, now),
+            (_, Ok(message)) => {
+                self.test_failed(test, &ExchangeErrorKind::ServerFailure(message.rcode()));
+            }
+            (_, Err(error)) if error.is_local() => {}
+            (_, Err(error)) => self.test_failed(test, &error.cause),
+        }
+        let pause = match self.finding() {
+            _ if self.follow_up.is_some() => Duration::ZERO,
+            Some(UpstreamCondition::Partial) => PARTIAL_TEST_INTERVAL,
+            Some(_) => TEST_INTERVAL,
+            None if self.denies_all => TEST_INTERVAL,
+            None => return,
         };
-        let earliest = self.last_probe.map_or(now, |last| last + gap);
-        let wanted = earliest.max(now);
-        let due = self.next_probe.map_or(wanted, |next| next.min(wanted));
-        self.next_probe = Some(due);
-        due
+        self.test_at = Some(now + pause);
     }
 
-    /// Returns the minimum time between a successful probe and the next one.
-    fn gap(&self) -> Duration {
-        self.interval.min(MAX_GAP)
+    /// Records a usable answer to a client's query.
+    pub(crate) fn on_answer(&mut self, message: &Message, now: Instant) {
+        self.probes.answered();
+        if self.streak.is_some() || self.known_name.is_none() {
+            let known = |(qname, qtype, qclass): (Qname, _, _)| {
+                Box::new(Question::new(&qname.to_name(), qtype, qclass))
+            };
+            self.known_name = message.question().map(known);
+        }
+        if self.streak.is_some() {
+            self.recover(now);
+        }
+        self.loops = 0;
+        self.last_loop.take_if(|at| now >= *at + LOOP_AFTERMATH);
+        self.transport.answered(now);
+        if self.rules.counts_as_denial(message) {
+            self.denials = self.denials.saturating_add(1);
+            if self.denials >= MANY_DENIALS {
+                self.request_test(now);
+            }
+        // A filter may give empty responses for the types other than A and AAAA.
+        } else if first_answer(message).is_some() {
+            (self.denials, self.denies_all) = (0, false);
+        }
     }
 
-    /// Returns the delay until the next probe if this one fails: the interval until the upstream is
-    /// down, then doubling each time.
-    fn probe_delay(&self) -> Duration {
-        let doublings = self.fails.saturating_sub(self.max_fails).min(MAX_DOUBLINGS);
-        let limit = MAX_BACKOFF.max(self.interval);
-        self.interval.saturating_mul(1 << doublings).min(limit)
+    /// Extends the streak. `query` is `None` if the failure says nothing about the upstream by itself.
+    fn failed(
+        &mut self,
+        cause: &ExchangeErrorKind,
+        query: Option<SentQuery<'_>>,
+        sent: Instant,
+        now: Instant,
+    ) {
+        let has_just_looped = self.last_loop.is_some_and(|at| now < at + LOOP_AFTERMATH);
+        let is_outdated = self.recovered.is_some_and(|recovered| sent < recovered);
+        if has_just_looped && cause.can_depend_on_name() || is_outdated {
+            return;
+        }
+        let can_test = self.rules.max_fails > 0;
+        let streak = self.streak.get_or_insert_with(|| FailureStreak::new(cause));
+        let was_broad = streak.is_broad();
+        // Later attempts are mostly for broken domains, so they count only if a test can decide.
+        let query = query.filter(|query| can_test || query.role != AttemptRole::Later);
+        streak.extend(cause, query.map(|query| query.qname));
+        if streak.is_broad() && !can_test {
+            streak.confirm();
+        } else if streak.is_broad() && !was_broad {
+            self.test_at = Some(now);
+        } else if streak.finding.is_none() && (was_broad || cause.is_error_response()) {
+            self.request_test(now);
+        }
+    }
+
+    fn test_passed(&mut self, test: &UpstreamTest, now: Instant) {
+        let Some(streak) = &mut self.streak else {
+            return;
+        };
+        match test {
+            // The domains of a short streak may yet add up.
+            _ if !streak.is_broad() => streak.finding = None,
+            UpstreamTest::NewName => self.recover(now),
+            _ if !self.rules.is_for_root => self.recover(now),
+            UpstreamTest::KnownName(_) if streak.cause.is_refused() => {
+                streak.finding = Some(UpstreamCondition::Partial);
+            }
+            _ => {}
+        }
+    }
+
+    fn test_failed(&mut self, test: &UpstreamTest, cause: &ExchangeErrorKind) {
+        let Some(streak) = &mut self.streak else {
+            return;
+        };
+        // A lost packet proves nothing, unless many queries go unanswered too.
+        let is_timeout = matches!(cause, ExchangeErrorKind::Timeout);
+        if !cause.is_error_response() && (!streak.is_broad() || is_timeout && !streak.has_timed_out)
+        {
+            return;
+        }
+        streak.cause = cause.clone();
+        let may_know_other_names = match test {
+            UpstreamTest::Zone => true,
+            UpstreamTest::NewName => cause.is_refused(),
+            _ => false,
+        };
+        match self.known_name.clone().filter(|_| may_know_other_names) {
+            Some(known) => self.follow_up = Some(UpstreamTest::KnownName(known)),
+            None => streak.confirm(),
+        }
+    }
+
+    fn request_test(&mut self, now: Instant) {
+        let earliest = self.last_test.map_or(now, |last| last + TEST_INTERVAL);
+        self.test_at.get_or_insert(earliest.max(now + TEST_DELAY));
+    }
+
+    fn count_error(&mut self, error: &ExchangeError) {
+        (self.last_error, self.errors) = (Some(error.cause.clone()), self.errors + 1);
+    }
+
+    fn recover(&mut self, now: Instant) {
+        (self.streak, self.recovered) = (None, Some(now));
     }
 }
 
-impl SharedUpstreamHealth {
-    pub(crate) fn new(health: UpstreamHealthTracker) -> Self {
+/// # Decisions
+impl UpstreamHealth {
+    pub(crate) fn condition(&self, now: Instant) -> UpstreamCondition {
+        let by_probes = self.probes.condition(now);
+        match self.finding() {
+            _ if self.probes.is_failing() => by_probes,
+            Some(finding) => finding,
+            None if self.loops >= MANY_DOMAINS && self.has_looped(now) => {
+                UpstreamCondition::Looping
+            }
+            None if self.denies_all => UpstreamCondition::DeniesAll,
+            None => by_probes,
+        }
+    }
+
+    /// Returns the cause of the current or last failure, and the number of failures.
+    pub(crate) fn failure(&self) -> (Option<ExchangeErrorKind>, u64) {
+        match &self.streak {
+            Some(streak) if streak.finding.is_some() && !self.probes.is_failing() => {
+                (Some(streak.cause.clone()), self.errors.max(streak.count))
+            }
+            _ => (self.last_error.clone(), self.errors),
+        }
+    }
+
+    /// Returns whether the upstream has lately sent a query back, if only for some names.
+    pub(crate) fn has_looped(&self, now: Instant) -> bool {
+        self.last_loop.is_some_and(|at| now < at + LOOP_LIFETIME)
+    }
+
+    /// Returns whether the upstream is good, and no answer other than a denial would change anything.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.probes.is_settled()
+            && self.transport.is_settled()
+            && self.streak.is_none()
+            && self.denials == 0
+            && self.last_loop.is_none()
+            && self.known_name.is_some()
+    }
+
+    /// Returns when to call [`Self::next_test`].
+    pub(crate) fn due(&self) -> Option<Instant> {
+        self.probes.due().into_iter().chain(self.test_due()).min()
+    }
+
+    /// Returns the test to send now, if any. `jitter` is between 0 and 1.
+    pub(crate) fn next_test(&mut self, now: Instant, jitter: f64) -> Option<UpstreamTest> {
+        if self.probes.begin(now, jitter) {
+            return Some(UpstreamTest::Probe);
+        }
+        self.test_due().filter(|at| *at <= now)?;
+        self.test_at = None;
+        let test = match (self.follow_up.take(), &self.streak) {
+            (Some(test), _) => test,
+            (None, Some(it)) if it.is_broad() && self.rules.is_for_root => UpstreamTest::NewName,
+            _ if self.denials >= MANY_DENIALS => UpstreamTest::Root,
+            (None, Some(_)) => UpstreamTest::Zone,
+            (None, None) => return None,
+        };
+        self.last_test = Some(now);
+        Some(test)
+    }
+
+    /// Returns the time of the next test other than a probe. It waits while probes fail.
+    fn test_due(&self) -> Option<Instant> {
+        let can_test = self.rules.max_fails > 0 && !self.probes.is_failing();
+        self.test_at.filter(|_| can_test)
+    }
+
+    fn finding(&self) -> Option<UpstreamCondition> {
+        self.streak.as_ref()?.finding
+    }
+}
+
+impl HealthRules {
+    /// Returns whether a response denies a name, and many such responses would be suspicious.
+    #[inline]
+    pub(crate) fn counts_as_denial(&self, response: &Message) -> bool {
+        self.is_for_all_names && is_denial(response)
+    }
+}
+
+impl FailureStreak {
+    fn new(cause: &ExchangeErrorKind) -> Self {
         Self {
-            is_healthy: AtomicBool::new(health.is_healthy()),
-            health: Mutex::new(health),
+            cause: cause.clone(),
+            count: 0,
+            domains: BTreeSet::new(),
+            transport_errors: 0,
+            has_timed_out: false,
+            finding: None,
         }
     }
 
-    pub(crate) fn health_state(&self, now: Instant) -> UpstreamHealthState {
-        if self.is_healthy.load(Ordering::Acquire) {
-            return UpstreamHealthState::Good;
-        }
-        self.change(|health| health.health_state(now))
-    }
-
-    /// Records a response to a query.
-    pub(crate) fn answered(&self) {
-        if !self.is_healthy.load(Ordering::Acquire) {
-            self.change(UpstreamHealthTracker::answered);
+    fn extend(&mut self, cause: &ExchangeErrorKind, qname: Option<&Qname>) {
+        (self.cause, self.count) = (cause.clone(), self.count + 1);
+        self.has_timed_out |= matches!(cause, ExchangeErrorKind::Timeout);
+        if !cause.can_depend_on_name() {
+            self.transport_errors = self.transport_errors.saturating_add(1);
+        } else if self.domains.len() < MANY_DOMAINS {
+            self.domains.extend(qname.map(domain));
         }
     }
 
-    /// Returns a number that grows with each response after a query was overdue or has failed.
-    pub(crate) fn signs_of_life(&self) -> u64 {
-        self.health.lock().signs_of_life
+    /// Records that the upstream is at fault, and not the names.
+    fn confirm(&mut self) {
+        self.finding = Some(match self.cause.is_refused() {
+            true => UpstreamCondition::Refusing,
+            false => UpstreamCondition::Unresolving,
+        });
     }
 
-    /// Runs `change` on the tracker under the lock, and updates the lock-free flag.
-    pub(crate) fn change<R>(&self, change: impl FnOnce(&mut UpstreamHealthTracker) -> R) -> R {
-        let mut health = self.health.lock();
-        let result = change(&mut health);
-        self.is_healthy
-            .store(health.is_healthy(), Ordering::Release);
-        result
+    fn is_broad(&self) -> bool {
+        self.domains.len() + self.transport_errors >= MANY_DOMAINS
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn shared_health_follows_the_tracker() {
-        let (health, now) = health(1);
-        let shared = SharedUpstreamHealth::new(health);
-        assert_eq!(shared.health_state(now), UpstreamHealthState::Good);
-        assert!(shared.change(|health| health.failed(now)));
-        assert_eq!(shared.health_state(now), UpstreamHealthState::Suspect);
-        shared.answered();
-        assert_eq!(shared.health_state(now), UpstreamHealthState::Good);
-        for (health_state, at) in [
-            (UpstreamHealthState::Failing, 2),
-            (UpstreamHealthState::Down, 4),
-        ] {
-            let at = now + at * MAX_BACKOFF;
-            shared.change(|health| health.failed(at - MAX_BACKOFF));
-            assert!(shared.change(|health| health.handle_timeout(at, 0.0)));
-            shared.change(|health| health.probed(false));
-            assert_eq!(shared.health_state(now), health_state);
-        }
-        assert_eq!(shared.health_state(now), UpstreamHealthState::Down);
-        shared.answered();
-        assert_eq!(shared.health_state(now), UpstreamHealthState::Good);
+/// Returns the last two labels of a name.
+fn domain(qname: &Qname) -> Name {
+    let mut name = qname.to_name();
+    while let Some(parent) = name.parent().filter(|_| name.label_count() > 2) {
+        name = parent;
     }
+    name
+}
 
-    #[test]
-    fn a_failure_makes_the_upstream_suspect_and_triggers_a_probe() {
-        let (mut health, now) = health(2);
-        assert_eq!(health.health_state(now), UpstreamHealthState::Good);
-        assert!(health.failed(now));
-        assert_eq!(health.health_state(now), UpstreamHealthState::Suspect);
-        assert_eq!(health.poll_timeout(), Some(now));
-        assert!(health.handle_timeout(now, 0.5));
-        health.probed(true);
-        assert_eq!(health.health_state(now), UpstreamHealthState::Good);
-        assert_eq!(health.poll_timeout(), None);
-    }
+#[inline]
+fn is_denial(response: &Message) -> bool {
+    response.rcode() == Rcode::NXDOMAIN
+        || first_answer(response).is_some_and(|rdata| rdata == [0; 4] || rdata == [0; 16])
+}
 
-    #[test]
-    fn an_overdue_response_triggers_a_probe_but_no_suspicion() {
-        let (mut health, start) = health(2);
-        assert!(health.on_overdue(start));
-        assert_eq!(health.health_state(start), UpstreamHealthState::Good);
-        assert!(health.handle_timeout(start, 0.5));
-        health.probed(true);
-        // The next probe is due no sooner than after a failure.
-        assert!(!health.on_overdue(start + Duration::from_millis(1)));
-        let due = health.poll_timeout().unwrap();
-        assert_eq!(due, start + Duration::from_millis(500));
-        let (mut unprobed, now) = self::health(0);
-        assert!(!unprobed.on_overdue(now));
-        assert_eq!(unprobed.poll_timeout(), None);
-    }
-
-    #[test]
-    fn more_than_max_fails_probes_make_it_down_and_one_response_up() {
-        let (mut health, mut now) = health(2);
-        health.failed(now);
-        let mut states = Vec::new();
-        for _ in 0..4 {
-            now = health.poll_timeout().unwrap();
-            assert!(health.handle_timeout(now, 0.5));
-            health.probed(false);
-            states.push(health.health_state(now));
-        }
-        assert_eq!(
-            states,
-            [
-                UpstreamHealthState::Failing,
-                UpstreamHealthState::Failing,
-                UpstreamHealthState::Down,
-                UpstreamHealthState::Down
-            ]
-        );
-        assert_eq!(health.health_state(now), UpstreamHealthState::Down);
-        health.probed(true);
-        assert_eq!(health.health_state(now), UpstreamHealthState::Good);
-    }
-
-    #[test]
-    fn only_a_failed_probe_makes_an_upstream_failing() {
-        let (mut health, now) = health(2);
-        for _ in 0..10 {
-            health.failed(now);
-        }
-        assert_eq!(health.health_state(now), UpstreamHealthState::Suspect);
-        health.probed(false);
-        assert_eq!(health.health_state(now), UpstreamHealthState::Failing);
-        health.answered();
-        health.failed(now);
-        assert_eq!(health.health_state(now), UpstreamHealthState::Suspect);
-    }
-
-    #[test]
-    fn a_response_to_a_query_ends_the_probes() {
-        let (mut health, now) = health(1);
-        health.failed(now);
-        assert!(health.handle_timeout(now, 0.0));
-        health.probed(false);
-        health.answered();
-        assert_eq!(health.poll_timeout(), None);
-    }
-
-    #[test]
-    fn probes_follow_the_interval_with_up_to_20_percent_jitter() {
-        for (jitter, millis) in [(0.0, 500), (0.5, 550), (1.0, 600)] {
-            let (mut health, now) = health(2);
-            health.failed(now);
-            health.handle_timeout(now, jitter);
-            let next = health.poll_timeout().unwrap();
-            assert_eq!((next - now).as_millis(), millis);
-            assert!(!health.handle_timeout(next - Duration::from_millis(1), 0.5));
-        }
-    }
-
-    #[test]
-    fn failures_between_answered_probes_do_not_flood() {
-        let (mut health, start) = health(2);
-        let mut probes = 0;
-        // A thousand failures in one second, each probe answered at once.
-        for millisecond in 0..1000 {
-            let now = start + Duration::from_millis(millisecond);
-            health.failed(now);
-            if health.handle_timeout(now, 0.5) {
-                probes += 1;
-                health.probed(true);
-            }
-        }
-        assert_eq!(probes, 2);
-    }
-
-    #[test]
-    fn probes_of_an_upstream_that_stays_down_back_off() {
-        let (mut health, mut now) = health(2);
-        health.failed(now);
-        let mut pauses = Vec::new();
-        for _ in 0..9 {
-            assert!(health.handle_timeout(now, 0.0));
-            health.probed(false);
-            let next = health.poll_timeout().unwrap();
-            pauses.push((next - now).as_millis());
-            now = next;
-        }
-        assert_eq!(pauses, [500, 500, 500, 1000, 2000, 4000, 5000, 5000, 5000]);
-        // Until a query needs it.
-        assert!(health.handle_timeout(now, 0.0));
-        assert!(health.missed(now));
-        assert_eq!(
-            health.poll_timeout(),
-            Some(now + Duration::from_millis(500))
-        );
-        assert!(!health.missed(now), "that is soon enough");
-        health.failed(now + Duration::from_secs(1));
-        let due = health.poll_timeout().unwrap();
-        assert_eq!(due, now + Duration::from_millis(500));
-    }
-
-    #[test]
-    fn failing_queries_trigger_at_most_one_probe_per_interval() {
-        for alive in [true, false] {
-            let (mut health, start) = health(2);
-            let mut probed = Vec::new();
-            for millisecond in 0..20_000 {
-                let now = start + Duration::from_millis(millisecond);
-                health.failed(now);
-                health.missed(now);
-                if health.handle_timeout(now, 0.0) {
-                    probed.push(now);
-                    health.probed(alive);
-                }
-            }
-            assert!(probed.len() <= 40, "{}", probed.len());
-            assert!(
-                probed
-                    .windows(2)
-                    .all(|pair| pair[1] - pair[0] >= Duration::from_millis(500))
-            );
-        }
-    }
-
-    #[test]
-    fn queries_that_fail_while_a_probe_is_under_way_do_not_bring_the_next_one_forward() {
-        let interval = Duration::from_secs(30);
-        let (_, start) = health(2);
-        for (alive, expected) in [(true, MAX_GAP), (false, interval)] {
-            let mut health = UpstreamHealthTracker::new(2, interval);
-            health.failed(start);
-            assert!(health.handle_timeout(start, 0.0));
-            let meanwhile = start + Duration::from_millis(100);
-            health.failed(meanwhile);
-            health.probed(alive);
-            health.failed(meanwhile);
-            assert_eq!(health.poll_timeout(), Some(start + expected), "{alive}");
-        }
-    }
-
-    #[test]
-    fn only_the_first_failure_starts_a_probe_task() {
-        let (mut health, now) = health(2);
-        assert!(health.failed(now));
-        assert!(!health.failed(now));
-        health.answered();
-        assert!(!health.failed(now), "the watcher has not gone yet");
-        health.answered();
-        assert_eq!(health.poll_timeout(), None);
-        assert!(health.failed(now));
-    }
-
-    #[test]
-    fn max_fails_0_never_probes_or_marks_down() {
-        let (mut health, now) = health(0);
-        for _ in 0..100 {
-            assert!(!health.failed(now));
-            health.probed(false);
-        }
-        assert_eq!(health.poll_timeout(), None);
-        assert_eq!(health.health_state(now), UpstreamHealthState::Suspect);
-        assert_eq!(
-            health.health_state(now + SUSPECT_HOLD),
-            UpstreamHealthState::Good
-        );
-    }
-
-    #[test]
-    fn a_zero_interval_causes_no_busy_loop() {
-        let mut health = UpstreamHealthTracker::new(2, Duration::ZERO);
-        let (_, now) = self::health(2);
-        health.failed(now);
-        health.handle_timeout(now, 0.0);
-        assert!(health.poll_timeout().unwrap() >= now + MIN_INTERVAL);
-    }
-
-    /// Returns a tracker that probes every 500 ms, and the current time.
-    #[expect(clippy::disallowed_methods, reason = "a test needs some instant")]
-    fn health(max_fails: u32) -> (UpstreamHealthTracker, Instant) {
-        (
-            UpstreamHealthTracker::new(max_fails, Duration::from_millis(500)),
-            Instant::now(),
-        )
-    }
+#[inline]
+fn first_answer(response: &Message) -> Option<&[u8]> {
+    let first = response.records().next()?;
+    (first.section == Section::Answer).then(|| first.rdata())
 }

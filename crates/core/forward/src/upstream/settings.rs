@@ -7,19 +7,24 @@ use std::time::Duration;
 use portolan_proto::{Class, Name, Rcode, Rtype};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
-use crate::sockets::SocketRegistry;
+use crate::upstream::health::HealthRules;
 use crate::upstream::stream::activity::ConnectionLimits;
-use crate::{DohMethod, ForwardConfig, ForwardContext, Question};
+use crate::{
+    DohMethod, ForwardConfig, ForwardContext, Question, UpstreamConfig, UpstreamSelectionPolicy,
+};
+
+/// The timeout for a probe, as in CoreDNS, and the shortest one for any other test.
+const MIN_TEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The longest timeout for a test, which leaves a waiting client the time to ask another upstream.
+const MAX_TEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The settings and handles that all upstreams of one `forward` directive share.
 #[derive(Debug)]
 pub(crate) struct UpstreamSettings {
     /// Whether the directive is for a zone other than the root.
     pub(super) is_for_zone: bool,
-    /// Whether the directive has the last word on all names, so that some of them must exist.
-    pub(super) is_for_all_names: bool,
     /// Whether to always use TCP.
     pub(super) force_tcp: bool,
     /// Whether to try UDP first even for clients that use TCP.
@@ -29,24 +34,20 @@ pub(crate) struct UpstreamSettings {
     pub(super) source: Option<IpAddr>,
     pub(super) limits: ConnectionLimits,
     pub(super) doh_method: DohMethod,
-    /// The number of consecutive failed probes above which an upstream is down.
-    pub(super) max_fails: u32,
-    pub(super) interval: Duration,
-    /// Whether SERVFAIL counts as a failed probe.
-    pub(super) is_strict: bool,
+    pub(crate) health: HealthRules,
+    /// The time for which a probe waits for a response.
+    pub(super) probe_timeout: Duration,
+    /// The time for which any other test waits for a response.
+    pub(super) test_timeout: Duration,
     /// The question that probes send.
     pub(super) probe: Question,
     /// A question that a working upstream can answer, even if it serves only the forwarded zone.
     pub(super) control: Question,
     /// Wakes the task that reports problems.
     pub(crate) monitor_wakeup: Arc<Notify>,
-    pub(super) sockets: SocketRegistry,
-    /// Tracks the probe and connection tasks.
-    pub(super) tracker: TaskTracker,
-    /// Cancels the probe and maintenance tasks.
+    pub(super) context: ForwardContext,
+    /// Cancels the test and maintenance tasks.
     pub(crate) token: CancellationToken,
-    /// Cancels the connection tasks, which may outlive the directive.
-    pub(super) shutdown: CancellationToken,
 }
 
 impl UpstreamSettings {
@@ -63,10 +64,13 @@ impl UpstreamSettings {
             Some(zone) if config.health_check.domain.is_root() => probe.with_name(zone),
             _ => probe.clone(),
         };
+        let has_backups = matches!(*config.upstreams, [_, _, ..] | [UpstreamConfig::File(_)]);
+        let is_for_root = scope.iter().any(Name::is_root);
+        let test_timeout = config
+            .read_timeout
+            .clamp(MIN_TEST_TIMEOUT, MAX_TEST_TIMEOUT);
         Self {
             is_for_zone: !config.from.is_root(),
-            is_for_all_names: scope.iter().any(Name::is_root)
-                && !config.next.contains(&Rcode::NXDOMAIN),
             force_tcp: config.force_tcp,
             prefer_udp: config.prefer_udp,
             case_randomization: config.case_randomization,
@@ -77,16 +81,24 @@ impl UpstreamSettings {
                 max_idle: config.max_idle_conns,
             },
             doh_method: config.doh_method,
-            max_fails: config.max_fails,
-            interval: config.health_check.interval,
-            is_strict: config.health_check.strict,
+            health: HealthRules {
+                max_fails: config.max_fails,
+                interval: config.health_check.interval,
+                is_strict: config.health_check.strict,
+                is_for_root,
+                is_for_all_names: is_for_root && !config.next.contains(&Rcode::NXDOMAIN),
+            },
+            // An upstream that is merely slow must not lose its names to a backup.
+            probe_timeout: match config.policy {
+                UpstreamSelectionPolicy::Sequential if has_backups => test_timeout,
+                _ => MIN_TEST_TIMEOUT,
+            },
+            test_timeout,
             probe,
             control,
             monitor_wakeup: Arc::default(),
-            sockets: context.sockets.clone(),
-            tracker: context.tracker.clone(),
+            context: context.clone(),
             token,
-            shutdown: context.shutdown.clone(),
         }
     }
 

@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use tokio::time::Instant;
-
 use super::Upstream;
-use super::error::{ExchangeError, ExchangeErrorKind};
-use super::health::UpstreamHealthState;
+use super::error::ExchangeErrorKind;
+use super::health::{UpstreamCondition, UpstreamHealth};
 use crate::Transport;
 use crate::problems::UpstreamOutage;
 
@@ -26,16 +23,13 @@ pub struct UpstreamStatus {
     pub last_failure: Option<&'static str>,
     /// The number of failures so far, including probes.
     pub failures: u64,
+    is_failing: bool,
 }
-
-/// The cause of an upstream's most recent failure, and its total number of failures.
-#[derive(Debug, Default)]
-pub(super) struct LastUpstreamFailure(Mutex<(Option<ExchangeErrorKind>, u64)>);
 
 impl UpstreamStatus {
     /// Returns whether a query to the upstream is likely to fail.
     pub fn fails(&self) -> bool {
-        matches!(self.state, "failing" | "down")
+        self.is_failing
     }
 
     /// Returns the status of an upstream host name or resolv.conf file that yields no address.
@@ -47,80 +41,58 @@ impl UpstreamStatus {
             round_trip: None,
             last_failure: Some(outage.symptom),
             failures: 0,
+            is_failing: true,
         }
     }
 }
 
-impl LastUpstreamFailure {
-    /// Records a failed exchange.
-    pub(super) fn note(&self, error: &ExchangeError) {
-        let mut noted = self.0.lock();
-        *noted = (Some(error.cause.clone()), noted.1 + 1);
-    }
-
-    /// Returns the most recent cause and the number of failures.
-    fn get(&self) -> (Option<ExchangeErrorKind>, u64) {
-        self.0.lock().clone()
-    }
-}
-
 impl Upstream {
-    /// Returns the upstream's current status.
-    pub(crate) fn state(&self, now: Instant) -> UpstreamStatus {
-        let transport = match self.target().is_encrypted() {
-            true => Transport::Tcp,
-            false => Transport::Udp,
-        };
-        let (health_state, cause, failures) = self.condition(now);
+    /// Returns the upstream's current status. `another_resolves` is whether any upstream of its stanza does.
+    pub(crate) fn state(&self, another_resolves: bool) -> UpstreamStatus {
+        let (condition, (cause, failures)) = (self.condition(), self.failure());
+        let is_failing = condition.is_outage(another_resolves);
         UpstreamStatus {
             address: self.label().to_string(),
             via: self.target().encryption.via(),
-            state: match health_state {
-                UpstreamHealthState::Good => "good",
-                UpstreamHealthState::Suspect => "suspect",
-                UpstreamHealthState::Failing => "failing",
-                UpstreamHealthState::Down => "down",
+            state: match condition {
+                UpstreamCondition::Down => "down",
+                _ if is_failing => "failing",
+                UpstreamCondition::Suspect => "suspect",
+                _ => "good",
             },
-            round_trip: self.transports.round_trip(transport).map(|it| it.smoothed),
+            round_trip: self.round_trip(),
             last_failure: cause.as_ref().map(ExchangeErrorKind::symptom),
             failures,
+            is_failing,
         }
     }
 
     /// Returns why the upstream cannot be used. This is `Some` exactly if its status
     /// [fails](UpstreamStatus::fails).
-    pub(crate) fn outage(&self, now: Instant) -> Option<UpstreamOutage> {
-        let (health_state, cause, _) = self.condition(now);
-        (health_state >= UpstreamHealthState::Failing).then(|| {
-            let is_looping = self.evidence.with(|it| it.is_looping(now));
-            let cause = cause.unwrap_or(ExchangeErrorKind::Timeout);
+    pub(crate) fn outage(&self, another_resolves: bool) -> Option<UpstreamOutage> {
+        self.condition().is_outage(another_resolves).then(|| {
             UpstreamOutage::for_address(
                 self.label(),
                 self.target().encryption.via(),
-                &cause,
-                is_looping,
+                &self.failure().0.unwrap_or(ExchangeErrorKind::Timeout),
+                self.inspect(UpstreamHealth::has_looped),
             )
         })
     }
 
-    /// Returns whether the upstream's status can change over time, without another failure.
-    pub(crate) fn is_unsettled(&self, now: Instant) -> bool {
-        self.health_state(now) != UpstreamHealthState::Good
-            || self.evidence.with(|it| it.is_unsettled(now))
+    /// Returns the cause of the current or last failure, and the number of failures.
+    pub(crate) fn failure(&self) -> (Option<ExchangeErrorKind>, u64) {
+        self.health.lock().failure()
     }
 
-    /// Combines health checks and failure evidence into a health state, the last cause and the
-    /// number of failures.
-    fn condition(&self, now: Instant) -> (UpstreamHealthState, Option<ExchangeErrorKind>, u64) {
-        let health_state = self.health_state(now);
-        let (cause, failures) = self.last_failure.get();
-        match self.evidence.with(|it| it.verdict(now)) {
-            Some((cause, count)) if health_state < UpstreamHealthState::Failing => (
-                UpstreamHealthState::Failing,
-                Some(cause),
-                failures.max(count),
-            ),
-            _ => (health_state, cause, failures),
-        }
+    /// Returns the smoothed round-trip time over UDP, or over an encrypted connection.
+    pub(crate) fn round_trip(&self) -> Option<Duration> {
+        let transport = match self.target().is_encrypted() {
+            true => Transport::Tcp,
+            false => Transport::Udp,
+        };
+        self.transports
+            .round_trip(transport)
+            .map(|known| known.smoothed)
     }
 }

@@ -31,6 +31,9 @@ use crate::upstream::stream::https::HttpsTransport;
 use crate::upstream::stream::tcp::TcpTransport;
 use crate::upstream::target::{TlsPeer, UpstreamEncryption, UpstreamTarget};
 
+/// The timeout for the TCP handshake of a probe, and again for its TLS handshake.
+const PROBE_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The connections to one upstream. They close when this is dropped.
 #[derive(Debug)]
 pub(super) struct StreamTransport {
@@ -55,7 +58,10 @@ impl StreamTransport {
             peer: target.addr,
             source: settings.source,
         };
-        let (tracker, token) = (settings.tracker.clone(), settings.shutdown.child_token());
+        let (tracker, token) = (
+            settings.context.tracker.clone(),
+            settings.context.shutdown.child_token(),
+        );
         let close_on_drop = token.clone().drop_guard();
         let dialer = |proof: Option<&TlsPeer>| UpstreamDialer {
             link,
@@ -105,8 +111,8 @@ impl StreamTransport {
         }
     }
 
-    /// Sends a probe on a new connection, and waits for any response. The TCP handshake, the TLS
-    /// handshake and the response each get `timeout`, so that a slow line does not fail the probe.
+    /// Sends a probe on a new connection, and waits for any response. Its `timeout` starts after the
+    /// handshakes, so that a slow line does not fail the probe.
     pub(super) async fn probe(
         &self,
         question: &Question,
@@ -118,8 +124,16 @@ impl StreamTransport {
             latest: response + DIAL_TIMEOUT,
         };
         match &self.protocol {
-            StreamProtocol::Tcp(stream) => stream.probe(question, timeout, deadline).await,
-            StreamProtocol::Https(https) => https.probe(question, timeout, deadline).await,
+            StreamProtocol::Tcp(stream) => {
+                stream
+                    .probe(question, PROBE_HANDSHAKE_TIMEOUT, deadline)
+                    .await
+            }
+            StreamProtocol::Https(https) => {
+                https
+                    .probe(question, PROBE_HANDSHAKE_TIMEOUT, deadline)
+                    .await
+            }
         }
     }
 }

@@ -24,14 +24,11 @@ use crate::upstream::target::UpstreamTarget;
 use crate::upstream::udp;
 use crate::upstream::udp::pool::{ConnectedSocket, UdpSocketPool};
 use crate::upstream::udp::{StartedUdpExchange, UdpOptions};
-use crate::{ForwardContext, Question, Transport};
+use crate::{Question, Transport};
 
 /// The TTL limit for an answer that lacks requested signatures only because it was fetched without
 /// EDNS.
 const MAX_UNSIGNED_TTL: u32 = 60;
-
-/// The timeout for a probe.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The UDP and connection transports to one upstream, with its round-trip times and detected
 /// capabilities.
@@ -68,9 +65,9 @@ impl UpstreamTransports {
     pub(super) fn new<'a>(
         target: UpstreamTarget,
         settings: Arc<UpstreamSettings>,
-        context: &ForwardContext,
         mut previous: impl Iterator<Item = &'a Self>,
     ) -> Self {
+        let context = &settings.context;
         let metrics = context.families.upstream(
             target.addr,
             target.network(Transport::Tcp),
@@ -87,7 +84,7 @@ impl UpstreamTransports {
             None => Arc::new(StreamTransport::new(&target, &settings, &metrics)),
         };
         Self {
-            pool: UdpSocketPool::new(link, settings.sockets.clone()),
+            pool: UdpSocketPool::new(link, context.sockets.clone()),
             connections,
             round_trips: Default::default(),
             edns: EdnsSupport::default(),
@@ -204,11 +201,10 @@ impl UpstreamTransports {
 
     /// Sends a probe, and waits for any response to it.
     pub(super) async fn probe(&self, question: &Question) -> Result<Rcode, ExchangeError> {
+        let timeout = self.settings.probe_timeout;
         match self.transport(question) {
-            Transport::Tcp => self.connections.probe(question, PROBE_TIMEOUT).await,
-            Transport::Udp => {
-                udp::probe(&self.pool, question, Instant::now() + PROBE_TIMEOUT).await
-            }
+            Transport::Tcp => self.connections.probe(question, timeout).await,
+            Transport::Udp => udp::probe(&self.pool, question, Instant::now() + timeout).await,
         }
     }
 
@@ -219,7 +215,7 @@ impl UpstreamTransports {
         if self.target.is_encrypted() || !self.edns.is_unconfirmed() || is_known {
             return;
         }
-        let deadline = ExchangeDeadline::fixed(Instant::now() + PROBE_TIMEOUT);
+        let deadline = ExchangeDeadline::fixed(Instant::now() + self.settings.probe_timeout);
         let send = |edns| {
             let options = UpstreamSendOptions {
                 transport: self.transport(question),
@@ -329,7 +325,7 @@ impl UpstreamTransports {
 
     /// Returns whether the socket budget allows another idle socket.
     pub(crate) fn has_room(&self) -> bool {
-        self.settings.sockets.has_room()
+        self.settings.context.sockets.has_room()
     }
 
     /// Returns the number of times that all open UDP sockets have been marked as not reusable.

@@ -58,23 +58,6 @@ async fn a_lost_datagram_is_repeated_to_the_first_upstream() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_backup_sees_no_name_that_the_first_upstream_refuses_or_drops() {
-    let first = FakeUpstream::start(|query| match &*query.qname.to_string() {
-        "refused.example." => ReplyBuilder::to(query).rcode(Rcode::REFUSED).send(),
-        "dropped.example." => UpstreamAction::Drop,
-        _ => answer(query),
-    })
-    .await
-    .unwrap();
-    let backup = FakeUpstream::answering().await.unwrap();
-    let setup = ResolverFixture::new(&[&first, &backup], |_| {}).await;
-    let refused = setup.query(&question("refused.example")).await.unwrap();
-    assert_eq!(refused.message.rcode(), Rcode::REFUSED);
-    setup.query(&question("dropped.example")).await.unwrap_err();
-    assert_eq!(backup.count(), 0);
-}
-
-#[tokio::test(start_paused = true)]
 async fn the_backup_replaces_an_upstream_that_fails_every_query() {
     let first = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
         .await
@@ -87,8 +70,8 @@ async fn the_backup_replaces_an_upstream_that_fails_every_query() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silent_upstreams_cost_the_first_clients_a_second_and_later_ones_nothing() {
-    for (count, longest) in [(1, 1_100), (3, 1_600)] {
+async fn silent_upstreams_cost_the_first_clients_the_read_timeout_and_later_ones_nothing() {
+    for (count, longest) in [(1, 2_100), (3, 2_600)] {
         let mute = Arc::new(AtomicBool::new(false));
         let mut upstreams = Vec::new();
         for _ in 0..count {
@@ -98,9 +81,9 @@ async fn silent_upstreams_cost_the_first_clients_a_second_and_later_ones_nothing
         let setup = ResolverFixture::new(&Vec::from_iter(&upstreams), |_| {}).await;
         latencies_at_50_qps(&setup, 5).await;
         mute.store(true, Ordering::Relaxed);
-        let took = latencies_at_50_qps(&setup, 80).await;
+        let took = latencies_at_50_qps(&setup, 130).await;
         assert_slowest(&took, longest, "the first clients");
-        assert_slowest(&took[55..], 20, "later clients");
+        assert_slowest(&took[105..], 20, "later clients");
 
         mute.store(false, Ordering::Relaxed);
         eventually("it is back", || {

@@ -24,6 +24,7 @@ const ACCEPTED: &[&str] = &[
     "forward . 127.0.0.1 { tls CERT KEY CA }",
     "forward . 127.0.0.1 { next NXDOMAIN SERVFAIL }",
     "forward . 127.0.0.1 { source_address 192.0.2.1 }",
+    "forward . 127.0.0.1 { failover none }",
     "forward . 127.0.0.1 { policy round_robin ; policy sequential ; policy random }",
     "forward . 127.0.0.1 { policy fastest }",
     "forward . 127.0.0.1 { forward_special_names ; case_randomization }",

@@ -60,6 +60,15 @@ pub(super) fn read(
         "health_check" => forward.health_check = read_health_check(words)?,
         "policy" => forward.policy = read_policy(words)?,
         "next" => forward.next.extend(read_rcodes(words)?),
+        "failover"
+            if words
+                .peek()
+                .is_some_and(|word| word.text.eq_ignore_ascii_case("none")) =>
+        {
+            words.take();
+            words.end()?;
+            forward.failover_none = true;
+        }
         "failover" => {
             let codes = read_rcodes(words)?;
             if codes.contains(&Rcode::NOERROR) {

@@ -1,0 +1,132 @@
+//! Sends the tests that an upstream's [`UpstreamHealth`](super::health::UpstreamHealth) asks for.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use portolan_proto::{Class, Message, Name, Rcode, Rtype};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::Upstream;
+use super::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
+use super::exchange::is_usable_rcode;
+use super::health::UpstreamTest;
+use crate::Question;
+
+/// The time after which a requested probe for the root is followed by one for an ordinary name.
+const ORDINARY_PROBE_DELAY: Duration = Duration::from_millis(300);
+
+impl Upstream {
+    /// Starts the task that tests the upstream at the times that are sent to it.
+    pub(super) fn spawn_tester(self: &Arc<Self>) -> watch::Sender<Option<Instant>> {
+        let (sender, due) = watch::channel(None);
+        let tester = test_when_due(Arc::downgrade(self), due);
+        let tester = self
+            .settings
+            .token
+            .clone()
+            .run_until_cancelled_owned(tester);
+        self.settings.context.spawn(async {
+            tester.await;
+        });
+        sender
+    }
+
+    /// Returns whether the upstream also refuses a name that no filter would block. The name is
+    /// always the same, so that a filter answers from its cache.
+    pub(crate) async fn refuses_any_name(&self, deadline: Instant) -> bool {
+        let deadline = deadline.min(Instant::now() + self.settings.test_timeout);
+        let response = self
+            .query(&self.unused_name("portolan-check"), deadline)
+            .await;
+        response.is_ok_and(|message| message.rcode() == Rcode::REFUSED)
+    }
+
+    async fn test(self: &Arc<Self>, test: UpstreamTest) {
+        let question = match &test {
+            UpstreamTest::Probe => return self.probe().await,
+            UpstreamTest::Zone => self.settings.control.clone(),
+            UpstreamTest::KnownName(question) => Question::clone(question),
+            UpstreamTest::NewName => {
+                self.unused_name(&format!("portolan-check-{:08x}", rand::random::<u32>()))
+            }
+            UpstreamTest::Root => Question::new(&Name::root(), Rtype::NS, Class::IN),
+            UpstreamTest::TopLevelDomain => Question::new(&name("com."), Rtype::A, Class::IN),
+        };
+        let deadline = Instant::now() + self.settings.test_timeout;
+        let result: Result<Message, _> = self.query(&question, deadline).await;
+        self.update(|health, now| health.on_test(&test, result.as_ref(), now));
+    }
+
+    /// Returns the question for a label below the forwarded zone, or for the root below `example.com`.
+    fn unused_name(&self, label: &str) -> Question {
+        let control = &self.settings.control;
+        let zone = match self.settings.health.is_for_root {
+            true => name("example.com."),
+            false => control.qname.to_name(),
+        };
+        control.with_name(&format!("{label}.{zone}").parse().unwrap_or(zone))
+    }
+
+    async fn probe(self: &Arc<Self>) {
+        let question = &self.settings.probe;
+        let result = tokio::select! {
+            result = self.transports.probe(question) => result,
+            Some(rcode) = self.probe_ordinary_name() => Ok(rcode),
+        };
+        let error = match result {
+            Ok(Rcode::SERVFAIL) if self.settings.health.is_strict => Some(ExchangeError {
+                step: UpstreamExchangeStep::Read,
+                network: self.target().network(self.transports.transport(question)),
+                local: None,
+                peer: self.target().addr,
+                cause: ExchangeErrorKind::ServerFailure(Rcode::SERVFAIL),
+            }),
+            other => other.err(),
+        };
+        let has_failed = self.update(|health, now| health.on_probe(error.as_ref(), now));
+        if let Some(error) = error.filter(|_| has_failed) {
+            tracing::debug!(plugin = "forward", to = %self.label, %error, "probe failed");
+            self.transports.metrics().probe_failed();
+            self.notify_refusal(&error);
+            self.probe_failure.notify_waiters();
+        }
+    }
+
+    /// Follows an unanswered probe for the root with one for an ordinary name. Some routers ignore
+    /// the root, and on a standby no client's query shows that they work.
+    async fn probe_ordinary_name(&self) -> Option<Rcode> {
+        let is_for_root = self.settings.probe.octets().first() == Some(&0);
+        if !is_for_root || !self.has_requested_probes.load(Ordering::Relaxed) {
+            return None;
+        }
+        sleep(ORDINARY_PROBE_DELAY).await;
+        let question = self.settings.probe.with_name(&name("example.com."));
+        let rcode = Box::pin(self.transports.probe(&question)).await.ok()?;
+        is_usable_rcode(rcode).then_some(rcode)
+    }
+}
+
+/// Sends each test when it is due, until the upstream is removed.
+async fn test_when_due(
+    upstream: Weak<Upstream>,
+    mut due: watch::Receiver<Option<Instant>>,
+) -> Option<()> {
+    loop {
+        let at = *due.borrow_and_update();
+        tokio::select! {
+            changed = due.changed() => changed.ok()?,
+            Some(()) = async { Some(sleep_until(at?).await) } => {
+                let upstream = upstream.upgrade()?;
+                if let Some(test) = upstream.update(|health, now| health.next_test(now, rand::random())) {
+                    Box::pin(upstream.test(test)).await;
+                }
+            }
+        }
+    }
+}
+
+fn name(text: &'static str) -> Name {
+    text.parse().expect("a constant name")
+}
