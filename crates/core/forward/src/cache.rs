@@ -59,6 +59,15 @@ pub struct ResponseCache {
     metrics: CacheMetrics,
 }
 
+/// What the `forward` directives know about a name, which decides how its expired answer is served.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ForwardedName {
+    /// Whether the configuration gives the name to the server of a zone or of a private network.
+    pub(crate) is_private: bool,
+    /// Whether an upstream for the name works.
+    pub(crate) is_resolvable: bool,
+}
+
 /// The result of a cache lookup.
 #[derive(Debug)]
 pub(crate) enum CacheLookup {
@@ -156,8 +165,13 @@ impl ResponseCache {
 
 /// # Lookup
 impl ResponseCache {
-    /// Looks up the answer to a question.
-    pub(crate) fn lookup(&self, question: &Question, now: Instant) -> CacheLookup {
+    /// Looks up the answer to a question. `name` is called only if that has expired.
+    pub(crate) fn lookup(
+        &self,
+        question: &Question,
+        name: impl FnOnce() -> ForwardedName,
+        now: Instant,
+    ) -> CacheLookup {
         if !self.covers(&question.qname) {
             return CacheLookup::Miss;
         }
@@ -166,7 +180,7 @@ impl ResponseCache {
         };
         match (found.remaining, &self.config.serve_stale) {
             (Some(remaining), _) => self.fresh(found.entry, remaining, now),
-            (None, Some(stale)) => self.expired(found, stale, now),
+            (None, Some(stale)) => self.expired(found, stale, name(), now),
             (None, None) => CacheLookup::Miss,
         }
     }
@@ -205,23 +219,23 @@ impl ResponseCache {
             && (is_truncated || !keeps_positive() || lifetime::replaces_positive(message, question))
     }
 
-    /// Builds the answer from an expired entry, and counts it as served stale.
+    /// Builds the answer from an expired entry that the upstreams have not replaced in time.
     pub(crate) fn stale_answer(&self, entry: &Arc<CacheEntry>) -> ForwardAnswer {
-        self.stale_hit(entry).to_answer()
+        self.count_stale(entry);
+        self.expired_hit(entry, false).to_answer()
     }
 
-    /// Returns a hit for an expired entry without copying it, and counts it as served stale.
-    fn stale_hit(&self, entry: &Arc<CacheEntry>) -> CacheHit {
+    fn count_stale(&self, entry: &CacheEntry) {
         self.metrics.stale.inc();
         self.store_for(entry.kind()).metrics().hits.inc();
-        self.expired_hit(entry)
     }
 
-    /// Returns a hit for an expired entry without updating the metrics.
-    fn expired_hit(&self, entry: &Arc<CacheEntry>) -> CacheHit {
+    /// Returns a hit for an expired entry without updating the metrics. `expects_refresh` is
+    /// whether an upstream that works is being asked for a new answer.
+    fn expired_hit(&self, entry: &Arc<CacheEntry>, expects_refresh: bool) -> CacheHit {
         let stale = self.config.serve_stale.as_ref();
         let ttl = stale.and_then(|stale| stale.reply_ttl);
-        let ttls = TtlAdjustment::Fixed(ttl.unwrap_or_else(|| entry.stale_ttl()));
+        let ttls = TtlAdjustment::Fixed(ttl.unwrap_or_else(|| entry.stale_ttl(expects_refresh)));
         // RFC 8914 §4.4, §4.20: Stale Answer and Stale NXDOMAIN Answer.
         let ede = if entry.message().rcode() == Rcode::NXDOMAIN {
             STALE_NXDOMAIN
@@ -342,19 +356,22 @@ impl ResponseCache {
         &self,
         found: UsableCacheEntry,
         stale: &ServeStaleConfig,
+        name: ForwardedName,
         now: Instant,
     ) -> CacheLookup {
-        if found.must_verify_now(stale, now) {
+        if found.must_verify_now(stale, name, now) {
             return CacheLookup::Verify;
         }
-        let verify = found.needs_verification(stale, now);
+        let verify = found.needs_verification(stale, name, now);
+        let hit = self.expired_hit(&found.entry, found.expects_refresh(name, now));
         let UsableCacheEntry {
             entry, is_outdated, ..
         } = found;
         self.metrics.requests.inc();
+        self.count_stale(&entry);
         let refresh = !verify && !is_outdated && entry.begin_refresh(now);
         CacheLookup::Hit {
-            hit: self.stale_hit(&entry),
+            hit,
             refresh: refresh.then_some(entry),
         }
     }
@@ -537,11 +554,17 @@ impl ResponseCache {
 impl UsableCacheEntry {
     /// Returns whether this expired entry is refreshed while a client waits, rather than in the
     /// background.
-    fn needs_verification(&self, stale: &ServeStaleConfig, now: Instant) -> bool {
+    fn needs_verification(
+        &self,
+        stale: &ServeStaleConfig,
+        name: ForwardedName,
+        now: Instant,
+    ) -> bool {
         let entry = &self.entry;
         let is_immediate = match stale.immediate_addresses {
             Some(limit) => {
                 entry.time_since_expiry(now) < limit
+                    && !name.is_private
                     && lifetime::describes_public_host(entry.kind(), entry.message())
             }
             None => stale.mode == ServeStaleMode::Immediate,
@@ -551,9 +574,16 @@ impl UsableCacheEntry {
     }
 
     /// Returns whether the upstreams have to be queried before this expired entry is served.
-    fn must_verify_now(&self, stale: &ServeStaleConfig, now: Instant) -> bool {
+    fn must_verify_now(&self, stale: &ServeStaleConfig, name: ForwardedName, now: Instant) -> bool {
         // RFC 8767 §5: after a failure, no other attempt for a while.
-        self.needs_verification(stale, now) && !self.is_outdated && self.entry.may_refresh(now)
+        self.needs_verification(stale, name, now)
+            && !self.is_outdated
+            && self.entry.may_refresh(now)
+    }
+
+    /// Returns whether a new answer is about to replace this one, even if an earlier refresh failed.
+    fn expects_refresh(&self, name: ForwardedName, now: Instant) -> bool {
+        name.is_resolvable && !self.is_outdated && self.entry.may_refresh(now)
     }
 }
 

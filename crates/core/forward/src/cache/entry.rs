@@ -174,9 +174,9 @@ impl CacheEntry {
     }
 
     /// Returns the TTL for a stale answer, in seconds. It is longer after a failed refresh, so that
-    /// clients do not retry immediately.
-    pub(super) fn stale_ttl(&self) -> u32 {
-        if self.usage.lock().has_failed {
+    /// clients do not retry immediately, unless the next refresh is expected to succeed.
+    pub(super) fn stale_ttl(&self, expects_refresh: bool) -> u32 {
+        if !expects_refresh && self.usage.lock().has_failed {
             STALE_TTL
         } else {
             REFRESHING_TTL

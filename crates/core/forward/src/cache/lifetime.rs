@@ -1,8 +1,9 @@
 //! Decides whether a response is cacheable, as which kind, and for how long.
 
-use portolan_proto::{Flags, Message, Name, Rcode, Record, Rtype, Section};
+use portolan_proto::{Flags, Message, Name, Rcode, Record, Rtype, Section, is_private};
 
 use crate::Question;
+use crate::stanza::lookup::address;
 
 /// The kind of a cached response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,14 +61,19 @@ pub(super) fn replaces_positive(message: &Message, question: &Question) -> bool 
 
 /// Returns whether a response tells how to reach a public host, which is rarely wrong just after it
 /// has expired. Most hosts lack AAAA or HTTPS records, whereas one without an A record may just have
-/// been created. The server of a single zone is usually near, and its leases or pods come and go.
+/// been created. The server of a private name is usually near, and its leases or pods come and go.
 pub(super) fn describes_public_host(kind: CachedResponseKind, message: &Message) -> bool {
     let is_about_addresses = match message.question() {
         Some((_, Rtype::A, _)) => kind == CachedResponseKind::Success,
         Some((_, Rtype::AAAA | Rtype::HTTPS, _)) => message.rcode() == Rcode::NOERROR,
         _ => false,
     };
-    is_about_addresses && !message.is_from_zone_upstream()
+    // A router answers for its leases with authority, which a resolver never does.
+    is_about_addresses
+        && !message.flags().has(Flags::AUTHORITATIVE)
+        && !section(message, Section::Answer)
+            .filter_map(|record| address(&record))
+            .any(is_private)
 }
 
 /// Returns the lowest TTL in a response. For a negative response it is capped at the SOA's MINIMUM

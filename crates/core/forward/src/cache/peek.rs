@@ -7,7 +7,7 @@ use std::time::Instant;
 use super::entry::CacheEntry;
 use super::lifetime::CachedResponseKind;
 use super::store::CacheStore;
-use super::{CacheHit, ResponseCache};
+use super::{CacheHit, ForwardedName, ResponseCache};
 use crate::{ForwardAnswer, Question};
 
 /// The answer that the cache would serve for a question, as found by inspecting it.
@@ -23,7 +23,12 @@ pub struct PeekedCacheAnswer {
 
 impl ResponseCache {
     /// Returns the answer that [`ResponseCache::lookup`] would serve, if any.
-    pub(crate) fn peek(&self, question: &Question, now: Instant) -> Option<PeekedCacheAnswer> {
+    pub(crate) fn peek(
+        &self,
+        question: &Question,
+        name: ForwardedName,
+        now: Instant,
+    ) -> Option<PeekedCacheAnswer> {
         if !self.covers(&question.qname) {
             return None;
         }
@@ -41,8 +46,9 @@ impl ResponseCache {
                     self.fresh_hit(Arc::clone(&entry), remaining),
                 ))
             }
-            (None, Some(stale)) if !found.must_verify_now(stale, now) => {
-                Some(peeked(&found.entry, self.expired_hit(&found.entry)))
+            (None, Some(stale)) if !found.must_verify_now(stale, name, now) => {
+                let hit = self.expired_hit(&found.entry, found.expects_refresh(name, now));
+                Some(peeked(&found.entry, hit))
             }
             (None, _) => None,
         }

@@ -909,7 +909,7 @@ impl CacheFixture {
     }
 
     fn lookup(&self, question: &Question, at: f64) -> CacheLookup {
-        self.0.lookup(question, self.at(at))
+        self.0.lookup(question, ForwardedName::default, self.at(at))
     }
 
     fn flush_all(&self) {

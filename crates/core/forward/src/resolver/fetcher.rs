@@ -12,7 +12,7 @@ use tokio::sync::SemaphorePermit;
 use super::in_flight::{InFlightQueries, UpstreamFetchResult};
 use super::loop_timer::LoopCheckTimer;
 use super::loops::{CLIENT_CHECK_DELAY, LoopDetector, QueryOrigin, UPSTREAM_CHECK_DELAY};
-use crate::cache::{CacheEntry, CachedResponseKind};
+use crate::cache::{CacheEntry, CachedResponseKind, ForwardedName};
 use crate::stanza::race::LateAnswerHandler;
 use crate::stanza::table::StanzaTable;
 use crate::{
@@ -126,6 +126,16 @@ impl UpstreamFetcher {
             .map_or(Duration::ZERO, |stale| stale.recheck)
     }
 
+    /// Returns what the stanzas that may be asked `question` know about its name.
+    pub(super) fn forwarded_name(&self, question: &Question) -> ForwardedName {
+        let mut name = ForwardedName::default();
+        for stanza in self.usable_stanzas(question) {
+            name.is_private |= stanza.is_private(&question.qname, question.qtype);
+            name.is_resolvable |= stanza.works();
+        }
+        name
+    }
+
     /// Returns the time to wait for upstreams before a stale answer is served.
     pub(super) fn verify_timeout(&self, question: &Question) -> Duration {
         let stale = self
@@ -136,7 +146,7 @@ impl UpstreamFetcher {
             Some(ServeStaleMode::Verify { timeout }) if !timeout.is_zero() => timeout,
             _ => VERIFY_TIMEOUT,
         };
-        match self.usable_stanzas(question).any(|stanza| stanza.works()) {
+        match self.forwarded_name(question).is_resolvable {
             true => timeout,
             false => timeout.min(OUTAGE_VERIFY_TIMEOUT),
         }

@@ -37,7 +37,8 @@ impl Resolver {
 
     /// Returns the answer that the cache would serve, without side effects.
     pub fn peek(&self, question: &Question, now: Instant) -> Option<PeekedCacheAnswer> {
-        self.fetcher.cache.as_ref()?.peek(question, now)
+        let name = self.fetcher.forwarded_name(question);
+        self.fetcher.cache.as_ref()?.peek(question, name, now)
     }
 
     /// Returns up to `limit` names whose addresses are in the cache.

@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use portolan_forward::{
-    CacheConfig, CacheFlushSelector, PrefetchConfig, Question, Resolver, ResponseCache,
-    ServeStaleConfig, ServeStaleMode, TOTAL_BUDGET, UpstreamConfig,
+    CacheConfig, CacheFlushSelector, ForwardStanza, PrefetchConfig, Question, Resolver,
+    ResponseCache, ServeStaleConfig, ServeStaleMode, TOTAL_BUDGET, UpstreamConfig,
 };
 use portolan_proto::{ExtendedDnsError, Flags, Name, Rcode, Rtype};
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
@@ -122,14 +122,7 @@ async fn only_recent_addresses_are_immediate_but_all_answers_outlast_an_outage()
     })
     .await
     .unwrap();
-    let setup = with_cache(&upstream, |config| {
-        config.serve_stale = Some(ServeStaleConfig {
-            duration: Duration::from_hours(24),
-            immediate_addresses: Some(Duration::from_hours(1)),
-            ..ServeStaleConfig::default()
-        });
-    })
-    .await;
+    let setup = with_cache(&upstream, immediate_addresses).await;
     let cases = [
         ("host.example", Rtype::A, true),
         ("host.example", Rtype::AAAA, true),
@@ -182,6 +175,60 @@ async fn only_the_first_client_of_an_outage_waits_long_for_a_stale_answer() {
         let started = Instant::now();
         setup.query(&question("a.example")).await.unwrap();
         assert_slowest(&[started.elapsed()], longest, "stale");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_address_has_a_long_ttl_only_while_the_outage_lasts() {
+    let mute = Arc::new(AtomicBool::new(false));
+    let upstream = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
+    let setup = with_cache(&upstream, immediate_addresses).await;
+    let house = question("house.example");
+    setup.query(&house).await.unwrap();
+    mute.store(true, Ordering::Relaxed);
+    tokio::time::advance(Duration::from_secs(61)).await;
+    assert_eq!(ttl(&setup, &house).await, 1);
+    sleep_ms(3_000).await;
+    assert_eq!(ttl(&setup, &house).await, 30);
+    mute.store(false, Ordering::Relaxed);
+    setup.query(&question("other.example")).await.unwrap();
+    assert_eq!(ttl(&setup, &house).await, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expired_private_name_is_asked_for_first() {
+    const PUBLIC: [u8; 4] = [192, 0, 2, 1];
+    // The block's zone, FROM, the name, whether the answer has authority, and its address.
+    for (block, from, name, has_authority, address, is_private) in [
+        (".", ".", "www.example", false, PUBLIC, false),
+        (".", ".", "www.example", false, [192, 168, 1, 50], true),
+        (".", ".", "www.example", true, PUBLIC, true),
+        (".", ".", "laptop.fritz.box", false, PUBLIC, true),
+        (".", ".", "laptop.home.arpa", false, PUBLIC, true),
+        (".", "lan", "laptop.lan", false, PUBLIC, true),
+        ("lan", ".", "laptop.lan", false, PUBLIC, true),
+    ] {
+        let flags = 0x8180 | (u16::from(has_authority) * Flags::AUTHORITATIVE);
+        let reply = move |query: &_| ReplyBuilder::to(query).flags(flags).a(address, 60).send();
+        let router = FakeUpstream::start(reply).await.unwrap();
+        let setup = with_cache(&router, immediate_addresses).await;
+        let config = config(&[&router], |config| {
+            config.from = from.parse().unwrap();
+            config.private_zones = vec!["fritz.box".parse().unwrap()];
+        });
+        let stanza = ForwardStanza::build_in([block.parse().unwrap()], config, &setup.context);
+        let resolver = Resolver::new(
+            setup.cache.clone(),
+            vec![stanza.await.unwrap()],
+            &setup.context,
+        );
+        setup.query_at(&resolver, &question(name)).await.unwrap();
+        let stale = resolver.cached(&question(name), in_seconds(61));
+        assert_eq!(
+            stale.is_none(),
+            is_private,
+            "{block} {from} {name} {address:?}"
+        );
     }
 }
 
@@ -437,6 +484,15 @@ async fn with_cache(
     let mut cache = CacheConfig::default();
     change(&mut cache);
     ResolverFixture::with_stanzas(Some(cache), &[config(&[upstream], |_| {})]).await
+}
+
+/// Serves stale answers as the shipped Corefiles do.
+fn immediate_addresses(config: &mut CacheConfig) {
+    config.serve_stale = Some(ServeStaleConfig {
+        duration: Duration::from_hours(24),
+        immediate_addresses: Some(Duration::from_hours(1)),
+        ..ServeStaleConfig::default()
+    });
 }
 
 /// Returns settings that serve stale answers only after trying the upstreams.

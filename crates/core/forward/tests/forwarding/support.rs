@@ -236,16 +236,22 @@ impl ResolverFixture {
     /// Resolves a question as the server does: from the cache, then inline, then on the general
     /// path.
     pub(crate) async fn query(&self, question: &Question) -> Result<ForwardAnswer, ForwardError> {
-        if let Some(answer) = self.resolver.cached(question, Instant::now().into_std()) {
+        self.query_at(&self.resolver, question).await
+    }
+
+    /// Like [`Self::query`], with another resolver. Each further fixture would slow the clock down.
+    pub(crate) async fn query_at(
+        &self,
+        resolver: &Resolver,
+        question: &Question,
+    ) -> Result<ForwardAnswer, ForwardError> {
+        if let Some(answer) = resolver.cached(question, Instant::now().into_std()) {
             return Ok(answer);
         }
-        match self.inline.query(&self.resolver, question).await {
+        match self.inline.query(resolver, question).await {
             Some(InlineForwardOutcome::Answer { answer, .. }) => Ok(answer),
             Some(InlineForwardOutcome::Unfinished(unfinished)) => unfinished.finish().await,
-            None => {
-                let question = Arc::new(question.clone());
-                self.resolver.resolve(&question, CLIENT).await
-            }
+            None => resolver.resolve(&Arc::new(question.clone()), CLIENT).await,
         }
     }
 
