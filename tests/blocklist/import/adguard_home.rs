@@ -188,6 +188,7 @@ clients: {persistent: [{name: Phone, ids: [192.168.1.7], use_global_settings: tr
     for line in [
         "forward . {$UPSTREAMS:192.0.2.53 tls://192.0.2.54} {",
         "policy sequential",
+        "failover none",
         "force_tcp",
         "allow_from local 203.0.113.9/32",
         "allow net 192.168.1.0/24 203.0.113.9/32",

@@ -87,6 +87,7 @@ fn common_options_of_dnsmasq_become_directives() {
     );
     for line in [
         "policy sequential",
+        "failover SERVFAIL REFUSED",
         "rebind_protection plex.direct",
         "filter type AAAA",
         "success 9984 3600 300",

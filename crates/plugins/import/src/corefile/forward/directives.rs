@@ -15,6 +15,8 @@ const PRIVATE_ZONES: [&str; 2] = [
     "private_zones internal intranet private corp home lan localdomain fritz.box single-label",
 ];
 
+const IN_ORDER: [&str; 2] = ["policy sequential", "failover SERVFAIL REFUSED"];
+
 const TIME_SERVERS: &str = "pool.ntp.org ntp.ubuntu.com ntp-bootstrap.ubuntu.com time.cloudflare.com time.google.com time1.google.com";
 
 const TIME_SERVER_COMMENT: [&str; 3] = [
@@ -77,7 +79,7 @@ impl ForwardDraft {
         file.directive(format_args!("forward . {upstreams}"), properties);
         TIME_SERVER_COMMENT.iter().for_each(|line| file.line(line));
         let last = self.plain_server().unwrap_or("9.9.9.9");
-        let order = ["policy sequential", "failover SERVFAIL REFUSED"].map(str::to_owned);
+        let order = IN_ORDER.map(str::to_owned);
         file.directive(
             format_args!("forward . {upstreams} {last}"),
             order.into_iter().chain(common),
@@ -106,25 +108,22 @@ impl ForwardDraft {
     /// Returns the properties that choose an upstream and keep its connections open. `own` are the
     /// upstreams of a zone, or empty for the default ones.
     fn policy_and_expiry(&self, own: &[Upstream]) -> Vec<String> {
-        let is_sequential = self.is_sequential || own.is_empty() && !self.fallbacks.is_empty();
-        let policy = if is_sequential {
-            "policy sequential"
-        } else {
-            "policy fastest"
+        // dnsmasq asks the next server after these errors, and AdGuard Home its fallbacks after none.
+        let policy: &[&str] = match own {
+            [_] => &[],
+            _ if self.is_sequential => &IN_ORDER,
+            [] if !self.fallbacks.is_empty() => &["policy sequential", "failover none"],
+            _ => &["policy fastest"],
         };
         let may_connect = own.is_empty()
             || own
                 .iter()
                 .any(|upstream| upstream.transport != UpstreamTransport::Udp);
-        let properties = [
-            (own.len() != 1).then_some(policy),
-            may_connect.then_some("expire 2m"),
-        ];
-        properties
-            .into_iter()
-            .flatten()
-            .map(str::to_owned)
-            .collect()
+        let properties = policy
+            .iter()
+            .copied()
+            .chain(may_connect.then_some("expire 2m"));
+        properties.map(str::to_owned).collect()
     }
 
     /// Returns the arguments and properties for the upstreams of a zone, or else for the default ones.
