@@ -9,6 +9,7 @@
 
 mod bogus;
 mod caching;
+mod conditions;
 mod connections;
 mod edns;
 mod encrypted;

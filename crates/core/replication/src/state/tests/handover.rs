@@ -60,7 +60,12 @@ fn a_member_that_had_the_records_from_their_owner_ignores_a_copy() {
         held.set.stamp.epoch = epoch;
         fixture.receive(&ClusterMessage::Snapshot(held.set));
         fixture.receive(&bye(&a, DEFAULT_HOLD_MS));
-        assert!(fixture.receive(&handed_over(Ending::Stop)).changes.is_empty());
+        assert!(
+            fixture
+                .receive(&handed_over(Ending::Stop))
+                .changes
+                .is_empty()
+        );
     }
 }
 
