@@ -61,7 +61,7 @@ pub struct ResponseCache {
 
 /// What the `forward` directives know about a name, which decides how its expired answer is served.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ForwardedName {
+pub(crate) struct NameForwardingState {
     /// Whether the configuration gives the name to the server of a zone or of a private network.
     pub(crate) is_private: bool,
     /// Whether an upstream for the name works.
@@ -169,7 +169,7 @@ impl ResponseCache {
     pub(crate) fn lookup(
         &self,
         question: &Question,
-        name: impl FnOnce() -> ForwardedName,
+        name: impl FnOnce() -> NameForwardingState,
         now: Instant,
     ) -> CacheLookup {
         if !self.covers(&question.qname) {
@@ -356,7 +356,7 @@ impl ResponseCache {
         &self,
         found: UsableCacheEntry,
         stale: &ServeStaleConfig,
-        name: ForwardedName,
+        name: NameForwardingState,
         now: Instant,
     ) -> CacheLookup {
         if found.must_verify_now(stale, name, now) {
@@ -557,7 +557,7 @@ impl UsableCacheEntry {
     fn needs_verification(
         &self,
         stale: &ServeStaleConfig,
-        name: ForwardedName,
+        name: NameForwardingState,
         now: Instant,
     ) -> bool {
         let entry = &self.entry;
@@ -574,7 +574,12 @@ impl UsableCacheEntry {
     }
 
     /// Returns whether the upstreams have to be queried before this expired entry is served.
-    fn must_verify_now(&self, stale: &ServeStaleConfig, name: ForwardedName, now: Instant) -> bool {
+    fn must_verify_now(
+        &self,
+        stale: &ServeStaleConfig,
+        name: NameForwardingState,
+        now: Instant,
+    ) -> bool {
         // RFC 8767 §5: after a failure, no other attempt for a while.
         self.needs_verification(stale, name, now)
             && !self.is_outdated
@@ -582,7 +587,7 @@ impl UsableCacheEntry {
     }
 
     /// Returns whether a new answer is about to replace this one, even if an earlier refresh failed.
-    fn expects_refresh(&self, name: ForwardedName, now: Instant) -> bool {
+    fn expects_refresh(&self, name: NameForwardingState, now: Instant) -> bool {
         name.is_resolvable && !self.is_outdated && self.entry.may_refresh(now)
     }
 }

@@ -137,7 +137,7 @@ impl Resolver {
             return Some(ImmediateAnswer::Synthesized(answer));
         }
         let cache = self.fetcher.cache.as_ref()?;
-        match cache.lookup(question, || self.fetcher.forwarded_name(question), now) {
+        match cache.lookup(question, || self.fetcher.forwarding_state(question), now) {
             CacheLookup::Miss | CacheLookup::Verify => None,
             CacheLookup::Hit { hit, refresh } => {
                 if let Some(entry) = refresh {

@@ -1,6 +1,6 @@
 //! A running `forward` stanza.
 
-mod availability;
+pub(crate) mod availability;
 pub(crate) mod error;
 mod failover;
 mod hedge;
@@ -428,17 +428,12 @@ impl ForwardStanza {
     /// state.
     pub(crate) fn order(&self, question: &Question) -> Vec<UpstreamStatus> {
         let upstreams = self.upstreams_for(&question.qname, question.qtype);
-        let any_resolves = self.any_resolves();
         let candidates = candidates(&upstreams, question);
         let mut plan = self.plan_for(&candidates, self.turn.load(Ordering::Relaxed));
         let mut order = Vec::with_capacity(upstreams.len());
         while let Some(attempt) = plan.next() {
             plan.settle(attempt.upstream);
-            order.extend(
-                upstreams
-                    .get(attempt.upstream)
-                    .map(|it| it.state(any_resolves)),
-            );
+            order.extend(upstreams.get(attempt.upstream).map(|it| it.state()));
         }
         order.extend(
             self.unavailable
@@ -452,13 +447,12 @@ impl ForwardStanza {
     /// Returns the state of every upstream, in configuration order. Host names and files that yield
     /// no address come last.
     pub fn states(&self) -> Vec<UpstreamStatus> {
-        let any_resolves = self.any_resolves();
         let upstreams = Arc::clone(self.upstreams.load().all());
         let unavailable = self.unavailable.load();
         let unavailable = unavailable.iter().map(UpstreamStatus::unavailable);
         upstreams
             .iter()
-            .map(|it| it.state(any_resolves))
+            .map(|it| it.state())
             .chain(unavailable)
             .collect()
     }
@@ -571,8 +565,8 @@ fn upstreams(
         .collect()
 }
 
-/// Maximum number of forwarded zones that are recorded for a `forward` directive. They only
-/// identify it in problem reports, so a few are enough.
+/// Maximum number of forwarded zones that are recorded for a `forward` directive. A few are
+/// enough to name it in problem reports and to test its upstreams.
 const MAX_SCOPE: usize = 64;
 
 /// Returns the intersection of a `forward` directive's zone `from` with the zones of its server

@@ -49,7 +49,7 @@ pub(crate) struct Upstream {
     /// The time of the next test, for the task that the first test starts.
     test_due: OnceLock<watch::Sender<Option<Instant>>>,
     /// Notified when the upstream refuses a datagram (ICMP).
-    pub(crate) refusal: Notify,
+    pub(crate) unreachable: Notify,
     /// Notified when a probe has failed.
     pub(crate) probe_failure: Notify,
     /// The number of datagrams that the upstream has refused (ICMP unreachable).
@@ -72,7 +72,7 @@ impl Upstream {
             health: Mutex::new(UpstreamHealth::new(settings.health)),
             is_settled: AtomicBool::new(false),
             test_due: OnceLock::new(),
-            refusal: Notify::new(),
+            unreachable: Notify::new(),
             probe_failure: Notify::new(),
             refusals: AtomicU64::new(0),
             has_requested_probes: AtomicBool::new(false),
@@ -165,7 +165,7 @@ impl Upstream {
     }
 
     /// Sends a query on this server's own behalf, for example to test the upstream, and waits for
-    /// the response until `deadline`. The result does not affect the upstream's health.
+    /// the response until `deadline`. The result is not recorded.
     pub(crate) async fn query(
         &self,
         question: &Question,
@@ -190,7 +190,7 @@ impl Upstream {
 
     /// Makes the upstream suspect until a probe has decided.
     pub(crate) fn suspect(self: &Arc<Self>) {
-        self.update(|health, now| health.probes.failed(now));
+        self.update(|health, now| health.probes.query_failed(now));
     }
 
     /// Probes the upstream as soon as the interval allows, without making it suspect.
@@ -245,7 +245,7 @@ impl Upstream {
         });
         self.settings.monitor_wakeup.notify_one();
         if !is_fallback {
-            self.notify_refusal(error);
+            self.notify_unreachable(error);
         }
     }
 
@@ -273,10 +273,10 @@ impl Upstream {
         result
     }
 
-    fn notify_refusal(&self, error: &ExchangeError) {
+    fn notify_unreachable(&self, error: &ExchangeError) {
         if error.is_unreachable() {
             self.refusals.fetch_add(1, Ordering::Relaxed);
-            self.refusal.notify_waiters();
+            self.unreachable.notify_waiters();
         }
     }
 }

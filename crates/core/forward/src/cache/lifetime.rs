@@ -68,7 +68,7 @@ pub(super) fn describes_public_host(kind: CachedResponseKind, message: &Message)
         Some((_, Rtype::AAAA | Rtype::HTTPS, _)) => message.rcode() == Rcode::NOERROR,
         _ => false,
     };
-    // A router answers for its leases with authority, which a resolver never does.
+    // A router answers for its leases with authority, whatever their addresses are.
     is_about_addresses
         && !message.flags().has(Flags::AUTHORITATIVE)
         && !section(message, Section::Answer)

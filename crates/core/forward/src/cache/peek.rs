@@ -7,7 +7,7 @@ use std::time::Instant;
 use super::entry::CacheEntry;
 use super::lifetime::CachedResponseKind;
 use super::store::CacheStore;
-use super::{CacheHit, ForwardedName, ResponseCache};
+use super::{CacheHit, NameForwardingState, ResponseCache};
 use crate::{ForwardAnswer, Question};
 
 /// The answer that the cache would serve for a question, as found by inspecting it.
@@ -26,7 +26,7 @@ impl ResponseCache {
     pub(crate) fn peek(
         &self,
         question: &Question,
-        name: ForwardedName,
+        name: NameForwardingState,
         now: Instant,
     ) -> Option<PeekedCacheAnswer> {
         if !self.covers(&question.qname) {

@@ -909,7 +909,8 @@ impl CacheFixture {
     }
 
     fn lookup(&self, question: &Question, at: f64) -> CacheLookup {
-        self.0.lookup(question, ForwardedName::default, self.at(at))
+        self.0
+            .lookup(question, NameForwardingState::default, self.at(at))
     }
 
     fn flush_all(&self) {

@@ -12,7 +12,8 @@ use tokio::sync::SemaphorePermit;
 use super::in_flight::{InFlightQueries, UpstreamFetchResult};
 use super::loop_timer::LoopCheckTimer;
 use super::loops::{CLIENT_CHECK_DELAY, LoopDetector, QueryOrigin, UPSTREAM_CHECK_DELAY};
-use crate::cache::{CacheEntry, CachedResponseKind, ForwardedName};
+use crate::cache::{CacheEntry, CachedResponseKind, NameForwardingState};
+use crate::stanza::availability::work;
 use crate::stanza::race::LateAnswerHandler;
 use crate::stanza::table::StanzaTable;
 use crate::{
@@ -127,11 +128,11 @@ impl UpstreamFetcher {
     }
 
     /// Returns what the stanzas that may be asked `question` know about its name.
-    pub(super) fn forwarded_name(&self, question: &Question) -> ForwardedName {
-        let mut name = ForwardedName::default();
+    pub(super) fn forwarding_state(&self, question: &Question) -> NameForwardingState {
+        let mut name = NameForwardingState::default();
         for stanza in self.usable_stanzas(question) {
             name.is_private |= stanza.is_private(&question.qname, question.qtype);
-            name.is_resolvable |= stanza.works();
+            name.is_resolvable |= work(&stanza.upstreams_for(&question.qname, question.qtype));
         }
         name
     }
@@ -146,7 +147,7 @@ impl UpstreamFetcher {
             Some(ServeStaleMode::Verify { timeout }) if !timeout.is_zero() => timeout,
             _ => VERIFY_TIMEOUT,
         };
-        match self.forwarded_name(question).is_resolvable {
+        match self.forwarding_state(question).is_resolvable {
             true => timeout,
             false => timeout.min(OUTAGE_VERIFY_TIMEOUT),
         }

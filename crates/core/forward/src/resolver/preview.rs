@@ -37,7 +37,7 @@ impl Resolver {
 
     /// Returns the answer that the cache would serve, without side effects.
     pub fn peek(&self, question: &Question, now: Instant) -> Option<PeekedCacheAnswer> {
-        let name = self.fetcher.forwarded_name(question);
+        let name = self.fetcher.forwarding_state(question);
         self.fetcher.cache.as_ref()?.peek(question, name, now)
     }
 

@@ -1,5 +1,7 @@
 //! Whether clients can expect answers from the upstreams, as far as queries and probes have shown.
 
+use std::sync::Arc;
+
 use portolan_proto::{Name, Rcode};
 
 use super::ForwardStanza;
@@ -41,7 +43,7 @@ impl Resolver {
         for stanza in self
             .stanzas()
             .iter()
-            .filter(|stanza| stanza.scope.iter().any(Name::is_root))
+            .filter(|stanza| stanza.settings.health.is_for_root)
         {
             chain.push(&**stanza);
             if !stanza.may_fall_through() {
@@ -60,26 +62,22 @@ impl ForwardStanza {
 
     /// Returns whether an upstream works, and none denies every name.
     pub fn works(&self) -> bool {
-        let upstreams = self.upstreams.load();
-        let mut conditions = upstreams.all().iter().map(|upstream| upstream.condition());
-        self.any_resolves() && conditions.all(|condition| condition != UpstreamCondition::DeniesAll)
-    }
-
-    /// Returns whether clients can expect answers from any upstream.
-    pub(super) fn any_resolves(&self) -> bool {
-        let upstreams = self.upstreams.load();
-        upstreams
-            .all()
-            .iter()
-            .any(|upstream| upstream.condition().resolves())
+        work(self.upstreams.load().all())
     }
 
     /// Returns whether an upstream fails with a response code that `next` names.
     pub(super) fn passes_its_errors_on(&self) -> bool {
         self.upstreams.load().all().iter().any(|upstream| {
             let (cause, _) = upstream.failure();
-            !upstream.condition().resolves()
+            upstream.condition().is_failing()
                 && matches!(cause, Some(ExchangeErrorKind::ServerFailure(rcode)) if self.config.next.contains(&rcode))
         })
     }
+}
+
+/// Returns whether one of the upstreams works, and none denies every name.
+pub(crate) fn work(upstreams: &[Arc<Upstream>]) -> bool {
+    let conditions = || upstreams.iter().map(|upstream| upstream.condition());
+    conditions().any(UpstreamCondition::works)
+        && !conditions().any(|it| it == UpstreamCondition::DeniesAll)
 }

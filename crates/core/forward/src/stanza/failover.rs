@@ -4,9 +4,10 @@ use std::ops::RangeInclusive;
 
 use portolan_proto::{Message, Rcode};
 
+use crate::ForwardConfig;
+use crate::UpstreamSelectionPolicy::Sequential;
 use crate::upstream::exchange::is_usable_rcode;
 use crate::upstream::health::UpstreamCondition;
-use crate::{ForwardConfig, UpstreamSelectionPolicy};
 
 /// What becomes of a response that is not [final](is_final).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +17,7 @@ pub(super) enum Failover {
     /// The next upstream is asked.
     Yes,
     /// The next upstream is asked if this one refuses other names too.
-    UnlessFiltered,
+    IfAllRefused,
 }
 
 /// The extended errors Blocked, Censored and Filtered (RFC 8914 §4.16 to §4.18).
@@ -45,21 +46,19 @@ impl Failover {
         let is_listed = config.failover.contains(&rcode)
             || config.health_check.strict && rcode == Rcode::SERVFAIL;
         // Without tests, many blocked names in a row look like an outage.
-        let is_failing = config.max_fails > 0 && condition.is_outage(true);
-        let is_filtered = message
-            .ede()
-            .is_some_and(|ede| FILTER_ERRORS.contains(&ede.0));
+        let is_failing = config.max_fails > 0 && condition.is_failing();
+        // An access list may mark its REFUSED as blocked too.
+        let is_filtered = rcode != Rcode::REFUSED
+            && message
+                .ede()
+                .is_some_and(|ede| FILTER_ERRORS.contains(&ede.0));
         match config.policy {
-            _ if is_listed || is_failing => Self::Yes,
+            _ if is_listed || condition.is_unresponsive() => Self::Yes,
             _ if config.failover_none => Self::No,
-            UpstreamSelectionPolicy::Sequential if is_filtered || !config.failover.is_empty() => {
-                Self::No
-            }
-            UpstreamSelectionPolicy::Sequential
-                if rcode == Rcode::REFUSED && condition != UpstreamCondition::Partial =>
-            {
-                Self::UnlessFiltered
-            }
+            Sequential if is_filtered => Self::No,
+            Sequential if is_failing => Self::Yes,
+            Sequential if !config.failover.is_empty() => Self::No,
+            Sequential if rcode == Rcode::REFUSED => Self::IfAllRefused,
             _ => Self::Yes,
         }
     }

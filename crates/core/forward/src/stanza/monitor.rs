@@ -77,9 +77,8 @@ impl UpstreamProblemMonitor {
     /// without a wakeup, and so must be checked again.
     fn inspect(&mut self, stanza: &ForwardStanza) -> bool {
         let upstreams = &Arc::clone(stanza.upstreams.load().all());
-        let any_resolves = stanza.any_resolves();
-        self.report_outages(stanza, upstreams, any_resolves);
-        let degraded = self.quality.inspect(upstreams, any_resolves).into_iter();
+        self.report_outages(stanza, upstreams);
+        let degraded = self.quality.inspect(upstreams).into_iter();
         let degraded = degraded.map(|problem| self.scoped(problem));
         self.reporter.replace(problems::UPSTREAM_DEGRADED, degraded);
         let denying = upstreams
@@ -95,15 +94,8 @@ impl UpstreamProblemMonitor {
         are_all_refused || lacks_sockets || self.suspects != self.down
     }
 
-    fn report_outages(
-        &mut self,
-        stanza: &ForwardStanza,
-        upstreams: &[Arc<Upstream>],
-        any_resolves: bool,
-    ) {
-        let outages = upstreams
-            .iter()
-            .filter_map(|upstream| upstream.outage(any_resolves));
+    fn report_outages(&mut self, stanza: &ForwardStanza, upstreams: &[Arc<Upstream>]) {
+        let outages = upstreams.iter().filter_map(|upstream| upstream.outage());
         let mut outages: Vec<UpstreamOutage> = outages.collect();
         let suspects = std::mem::replace(&mut self.suspects, names(&outages));
         outages.retain(|outage| suspects.contains(&outage.upstream));

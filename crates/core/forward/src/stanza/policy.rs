@@ -211,9 +211,7 @@ impl UpstreamAttemptPlan {
 fn is_second_much_faster(order: &[usize], candidates: &[UpstreamCandidate]) -> bool {
     let round_trip = |position: usize| {
         let candidate = candidates.get(*order.get(position)?)?;
-        candidate
-            .round_trip
-            .filter(|_| candidate.condition.resolves())
+        candidate.round_trip.filter(|_| candidate.condition.works())
     };
     round_trip(0)
         .zip(round_trip(1))

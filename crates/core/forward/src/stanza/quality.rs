@@ -39,15 +39,11 @@ pub(crate) struct QueryCounts {
 
 impl UpstreamQuality {
     /// Updates the samples, and returns the problems of the upstreams that are not down.
-    pub(super) fn inspect(
-        &mut self,
-        upstreams: &[Arc<Upstream>],
-        any_resolves: bool,
-    ) -> Vec<Problem> {
+    pub(super) fn inspect(&mut self, upstreams: &[Arc<Upstream>]) -> Vec<Problem> {
         // An outage is reported as such, so its failures must not count afterwards.
         let working: Vec<_> = upstreams
             .iter()
-            .filter(|it| !it.condition().is_outage(any_resolves))
+            .filter(|it| !it.condition().is_failing())
             .collect();
         self.0
             .retain(|label, _| working.iter().any(|it| it.label() == label));

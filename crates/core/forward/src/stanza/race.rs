@@ -7,8 +7,8 @@
 //! With `policy sequential`, an upstream has the query to itself for `read_timeout`, unless it fails
 //! earlier. The backups may not filter, not know an office's names, or not encrypt.
 //!
-//! Nobody waits for an upstream that does not resolve. It is still asked, alongside the next one,
-//! because it may have local names.
+//! Nobody waits for an upstream that stalls. It is asked alongside the next one, because it may
+//! still answer its local names.
 //!
 //! Attempts also continue after the client has been sent an error at the deadline: a resolver with
 //! a cold cache may need longer, and its answer is cached for the next client.
@@ -31,12 +31,13 @@ use portolan_proto::Message;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
+use crate::stanza::availability::work;
 use crate::stanza::failover::{Failover, is_final};
 use crate::stanza::hedge::{HedgeBudget, LOSS_GRACE};
 use crate::stanza::hedge_timer::HedgeTimer;
 use crate::stanza::policy::{MAX_SENDS, PlannedUpstreamAttempt, UpstreamAttemptPlan};
 use crate::upstream::Upstream;
-use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind};
 use crate::upstream::exchange::ExchangeDeadline;
 use crate::upstream::health::{AttemptRole, UpstreamCondition};
 use crate::upstream::transports::UpstreamSendOptions;
@@ -109,7 +110,7 @@ struct QueryAttempts<'a> {
 struct ExclusiveUpstream {
     /// The index of the upstream in its stanza.
     index: usize,
-    /// The time at which the next upstream is asked, unless an attempt has timed out by then.
+    /// The latest time at which the next upstream is asked. The first attempt usually times out earlier.
     until: Instant,
 }
 
@@ -247,18 +248,13 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         if round == 0
             && self.config.policy == UpstreamSelectionPolicy::Sequential
             && index + 1 < self.upstreams.len()
-            && !condition.is_outage(true)
+            && !condition.is_unresponsive()
         {
             let until = at + self.config.read_timeout.max(HANDSHAKE_LIMIT);
             attempts.exclusive = Some(ExclusiveUpstream { index, until });
         }
-        let any_resolves = || {
-            self.upstreams
-                .iter()
-                .any(|other| other.condition().resolves())
-        };
         let role = match condition {
-            UpstreamCondition::Unresolving if !is_repeat && any_resolves() => {
+            UpstreamCondition::Stalling if !is_repeat && work(self.upstreams) => {
                 AttemptRole::Alongside
             }
             _ if number == 1 => AttemptRole::First,
@@ -369,7 +365,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         match Failover::after(message, upstream.condition(), self.config) {
             Failover::No => false,
             Failover::Yes => true,
-            Failover::UnlessFiltered => Box::pin(upstream.refuses_any_name(self.deadline)).await,
+            Failover::IfAllRefused => Box::pin(upstream.refuses_any_name(self.deadline)).await,
         }
     }
 
@@ -461,14 +457,12 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
     /// Builds the timeout error for attempts that are still running at the deadline.
     fn timeout(&self) -> Option<ExchangeError> {
         let upstream = self.upstreams.first()?;
-        let target = upstream.target();
-        Some(ExchangeError {
-            step: UpstreamExchangeStep::Read,
-            network: target.network(upstream.transports.transport(self.question)),
-            local: None,
-            peer: target.addr,
-            cause: ExchangeErrorKind::Timeout,
-        })
+        let transport = upstream.transports.transport(self.question);
+        Some(
+            upstream
+                .target()
+                .read_error(transport, ExchangeErrorKind::Timeout),
+        )
     }
 
     /// Continues the slow attempts in the background once the query has an answer. For each that
@@ -566,7 +560,7 @@ impl UpstreamFallbackResult {
 async fn gone(newest: Option<&NewestUpstreamAttempt<'_>>, exclusive: Option<&Arc<Upstream>>) {
     tokio::select! {
         () = ready(()), if newest.is_some_and(|newest| newest.is_refused) => {}
-        Some(()) = OptionFuture::from(newest.map(|newest| newest.upstream.refusal.notified())) => {}
+        Some(()) = OptionFuture::from(newest.map(|newest| newest.upstream.unreachable.notified())) => {}
         Some(()) = OptionFuture::from(exclusive.map(|upstream| upstream.probe_failure.notified())) => {}
         else => pending().await,
     }

@@ -189,11 +189,6 @@ impl ExchangeErrorKind {
         matches!(self, Self::ServerFailure(_) | Self::HopRcode(_))
     }
 
-    /// Returns whether the upstream has responded with REFUSED.
-    pub(crate) fn is_refused(&self) -> bool {
-        matches!(self, Self::ServerFailure(Rcode::REFUSED))
-    }
-
     /// Describes the symptom as a verb phrase, such as `times out`.
     pub(crate) fn symptom(&self) -> &'static str {
         match self.tls() {

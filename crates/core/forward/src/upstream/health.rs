@@ -7,8 +7,8 @@
 //! | After | The test is | and if it fails, the condition is |
 //! |---|---|---|
 //! | no response | a probe | `Silent`, then `Down` |
-//! | an error response | the zone, then a name that was answered before | `Refusing` or `Unresolving` |
-//! | failures for five domains in a row | a name that cannot be cached | the same, or `Partial` |
+//! | an error response | the zone, then a name that was answered before | `Rejecting` |
+//! | failures for five domains in a row | a name that cannot be cached | `Rejecting` or `Stalling` |
 //! | ten denials in a row | the root and `com` | `DeniesAll` |
 
 mod probes;
@@ -38,12 +38,10 @@ pub(crate) enum UpstreamCondition {
     DeniesAll,
     /// It sends the queries back to this server.
     Looping,
-    /// It refuses new names but has some of its own, as the server of an office does.
-    Partial,
-    /// It refuses every test.
-    Refusing,
-    /// It responds but does not resolve, as a resolver does that has lost its own network.
-    Unresolving,
+    /// It promptly gives errors instead of resolving, although it may have names of its own.
+    Rejecting,
+    /// It passes its probes but leaves queries waiting, as a resolver does that has lost its network.
+    Stalling,
     /// It has failed a probe.
     Silent,
     /// It has failed more than `max_fails` probes in a row.
@@ -68,7 +66,7 @@ pub(crate) enum UpstreamTest {
 }
 
 /// The properties of a `forward` directive that affect the health of its upstreams.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct HealthRules {
     /// The number of consecutive failed probes above which an upstream is down. 0 turns all tests off.
     pub(crate) max_fails: u32,
@@ -89,7 +87,7 @@ pub(crate) enum AttemptRole {
     First,
     /// An earlier attempt has failed or is slow.
     Later,
-    /// The upstream does not resolve, and is asked alongside one that does.
+    /// The upstream stalls, and is asked alongside one that works.
     Alongside,
 }
 
@@ -102,7 +100,7 @@ pub(crate) struct SentQuery<'a> {
 }
 
 /// The health of one upstream.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct UpstreamHealth {
     rules: HealthRules,
     pub(super) probes: ProbeSchedule,
@@ -139,7 +137,8 @@ struct FailureStreak {
     domains: BTreeSet<Name>,
     /// The number of failures that cannot be the fault of the name, such as a refused connection.
     transport_errors: usize,
-    has_timed_out: bool,
+    /// Whether any of the queries got no response.
+    lacks_a_response: bool,
     /// The condition that the tests have found.
     finding: Option<UpstreamCondition>,
 }
@@ -156,8 +155,8 @@ const TEST_DELAY: Duration = Duration::from_millis(400);
 /// The shortest time between two tests, and the time between those of a failing upstream.
 const TEST_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The time between the tests of a partial upstream, which is often meant to stay so.
-const PARTIAL_TEST_INTERVAL: Duration = Duration::from_secs(30);
+/// The time from which an error response makes clients wait as if there were none.
+const SLOW_ERROR: Duration = Duration::from_millis(500);
 
 /// The time for which a forwarding loop explains failures, and is reported at least.
 const LOOP_AFTERMATH: Duration = Duration::from_secs(60);
@@ -167,18 +166,18 @@ const LOOP_LIFETIME: Duration = Duration::from_secs(300);
 
 impl UpstreamCondition {
     /// Returns whether clients can expect answers from the upstream.
-    pub(crate) fn resolves(self) -> bool {
+    pub(crate) fn works(self) -> bool {
         matches!(self, Self::Good | Self::Suspect)
     }
 
-    /// Returns whether the upstream counts as failing. A partial one does so only if no other
-    /// resolves. Loops and denials are problems of their own.
-    pub(crate) fn is_outage(self, another_resolves: bool) -> bool {
-        match self {
-            Self::Good | Self::Suspect | Self::DeniesAll | Self::Looping => false,
-            Self::Partial => !another_resolves,
-            Self::Refusing | Self::Unresolving | Self::Silent | Self::Down => true,
-        }
+    /// Returns whether the upstream is reported as failing. Loops and denials are problems of their own.
+    pub(crate) fn is_failing(self) -> bool {
+        self == Self::Rejecting || self.is_unresponsive()
+    }
+
+    /// Returns whether a client would wait for the upstream in vain.
+    pub(crate) fn is_unresponsive(self) -> bool {
+        matches!(self, Self::Stalling | Self::Silent | Self::Down)
     }
 }
 
@@ -189,20 +188,7 @@ impl UpstreamHealth {
         Self {
             rules,
             probes: ProbeSchedule::new(rules.max_fails, rules.interval),
-            transport: TransportFaults::default(),
-            streak: None,
-            recovered: None,
-            denials: 0,
-            denies_all: false,
-            last_loop: None,
-            loops: 0,
-            known_name: None,
-            test_at: None,
-            follow_up: None,
-            last_test: None,
-            last_error: None,
-            errors: 0,
-            failed_queries: 0,
+            ..Self::default()
         }
     }
 
@@ -214,8 +200,9 @@ impl UpstreamHealth {
         self.known_name.clone_from(&old.known_name);
         if old.probes.is_failing() {
             self.probes.probed(false);
-            self.probes.failed(now);
-        } else if old.finding().is_some() {
+            self.probes.query_failed(now);
+        }
+        if old.finding().is_some() {
             (self.streak, self.test_at) = (old.streak.clone(), Some(now));
         }
     }
@@ -230,14 +217,15 @@ impl UpstreamHealth {
             return self.failed(&cause, None, query.at, now);
         }
         match self.rules.is_strict && rcode == Rcode::SERVFAIL {
-            true => self.probes.failed(now),
+            true => self.probes.query_failed(now),
             false => self.probes.answered(),
         }
+        // An upstream that stalls still has a cache, so only a test can tell that it is back.
+        let shows_success = query.role != AttemptRole::Alongside || self.rules.max_fails == 0;
         if !is_usable_rcode(rcode) {
             self.failed_queries += 1;
             self.failed(&cause, Some(query), query.at, now);
-        // An upstream that does not resolve still has a cache, so only a test can tell that it is back.
-        } else if query.role != AttemptRole::Alongside || self.rules.max_fails == 0 {
+        } else if shows_success {
             self.on_answer(message, now);
         }
     }
@@ -262,7 +250,7 @@ impl UpstreamHealth {
             if is_fallback {
                 return;
             }
-            self.probes.failed(now);
+            self.probes.query_failed(now);
         }
         self.failed(&error.cause, Some(query), query.at, now);
     }
@@ -306,20 +294,19 @@ impl UpstreamHealth {
             (UpstreamTest::Root, Ok(_)) => self.follow_up = Some(UpstreamTest::TopLevelDomain),
             (UpstreamTest::TopLevelDomain, Ok(_)) => (self.denials, self.denies_all) = (0, false),
             (_, Ok(message)) if is_usable_rcode(message.rcode()) => self.test_passed(test, now),
-            (_, Ok(message)) => {
-                self.test_failed(test, &ExchangeErrorKind::ServerFailure(message.rcode()));
-            }
+            (_, Ok(message)) => self.test_failed(
+                test,
+                &ExchangeErrorKind::ServerFailure(message.rcode()),
+                now,
+            ),
             (_, Err(error)) if error.is_local() => {}
-            (_, Err(error)) => self.test_failed(test, &error.cause),
+            (_, Err(error)) => self.test_failed(test, &error.cause, now),
         }
-        let pause = match self.finding() {
-            _ if self.follow_up.is_some() => Duration::ZERO,
-            Some(UpstreamCondition::Partial) => PARTIAL_TEST_INTERVAL,
-            Some(_) => TEST_INTERVAL,
-            None if self.denies_all => TEST_INTERVAL,
-            None => return,
-        };
-        self.test_at = Some(now + pause);
+        if self.follow_up.is_some() {
+            self.test_at = Some(now);
+        } else if self.finding().is_some() || self.denies_all {
+            self.test_at = Some(now + TEST_INTERVAL);
+        }
     }
 
     /// Records a usable answer to a client's query.
@@ -342,8 +329,8 @@ impl UpstreamHealth {
             if self.denials >= MANY_DENIALS {
                 self.request_test(now);
             }
-        // A filter may give empty responses for the types other than A and AAAA.
         } else if first_answer(message).is_some() {
+            // Only records end the denials, because a filter may give empty responses for other types.
             (self.denials, self.denies_all) = (0, false);
         }
     }
@@ -368,7 +355,7 @@ impl UpstreamHealth {
         let query = query.filter(|query| can_test || query.role != AttemptRole::Later);
         streak.extend(cause, query.map(|query| query.qname));
         if streak.is_broad() && !can_test {
-            streak.confirm();
+            streak.confirm(cause, Duration::ZERO);
         } else if streak.is_broad() && !was_broad {
             self.test_at = Some(now);
         } else if streak.finding.is_none() && (was_broad || cause.is_error_response()) {
@@ -377,40 +364,28 @@ impl UpstreamHealth {
     }
 
     fn test_passed(&mut self, test: &UpstreamTest, now: Instant) {
-        let Some(streak) = &mut self.streak else {
-            return;
-        };
-        match test {
+        let is_decisive = matches!(test, UpstreamTest::NewName) || !self.rules.is_for_root;
+        match &mut self.streak {
             // The domains of a short streak may yet add up.
-            _ if !streak.is_broad() => streak.finding = None,
-            UpstreamTest::NewName => self.recover(now),
-            _ if !self.rules.is_for_root => self.recover(now),
-            UpstreamTest::KnownName(_) if streak.cause.is_refused() => {
-                streak.finding = Some(UpstreamCondition::Partial);
-            }
+            Some(streak) if !streak.is_broad() => streak.finding = None,
+            Some(_) if is_decisive => self.recover(now),
             _ => {}
         }
     }
 
-    fn test_failed(&mut self, test: &UpstreamTest, cause: &ExchangeErrorKind) {
+    fn test_failed(&mut self, test: &UpstreamTest, cause: &ExchangeErrorKind, now: Instant) {
         let Some(streak) = &mut self.streak else {
             return;
         };
         // A lost packet proves nothing, unless many queries go unanswered too.
-        let is_timeout = matches!(cause, ExchangeErrorKind::Timeout);
-        if !cause.is_error_response() && (!streak.is_broad() || is_timeout && !streak.has_timed_out)
-        {
+        if !cause.is_error_response() && !(streak.is_broad() && streak.lacks_a_response) {
             return;
         }
-        streak.cause = cause.clone();
-        let may_know_other_names = match test {
-            UpstreamTest::Zone => true,
-            UpstreamTest::NewName => cause.is_refused(),
-            _ => false,
-        };
-        match self.known_name.clone().filter(|_| may_know_other_names) {
-            Some(known) => self.follow_up = Some(UpstreamTest::KnownName(known)),
-            None => streak.confirm(),
+        match (test, self.known_name.clone()) {
+            (UpstreamTest::Zone, Some(known)) => {
+                self.follow_up = Some(UpstreamTest::KnownName(known))
+            }
+            _ => streak.confirm(cause, now - self.last_test.unwrap_or(now)),
         }
     }
 
@@ -517,14 +492,14 @@ impl FailureStreak {
             count: 0,
             domains: BTreeSet::new(),
             transport_errors: 0,
-            has_timed_out: false,
+            lacks_a_response: false,
             finding: None,
         }
     }
 
     fn extend(&mut self, cause: &ExchangeErrorKind, qname: Option<&Qname>) {
         (self.cause, self.count) = (cause.clone(), self.count + 1);
-        self.has_timed_out |= matches!(cause, ExchangeErrorKind::Timeout);
+        self.lacks_a_response |= !cause.is_error_response();
         if !cause.can_depend_on_name() {
             self.transport_errors = self.transport_errors.saturating_add(1);
         } else if self.domains.len() < MANY_DOMAINS {
@@ -532,11 +507,12 @@ impl FailureStreak {
         }
     }
 
-    /// Records that the upstream is at fault, and not the names.
-    fn confirm(&mut self) {
-        self.finding = Some(match self.cause.is_refused() {
-            true => UpstreamCondition::Refusing,
-            false => UpstreamCondition::Unresolving,
+    /// Records that the upstream is at fault, and not the names. Its test failed after `elapsed`.
+    fn confirm(&mut self, cause: &ExchangeErrorKind, elapsed: Duration) {
+        self.cause = cause.clone();
+        self.finding = Some(match cause.is_error_response() && elapsed < SLOW_ERROR {
+            true => UpstreamCondition::Rejecting,
+            false => UpstreamCondition::Stalling,
         });
     }
 

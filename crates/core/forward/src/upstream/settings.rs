@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The timeout for a probe, as in CoreDNS, and the shortest one for any other test.
-const MIN_TEST_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const MIN_TEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The longest timeout for a test, which leaves a waiting client the time to ask another upstream.
 const MAX_TEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -23,7 +23,7 @@ const MAX_TEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The settings and handles that all upstreams of one `forward` directive share.
 #[derive(Debug)]
 pub(crate) struct UpstreamSettings {
-    /// Whether the directive is for a zone other than the root.
+    /// Whether FROM is a zone other than the root, which exempts it from rebinding protection.
     pub(super) is_for_zone: bool,
     /// Whether to always use TCP.
     pub(super) force_tcp: bool,
@@ -42,7 +42,7 @@ pub(crate) struct UpstreamSettings {
     /// The question that probes send.
     pub(super) probe: Question,
     /// A question that a working upstream can answer, even if it serves only the forwarded zone.
-    pub(super) control: Question,
+    pub(super) zone_question: Question,
     /// Wakes the task that reports problems.
     pub(crate) monitor_wakeup: Arc<Notify>,
     pub(super) context: ForwardContext,
@@ -60,7 +60,7 @@ impl UpstreamSettings {
     ) -> Self {
         let mut probe = Question::new(&config.health_check.domain, Rtype::NS, Class::IN);
         probe.recursion_desired = !config.health_check.no_rec;
-        let control = match scope.first() {
+        let zone_question = match scope.first() {
             Some(zone) if config.health_check.domain.is_root() => probe.with_name(zone),
             _ => probe.clone(),
         };
@@ -95,7 +95,7 @@ impl UpstreamSettings {
             },
             test_timeout,
             probe,
-            control,
+            zone_question,
             monitor_wakeup: Arc::default(),
             context: context.clone(),
             token,

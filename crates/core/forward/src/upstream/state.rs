@@ -47,10 +47,10 @@ impl UpstreamStatus {
 }
 
 impl Upstream {
-    /// Returns the upstream's current status. `another_resolves` is whether any upstream of its stanza does.
-    pub(crate) fn state(&self, another_resolves: bool) -> UpstreamStatus {
+    /// Returns the upstream's current status.
+    pub(crate) fn state(&self) -> UpstreamStatus {
         let (condition, (cause, failures)) = (self.condition(), self.failure());
-        let is_failing = condition.is_outage(another_resolves);
+        let is_failing = condition.is_failing();
         UpstreamStatus {
             address: self.label().to_string(),
             via: self.target().encryption.via(),
@@ -69,8 +69,8 @@ impl Upstream {
 
     /// Returns why the upstream cannot be used. This is `Some` exactly if its status
     /// [fails](UpstreamStatus::fails).
-    pub(crate) fn outage(&self, another_resolves: bool) -> Option<UpstreamOutage> {
-        self.condition().is_outage(another_resolves).then(|| {
+    pub(crate) fn outage(&self) -> Option<UpstreamOutage> {
+        self.condition().is_failing().then(|| {
             UpstreamOutage::for_address(
                 self.label(),
                 self.target().encryption.via(),

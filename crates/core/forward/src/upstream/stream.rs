@@ -16,7 +16,8 @@ use std::time::Duration;
 
 use portolan_proto::Rcode;
 use tokio::time::Instant;
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::TaskTracker;
 
 use crate::Question;
 use crate::metrics::UpstreamMetrics;
@@ -48,6 +49,20 @@ enum StreamProtocol {
     Https(HttpsTransport),
 }
 
+/// A spawner of connection tasks that end with their transport. It is also hyper's executor.
+#[derive(Clone, Debug)]
+pub(crate) struct TaskSpawner {
+    tracker: TaskTracker,
+    token: CancellationToken,
+}
+
+impl TaskSpawner {
+    fn run(&self, work: impl Future<Output: Send> + Send + 'static) {
+        self.tracker
+            .spawn(self.token.clone().run_until_cancelled_owned(work));
+    }
+}
+
 impl StreamTransport {
     pub(super) fn new(
         target: &UpstreamTarget,
@@ -58,11 +73,11 @@ impl StreamTransport {
             peer: target.addr,
             source: settings.source,
         };
-        let (tracker, token) = (
-            settings.context.tracker.clone(),
-            settings.context.shutdown.child_token(),
-        );
-        let close_on_drop = token.clone().drop_guard();
+        let spawner = TaskSpawner {
+            tracker: settings.context.tracker.clone(),
+            token: settings.context.shutdown.child_token(),
+        };
+        let close_on_drop = spawner.token.clone().drop_guard();
         let dialer = |proof: Option<&TlsPeer>| UpstreamDialer {
             link,
             handshake: proof.map(|proof| TlsHandshaker {
@@ -77,13 +92,14 @@ impl StreamTransport {
                 path,
                 settings.doh_method,
                 settings.limits,
-                tracker,
-                token,
+                spawner,
             )),
             UpstreamEncryption::Tls(_) | UpstreamEncryption::None => {
-                let dialer = dialer(target.encryption.peer());
-                let connections = ConnectionPool::new(settings.limits);
-                StreamProtocol::Tcp(TcpTransport::new(dialer, connections, tracker, token))
+                StreamProtocol::Tcp(TcpTransport {
+                    dialer: dialer(target.encryption.peer()),
+                    connections: ConnectionPool::new(settings.limits),
+                    spawner,
+                })
             }
         };
         Self {
@@ -106,7 +122,7 @@ impl StreamTransport {
                 stream.exchange(question, edns, round_trip, deadline).await
             }
             StreamProtocol::Https(https) => {
-                https.exchange(question, edns, round_trip, deadline).await
+                Box::pin(https.exchange(question, edns, round_trip, deadline)).await
             }
         }
     }
@@ -123,17 +139,10 @@ impl StreamTransport {
             response,
             latest: response + DIAL_TIMEOUT,
         };
+        let step = PROBE_HANDSHAKE_TIMEOUT;
         match &self.protocol {
-            StreamProtocol::Tcp(stream) => {
-                stream
-                    .probe(question, PROBE_HANDSHAKE_TIMEOUT, deadline)
-                    .await
-            }
-            StreamProtocol::Https(https) => {
-                https
-                    .probe(question, PROBE_HANDSHAKE_TIMEOUT, deadline)
-                    .await
-            }
+            StreamProtocol::Tcp(stream) => stream.probe(question, step, deadline).await,
+            StreamProtocol::Https(https) => https.probe(question, step, deadline).await,
         }
     }
 }

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
 use crate::{DohPath, Transport};
 
 /// One address of an upstream, and the encryption used to query it.
@@ -51,6 +52,21 @@ impl UpstreamTarget {
 
     pub(crate) fn is_encrypted(&self) -> bool {
         self.encryption != UpstreamEncryption::None
+    }
+
+    /// Returns the error for a response that is missing or of no use.
+    pub(crate) fn read_error(
+        &self,
+        transport: Transport,
+        cause: ExchangeErrorKind,
+    ) -> ExchangeError {
+        ExchangeError {
+            step: UpstreamExchangeStep::Read,
+            network: self.network(transport),
+            local: None,
+            peer: self.addr,
+            cause,
+        }
     }
 
     /// Returns the network name for logs: `udp`, `tcp`, `tcp-tls` or `https`.

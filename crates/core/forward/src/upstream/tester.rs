@@ -4,17 +4,18 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use portolan_proto::{Class, Message, Name, Rcode, Rtype};
+use portolan_proto::{Class, Name, Rcode, Rtype};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Upstream;
-use super::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
+use super::error::ExchangeErrorKind;
 use super::exchange::is_usable_rcode;
-use super::health::UpstreamTest;
+use super::health::{UpstreamCondition, UpstreamTest};
+use super::settings::MIN_TEST_TIMEOUT;
 use crate::Question;
 
-/// The time after which a requested probe for the root is followed by one for an ordinary name.
+/// The time after which a probe for the root is followed by one for an ordinary name.
 const ORDINARY_PROBE_DELAY: Duration = Duration::from_millis(300);
 
 impl Upstream {
@@ -36,7 +37,7 @@ impl Upstream {
     /// Returns whether the upstream also refuses a name that no filter would block. The name is
     /// always the same, so that a filter answers from its cache.
     pub(crate) async fn refuses_any_name(&self, deadline: Instant) -> bool {
-        let deadline = deadline.min(Instant::now() + self.settings.test_timeout);
+        let deadline = deadline.min(Instant::now() + MIN_TEST_TIMEOUT);
         let response = self
             .query(&self.unused_name("portolan-check"), deadline)
             .await;
@@ -46,7 +47,7 @@ impl Upstream {
     async fn test(self: &Arc<Self>, test: UpstreamTest) {
         let question = match &test {
             UpstreamTest::Probe => return self.probe().await,
-            UpstreamTest::Zone => self.settings.control.clone(),
+            UpstreamTest::Zone => self.settings.zone_question.clone(),
             UpstreamTest::KnownName(question) => Question::clone(question),
             UpstreamTest::NewName => {
                 self.unused_name(&format!("portolan-check-{:08x}", rand::random::<u32>()))
@@ -55,18 +56,18 @@ impl Upstream {
             UpstreamTest::TopLevelDomain => Question::new(&name("com."), Rtype::A, Class::IN),
         };
         let deadline = Instant::now() + self.settings.test_timeout;
-        let result: Result<Message, _> = self.query(&question, deadline).await;
+        let result = self.query(&question, deadline).await;
         self.update(|health, now| health.on_test(&test, result.as_ref(), now));
     }
 
     /// Returns the question for a label below the forwarded zone, or for the root below `example.com`.
     fn unused_name(&self, label: &str) -> Question {
-        let control = &self.settings.control;
         let zone = match self.settings.health.is_for_root {
             true => name("example.com."),
-            false => control.qname.to_name(),
+            false => self.settings.zone_question.qname.to_name(),
         };
-        control.with_name(&format!("{label}.{zone}").parse().unwrap_or(zone))
+        let name = format!("{label}.{zone}").parse().unwrap_or(zone);
+        Question::new(&name, Rtype::NS, Class::IN)
     }
 
     async fn probe(self: &Arc<Self>) {
@@ -76,29 +77,30 @@ impl Upstream {
             Some(rcode) = self.probe_ordinary_name() => Ok(rcode),
         };
         let error = match result {
-            Ok(Rcode::SERVFAIL) if self.settings.health.is_strict => Some(ExchangeError {
-                step: UpstreamExchangeStep::Read,
-                network: self.target().network(self.transports.transport(question)),
-                local: None,
-                peer: self.target().addr,
-                cause: ExchangeErrorKind::ServerFailure(Rcode::SERVFAIL),
-            }),
+            Ok(rcode @ Rcode::SERVFAIL) if self.settings.health.is_strict => {
+                let transport = self.transports.transport(question);
+                Some(
+                    self.target()
+                        .read_error(transport, ExchangeErrorKind::ServerFailure(rcode)),
+                )
+            }
             other => other.err(),
         };
         let has_failed = self.update(|health, now| health.on_probe(error.as_ref(), now));
         if let Some(error) = error.filter(|_| has_failed) {
             tracing::debug!(plugin = "forward", to = %self.label, %error, "probe failed");
             self.transports.metrics().probe_failed();
-            self.notify_refusal(&error);
+            self.notify_unreachable(&error);
             self.probe_failure.notify_waiters();
         }
     }
 
     /// Follows an unanswered probe for the root with one for an ordinary name. Some routers ignore
-    /// the root, and on a standby no client's query shows that they work.
+    /// the root, and no client's query shows that they work while they are down or this host is a standby.
     async fn probe_ordinary_name(&self) -> Option<Rcode> {
         let is_for_root = self.settings.probe.octets().first() == Some(&0);
-        if !is_for_root || !self.has_requested_probes.load(Ordering::Relaxed) {
+        let is_down = self.condition() == UpstreamCondition::Down;
+        if !is_for_root || !(is_down || self.has_requested_probes.load(Ordering::Relaxed)) {
             return None;
         }
         sleep(ORDINARY_PROBE_DELAY).await;

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::metrics::UpstreamMetrics;
 use crate::upstream::edns::EdnsSupport;
-use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind};
 use crate::upstream::exchange::{
     ExchangeDeadline, ExchangeResponse, UpstreamEndpoints, is_usable_rcode,
 };
@@ -157,20 +157,16 @@ impl UpstreamTransports {
         deadline: ExchangeDeadline,
     ) -> Result<Message, ExchangeError> {
         let mut edns = options.edns;
-        let (mut message, network) = loop {
-            let (exchanged, network) = match options.transport {
+        let mut message = loop {
+            let exchanged = match options.transport {
                 Transport::Udp => {
-                    let exchange =
-                        self.over_udp(question, edns, options.new_socket, resumed.take(), deadline);
-                    (exchange.await, "udp")
+                    self.over_udp(question, edns, options.new_socket, resumed.take(), deadline)
+                        .await
                 }
-                Transport::Tcp => {
-                    let exchange = self.over_connection(question, edns, deadline);
-                    (exchange.await, "tcp")
-                }
+                Transport::Tcp => self.over_connection(question, edns, deadline).await,
             };
             match exchanged {
-                Ok(message) => break (message, network),
+                Ok(message) => break message,
                 Err(error) if edns && matches!(error.cause, ExchangeErrorKind::NoEdns) => {
                     edns = false;
                 }
@@ -185,13 +181,8 @@ impl UpstreamTransports {
         self.receive(&mut message);
         // RFC 6895 §2.3: codes above 15 are about EDNS and this hop.
         if message.rcode().0 > 15 {
-            return Err(ExchangeError {
-                step: UpstreamExchangeStep::Read,
-                network,
-                local: None,
-                peer: self.target.addr,
-                cause: ExchangeErrorKind::HopRcode(message.rcode()),
-            });
+            let cause = ExchangeErrorKind::HopRcode(message.rcode());
+            return Err(self.target.read_error(options.transport, cause));
         }
         if !edns {
             self.on_response_without_edns(question, options, &mut message);

@@ -150,7 +150,7 @@ async fn verdicts_do_not_count_against_the_upstream() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_validator_that_rejects_even_the_control_queries_is_reported() {
+async fn a_validator_that_rejects_even_the_test_queries_is_reported() {
     let validator = FakeUpstream::start(bogus).await.unwrap();
     let setup = ResolverFixture::new(&[&validator], |_| {}).await;
     assert_eq!(rcode(&setup).await, Rcode::SERVFAIL);

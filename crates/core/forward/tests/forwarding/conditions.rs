@@ -21,7 +21,8 @@ enum Fault {
     Slow,
     Stopped,
     Silent,
-    /// It answers only the root and its local name, and otherwise gives this code or nothing.
+    /// It answers only the root and its local name, and otherwise gives this code or nothing. With a
+    /// code, its local name takes longer than the backup does.
     LostUplink(Option<Rcode>),
     /// It gives this code or nothing for the clients' names, but resolves others.
     SomeNames(Option<Rcode>),
@@ -50,7 +51,7 @@ const TABLE: [(Fault, Rcode, bool, [u128; 2], bool); 13] = [
     (SomeNames(Some(REFUSED)), REFUSED, false, [45, 45], false),
     (Rejects(SERVFAIL), NOERROR, true, [45, 45], true),
     (Rejects(REFUSED), NOERROR, true, [45, 45], true),
-    (Office, NOERROR, true, [45, 45], false),
+    (Office, NOERROR, true, [45, 45], true),
     (Filter, SERVFAIL, false, [45, 45], false),
     (Verdict, SERVFAIL, false, [45, 45], false),
 ];
@@ -98,23 +99,24 @@ async fn each_policy_treats_each_fault_as_the_manual_says() {
 #[tokio::test(start_paused = true)]
 async fn failover_replaces_the_errors_that_reach_a_backup() {
     let setup = &ResolverFixture::with_stanzas(None, &[]).await;
-    // The error, the listed code or else `none`, and whether the backup is asked.
-    for (error, listed, is_passed_on) in [
-        (SERVFAIL, None, false),
-        (SERVFAIL, Some(Rcode::NXDOMAIN), false),
-        (SERVFAIL, Some(SERVFAIL), true),
-        (REFUSED, Some(REFUSED), true),
+    // The fault, the listed code or else `none`, and the client's response code.
+    for (fault, listed, expected) in [
+        (SomeNames(Some(SERVFAIL)), None, SERVFAIL),
+        (Rejects(REFUSED), None, REFUSED),
+        (SomeNames(Some(SERVFAIL)), Some(Rcode::NXDOMAIN), SERVFAIL),
+        (SomeNames(Some(SERVFAIL)), Some(SERVFAIL), NOERROR),
+        (SomeNames(Some(REFUSED)), Some(REFUSED), NOERROR),
     ] {
         let change = |config: &mut ForwardConfig| {
             (config.failover, config.failover_none) = (Vec::from_iter(listed), listed.is_none());
         };
-        let site = Site::start(setup, SomeNames(Some(error)), change).await;
+        let site = Site::start(setup, fault, change).await;
         for (name, response, _) in site.ask_many(0, 7).await {
-            let expected = (if is_passed_on { NOERROR } else { error }, is_passed_on);
+            let found = (response, has_seen(&site.backup, &name));
             assert_eq!(
-                (response, has_seen(&site.backup, &name)),
-                expected,
-                "{listed:?}"
+                found,
+                (expected, expected == NOERROR),
+                "{fault:?} {listed:?}"
             );
         }
     }
@@ -192,9 +194,10 @@ fn respond(fault: Fault, query: &ReceivedQuery) -> UpstreamAction {
         Slow => answer_after(1_800, query),
         Stopped | Silent => UpstreamAction::Drop,
         LostUplink(rcode) if name != "." && !is_local => fail(rcode),
+        LostUplink(Some(_)) | Office if is_local => answer_after(100, query),
         SomeNames(rcode) if is_clients => fail(rcode),
         Rejects(rcode) => error(rcode).send(),
-        Office if !is_local => error(REFUSED).send(),
+        Office => error(REFUSED).send(),
         Filter if is_clients => error(SERVFAIL).ede(15).send(),
         Verdict if is_clients => error(SERVFAIL).ede(6).send(),
         _ => answer_after(0, query),

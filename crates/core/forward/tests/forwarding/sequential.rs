@@ -99,6 +99,22 @@ async fn silent_upstreams_cost_the_first_clients_the_read_timeout_and_later_ones
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_router_that_ignores_the_root_comes_back_after_a_lost_name() {
+    let router = FakeUpstream::start(|query| match &*query.qname.to_string() {
+        "." | "lost.example." => UpstreamAction::Drop,
+        _ => answer(query),
+    })
+    .await
+    .unwrap();
+    let backup = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&router, &backup], |_| {}).await;
+    setup.query(&question("lost.example")).await.unwrap();
+    let fails = || setup.resolver.stanzas()[0].states()[0].fails();
+    eventually("it fails", fails).await;
+    eventually("it is back", || !fails()).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn without_probes_the_backup_is_asked_after_the_read_timeout() {
     let first = FakeUpstream::black_hole().await.unwrap();
     let backup = FakeUpstream::answering().await.unwrap();

@@ -325,7 +325,7 @@ pub(super) const PROPERTIES: &[PropertySyntax] = &[
             ArgumentSyntax::flag("strict"),
         ],
     ),
-    PropertySyntax::words("failover RCODE..."),
+    PropertySyntax::words("failover none|RCODE..."),
     PropertySyntax::words("next RCODE..."),
     PropertySyntax::flag("next_on_nodata"),
     PropertySyntax::flag("failfast_all_unhealthy_upstreams"),

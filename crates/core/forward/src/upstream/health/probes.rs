@@ -31,7 +31,7 @@ const SUSPECT_HOLD: Duration = Duration::from_secs(1);
 const MAX_DOUBLINGS: u32 = 8;
 
 /// The results and the schedule of one upstream's probes.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ProbeSchedule {
     /// The number of consecutive failed probes above which the upstream is down; 0 disables probes.
     max_fails: u32,
@@ -52,11 +52,7 @@ impl ProbeSchedule {
         Self {
             max_fails,
             interval: interval.max(MIN_INTERVAL),
-            fails: 0,
-            last_failure: None,
-            has_responded: false,
-            next_probe: None,
-            last_probe: None,
+            ..Self::default()
         }
     }
 
@@ -91,7 +87,7 @@ impl ProbeSchedule {
     }
 
     /// Makes the upstream suspect after a failed or slow query, and requests a probe.
-    pub(crate) fn failed(&mut self, now: Instant) {
+    pub(crate) fn query_failed(&mut self, now: Instant) {
         self.last_failure = Some(now);
         self.request(now);
     }
@@ -155,140 +151,124 @@ mod tests {
 
     #[test]
     fn a_failure_makes_the_upstream_suspect_and_triggers_a_probe() {
-        let (mut health, now) = health(2);
-        assert_eq!(health.condition(now), Good);
-        health.failed(now);
-        assert_eq!(health.condition(now), Suspect);
-        assert_eq!(health.due(), Some(now));
-        assert!(health.begin(now, 0.5));
-        health.probed(true);
-        assert_eq!(health.condition(now), Good);
-        assert_eq!(health.due(), None);
+        let (mut probes, now) = schedule(2);
+        assert_eq!(probes.condition(now), Good);
+        probes.query_failed(now);
+        assert_eq!(probes.condition(now), Suspect);
+        assert_eq!(probes.due(), Some(now));
+        assert!(probes.begin(now, 0.5));
+        probes.probed(true);
+        assert_eq!(probes.condition(now), Good);
+        assert_eq!(probes.due(), None);
     }
 
     #[test]
     fn an_overdue_response_triggers_a_probe_but_no_suspicion() {
-        let (mut health, start) = health(2);
-        health.request(start);
-        assert_eq!(health.condition(start), Good);
-        assert!(health.begin(start, 0.5));
-        health.probed(true);
+        let (mut probes, start) = schedule(2);
+        probes.request(start);
+        assert_eq!(probes.condition(start), Good);
+        assert!(probes.begin(start, 0.5));
+        probes.probed(true);
         // The next probe is due no sooner than after a failure.
-        health.request(start + Duration::from_millis(1));
-        let due = health.due().unwrap();
+        probes.request(start + Duration::from_millis(1));
+        let due = probes.due().unwrap();
         assert_eq!(due, start + Duration::from_millis(500));
-        let (mut unprobed, now) = self::health(0);
+        let (mut unprobed, now) = schedule(0);
         unprobed.request(now);
         assert_eq!(unprobed.due(), None);
     }
 
     #[test]
     fn more_than_max_fails_probes_make_it_down_and_one_response_up() {
-        let (mut health, mut now) = health(2);
-        health.failed(now);
+        let (mut probes, mut now) = schedule(2);
+        probes.query_failed(now);
         let mut states = Vec::new();
         for _ in 0..4 {
-            now = health.due().unwrap();
-            assert!(health.begin(now, 0.5));
-            health.probed(false);
-            states.push(health.condition(now));
+            now = probes.due().unwrap();
+            assert!(probes.begin(now, 0.5));
+            probes.probed(false);
+            states.push(probes.condition(now));
         }
         assert_eq!(states, [Silent, Silent, Down, Down]);
-        assert_eq!(health.condition(now), Down);
-        health.probed(true);
-        assert_eq!(health.condition(now), Good);
+        assert_eq!(probes.condition(now), Down);
+        probes.probed(true);
+        assert_eq!(probes.condition(now), Good);
     }
 
     #[test]
     fn only_a_failed_probe_makes_an_upstream_failing() {
-        let (mut health, now) = health(2);
+        let (mut probes, now) = schedule(2);
         for _ in 0..10 {
-            health.failed(now);
+            probes.query_failed(now);
         }
-        assert_eq!(health.condition(now), Suspect);
-        health.probed(false);
-        assert_eq!(health.condition(now), Silent);
-        health.answered();
-        health.failed(now);
-        assert_eq!(health.condition(now), Suspect);
+        assert_eq!(probes.condition(now), Suspect);
+        probes.probed(false);
+        assert_eq!(probes.condition(now), Silent);
+        probes.answered();
+        probes.query_failed(now);
+        assert_eq!(probes.condition(now), Suspect);
     }
 
     #[test]
     fn a_response_to_a_query_ends_the_probes() {
-        let (mut health, now) = health(1);
-        health.failed(now);
-        assert!(health.begin(now, 0.0));
-        health.probed(false);
-        health.answered();
-        assert_eq!(health.due(), None);
+        let (mut probes, now) = schedule(1);
+        probes.query_failed(now);
+        assert!(probes.begin(now, 0.0));
+        probes.probed(false);
+        probes.answered();
+        assert_eq!(probes.due(), None);
     }
 
     #[test]
     fn probes_follow_the_interval_with_up_to_20_percent_jitter() {
         for (jitter, millis) in [(0.0, 500), (0.5, 550), (1.0, 600)] {
-            let (mut health, now) = health(2);
-            health.failed(now);
-            health.begin(now, jitter);
-            let next = health.due().unwrap();
+            let (mut probes, now) = schedule(2);
+            probes.query_failed(now);
+            probes.begin(now, jitter);
+            let next = probes.due().unwrap();
             assert_eq!((next - now).as_millis(), millis);
-            assert!(!health.begin(next - Duration::from_millis(1), 0.5));
+            assert!(!probes.begin(next - Duration::from_millis(1), 0.5));
         }
-    }
-
-    #[test]
-    fn failures_between_answered_probes_do_not_flood() {
-        let (mut health, start) = health(2);
-        let mut probes = 0;
-        // A thousand failures in one second, each probe answered at once.
-        for millisecond in 0..1000 {
-            let now = start + Duration::from_millis(millisecond);
-            health.failed(now);
-            if health.begin(now, 0.5) {
-                probes += 1;
-                health.probed(true);
-            }
-        }
-        assert_eq!(probes, 2);
     }
 
     #[test]
     fn probes_of_an_upstream_that_stays_down_back_off() {
-        let (mut health, mut now) = health(2);
-        health.failed(now);
+        let (mut probes, mut now) = schedule(2);
+        probes.query_failed(now);
         let mut pauses = Vec::new();
         for _ in 0..9 {
-            assert!(health.begin(now, 0.0));
-            health.probed(false);
-            let next = health.due().unwrap();
+            assert!(probes.begin(now, 0.0));
+            probes.probed(false);
+            let next = probes.due().unwrap();
             pauses.push((next - now).as_millis());
             now = next;
         }
         assert_eq!(pauses, [500, 500, 500, 1000, 2000, 4000, 5000, 5000, 5000]);
         // Until a query needs it.
-        assert!(health.begin(now, 0.0));
-        health.request(now);
-        assert_eq!(health.due(), Some(now + Duration::from_millis(500)));
-        health.request(now);
-        health.failed(now + Duration::from_secs(1));
-        let due = health.due().unwrap();
+        assert!(probes.begin(now, 0.0));
+        probes.request(now);
+        assert_eq!(probes.due(), Some(now + Duration::from_millis(500)));
+        probes.request(now);
+        probes.query_failed(now + Duration::from_secs(1));
+        let due = probes.due().unwrap();
         assert_eq!(due, now + Duration::from_millis(500));
     }
 
     #[test]
     fn failing_queries_trigger_at_most_one_probe_per_interval() {
         for alive in [true, false] {
-            let (mut health, start) = health(2);
+            let (mut probes, start) = schedule(2);
             let mut probed = Vec::new();
             for millisecond in 0..20_000 {
                 let now = start + Duration::from_millis(millisecond);
-                health.failed(now);
-                health.request(now);
-                if health.begin(now, 0.0) {
+                probes.query_failed(now);
+                probes.request(now);
+                if probes.begin(now, 0.0) {
                     probed.push(now);
-                    health.probed(alive);
+                    probes.probed(alive);
                 }
             }
-            assert!(probed.len() <= 40, "{}", probed.len());
+            assert_eq!(probed.len(), 40);
             assert!(
                 probed
                     .windows(2)
@@ -300,41 +280,41 @@ mod tests {
     #[test]
     fn queries_that_fail_while_a_probe_is_under_way_do_not_bring_the_next_one_forward() {
         let interval = Duration::from_secs(30);
-        let (_, start) = health(2);
+        let (_, start) = schedule(2);
         for (alive, expected) in [(true, MAX_GAP), (false, interval)] {
-            let mut health = ProbeSchedule::new(2, interval);
-            health.failed(start);
-            assert!(health.begin(start, 0.0));
+            let mut probes = ProbeSchedule::new(2, interval);
+            probes.query_failed(start);
+            assert!(probes.begin(start, 0.0));
             let meanwhile = start + Duration::from_millis(100);
-            health.failed(meanwhile);
-            health.probed(alive);
-            health.failed(meanwhile);
-            assert_eq!(health.due(), Some(start + expected), "{alive}");
+            probes.query_failed(meanwhile);
+            probes.probed(alive);
+            probes.query_failed(meanwhile);
+            assert_eq!(probes.due(), Some(start + expected), "{alive}");
         }
     }
 
     #[test]
     fn max_fails_0_never_probes_or_marks_down() {
-        let (mut health, now) = health(0);
+        let (mut probes, now) = schedule(0);
         for _ in 0..100 {
-            health.failed(now);
+            probes.query_failed(now);
         }
-        assert_eq!(health.due(), None);
-        assert_eq!(health.condition(now), Suspect);
-        assert_eq!(health.condition(now + SUSPECT_HOLD), Good);
+        assert_eq!(probes.due(), None);
+        assert_eq!(probes.condition(now), Suspect);
+        assert_eq!(probes.condition(now + SUSPECT_HOLD), Good);
     }
 
     #[test]
     fn a_zero_interval_causes_no_busy_loop() {
-        let mut health = ProbeSchedule::new(2, Duration::ZERO);
-        let (_, now) = self::health(2);
-        health.failed(now);
-        health.begin(now, 0.0);
-        assert!(health.due().unwrap() >= now + MIN_INTERVAL);
+        let mut probes = ProbeSchedule::new(2, Duration::ZERO);
+        let (_, now) = schedule(2);
+        probes.query_failed(now);
+        probes.begin(now, 0.0);
+        assert!(probes.due().unwrap() >= now + MIN_INTERVAL);
     }
 
     /// Returns a schedule that probes every 500 ms, and the current time.
-    fn health(max_fails: u32) -> (ProbeSchedule, Instant) {
+    fn schedule(max_fails: u32) -> (ProbeSchedule, Instant) {
         (
             ProbeSchedule::new(max_fails, Duration::from_millis(500)),
             Instant::now(),

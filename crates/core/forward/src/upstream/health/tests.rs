@@ -1,8 +1,9 @@
 use portolan_proto::{Class, Rtype};
 
-use super::UpstreamCondition::{Good, Looping, Partial, Refusing, Suspect, Unresolving};
+use super::UpstreamCondition::{Good, Looping, Rejecting, Stalling, Suspect};
 use super::*;
-use crate::upstream::error::UpstreamExchangeStep;
+use crate::Transport;
+use crate::upstream::target::UpstreamTarget;
 
 const RULES: HealthRules = HealthRules {
     max_fails: 2,
@@ -21,34 +22,19 @@ const REFUSED: Outcome = Some(Rcode::REFUSED);
 
 #[test]
 fn the_tests_decide_whether_the_upstream_or_the_names_are_at_fault() {
+    let (one, many) = ("n#.broken.example.", "d#.example.");
     // The names that fail and how, the outcomes for the zone, a known name and a new one, and the result.
     for (names, outcome, tests, expected) in [
-        (
-            "n#.broken.example.",
-            SERVFAIL,
-            [ANSWER, ANSWER, SERVFAIL],
-            Good,
-        ),
-        (
-            "n#.broken.example.",
-            SERVFAIL,
-            [SERVFAIL, ANSWER, SERVFAIL],
-            Good,
-        ),
-        ("n#.broken.example.", SERVFAIL, [None, None, None], Good),
-        ("n#.broken.example.", SERVFAIL, [SERVFAIL; 3], Unresolving),
-        (
-            "d#.example.",
-            SERVFAIL,
-            [ANSWER, ANSWER, SERVFAIL],
-            Unresolving,
-        ),
-        ("d#.example.", None, [ANSWER, ANSWER, None], Unresolving),
-        ("d#.example.", None, [ANSWER; 3], Good),
-        ("d#.example.", REFUSED, [ANSWER; 3], Good),
-        ("d#.example.", REFUSED, [ANSWER, ANSWER, None], Good),
-        ("d#.example.", REFUSED, [REFUSED, ANSWER, REFUSED], Partial),
-        ("d#.example.", REFUSED, [REFUSED; 3], Refusing),
+        (one, SERVFAIL, [ANSWER, ANSWER, SERVFAIL], Good),
+        (one, SERVFAIL, [SERVFAIL, ANSWER, SERVFAIL], Good),
+        (one, SERVFAIL, [None; 3], Good),
+        (one, SERVFAIL, [SERVFAIL; 3], Rejecting),
+        (many, SERVFAIL, [ANSWER, ANSWER, SERVFAIL], Rejecting),
+        (many, None, [ANSWER, ANSWER, None], Stalling),
+        (many, None, [ANSWER; 3], Good),
+        (many, REFUSED, [ANSWER; 3], Good),
+        (many, REFUSED, [ANSWER, ANSWER, None], Good),
+        (many, REFUSED, [REFUSED, ANSWER, REFUSED], Rejecting),
     ] {
         let mut fixture = HealthFixture::new(RULES);
         fixture.ask(names, outcome);
@@ -74,7 +60,7 @@ fn an_answer_ends_a_failure_unless_another_upstream_stands_in() {
     fixture.ask("d#.example.", None);
     fixture.wait([ANSWER, ANSWER, None]);
     for (role, expected) in [
-        (AttemptRole::Alongside, Unresolving),
+        (AttemptRole::Alongside, Stalling),
         (AttemptRole::First, Good),
     ] {
         fixture.role = role;
@@ -88,7 +74,7 @@ fn without_tests_only_first_attempts_since_the_last_recovery_count() {
         max_fails: 0,
         ..RULES
     });
-    assert_eq!(fixture.ask("d#.example.", SERVFAIL), Unresolving);
+    assert_eq!(fixture.ask("d#.example.", SERVFAIL), Rejecting);
     assert_eq!(fixture.health.due(), None);
     assert_eq!(fixture.ask("a.example.", ANSWER), Good);
     fixture.now -= TEST_DELAY;
@@ -106,7 +92,7 @@ fn a_loop_explains_the_failures_around_it_and_expires() {
     assert_eq!(fixture.wait([SERVFAIL; 3]), Looping);
     assert_eq!(fixture.health.condition(fixture.now + LOOP_LIFETIME), Good);
     fixture.ask("d#.lan.", SERVFAIL);
-    assert_eq!(fixture.wait([SERVFAIL; 3]), Unresolving);
+    assert_eq!(fixture.wait([SERVFAIL; 3]), Rejecting);
 }
 
 /// The health of an upstream that has answered once and passes its probes, with a simulated clock.
@@ -170,13 +156,9 @@ impl HealthFixture {
 
 fn result(outcome: Outcome) -> Result<Message, ExchangeError> {
     let question = Question::new(&Name::root(), Rtype::A, Class::IN);
-    let Rcode(rcode) = outcome.ok_or_else(|| ExchangeError {
-        step: UpstreamExchangeStep::Read,
-        network: "udp",
-        local: None,
-        peer: "192.0.2.53:53".parse().unwrap(),
-        cause: ExchangeErrorKind::Timeout,
-    })?;
+    let target = UpstreamTarget::plain("192.0.2.53:53".parse().unwrap());
+    let Rcode(rcode) =
+        outcome.ok_or_else(|| target.read_error(Transport::Udp, ExchangeErrorKind::Timeout))?;
     let header = [0, 0x8180 | rcode, 1, 0, 0, 0]
         .map(u16::to_be_bytes)
         .concat();

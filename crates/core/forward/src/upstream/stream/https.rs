@@ -13,8 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
 use http_body_util::Full;
 use hyper::client::conn::http2;
 use hyper::rt::Executor;
@@ -25,9 +23,8 @@ use portolan_proto::Rcode;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
+use super::TaskSpawner;
 use crate::question::UpstreamProtocol;
 use crate::upstream::error::{
     ExchangeError, ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep,
@@ -100,14 +97,6 @@ struct DohResponse {
     age: u32,
 }
 
-/// A spawner of connection tasks that are cancelled when their `forward` directive is dropped. It
-/// is also hyper's executor.
-#[derive(Clone, Debug)]
-struct TaskSpawner {
-    tracker: TaskTracker,
-    token: CancellationToken,
-}
-
 impl HttpsTransport {
     pub(crate) fn new(
         dialer: UpstreamDialer,
@@ -115,8 +104,7 @@ impl HttpsTransport {
         path: &DohPath,
         method: DohMethod,
         limits: ConnectionLimits,
-        tracker: TaskTracker,
-        token: CancellationToken,
+        spawner: TaskSpawner,
     ) -> Self {
         Self {
             uri: uri(server_name, dialer.link.peer.port(), path),
@@ -124,26 +112,13 @@ impl HttpsTransport {
             method,
             limits,
             current: Mutex::default(),
-            spawner: TaskSpawner { tracker, token },
+            spawner,
             memory: &LARGE_RESPONSES,
         }
     }
 
-    /// Sends a query and waits for its response until `deadline`. The future is boxed, because it
-    /// would otherwise enlarge the future of every query to any upstream.
-    pub(crate) fn exchange<'a>(
-        &'a self,
-        question: &'a Question,
-        edns: bool,
-        round_trip: Option<RttEstimate>,
-        deadline: ExchangeDeadline,
-    ) -> BoxFuture<'a, Result<ExchangeResponse, ExchangeError>> {
-        self.exchange_unboxed(question, edns, round_trip, deadline)
-            .boxed()
-    }
-
-    /// Implements [`Self::exchange`] without boxing.
-    async fn exchange_unboxed(
+    /// Sends a query and waits for its response until `deadline`.
+    pub(crate) async fn exchange(
         &self,
         question: &Question,
         edns: bool,
@@ -278,6 +253,7 @@ impl HttpsTransport {
         check(&response)?;
         let age = age(response.headers());
         let octets = read_body(response.into_body(), self.memory).await?;
+        connection.activity.on_response(Some(sent), Instant::now());
         Ok(DohResponse { octets, age })
     }
 
@@ -349,28 +325,13 @@ impl HttpConnection {
     }
 }
 
-impl TaskSpawner {
-    /// Spawns a task that runs until it is done or its `forward` directive is dropped.
-    fn run(&self, work: impl Future<Output = ()> + Send + 'static) {
-        let token = self.token.clone();
-        self.tracker.spawn(async move {
-            tokio::select! {
-                () = token.cancelled() => {}
-                () = work => {}
-            }
-        });
-    }
-}
-
 impl<F> Executor<F> for TaskSpawner
 where
     F: Future + Send + 'static,
     F::Output: Send,
 {
     fn execute(&self, work: F) {
-        self.run(async move {
-            work.await;
-        });
+        self.run(work);
     }
 }
 

@@ -11,9 +11,8 @@ use std::time::Duration;
 
 use portolan_proto::{Message, Rcode};
 use tokio::time::{Instant, timeout};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
+use super::TaskSpawner;
 use crate::Question;
 use crate::question::{UpstreamProtocol, is_header_error, response_rcode};
 use crate::upstream::edns::is_refusal;
@@ -33,29 +32,12 @@ const MAX_CONNECTIONS_LOST: u32 = 2;
 /// The transport that queries one upstream over pooled TCP or TLS connections.
 #[derive(Debug)]
 pub(crate) struct TcpTransport {
-    dialer: UpstreamDialer,
-    connections: ConnectionPool,
-    /// Tracks the connection tasks.
-    tracker: TaskTracker,
-    /// Cancels the connection tasks.
-    token: CancellationToken,
+    pub(super) dialer: UpstreamDialer,
+    pub(super) connections: ConnectionPool,
+    pub(super) spawner: TaskSpawner,
 }
 
 impl TcpTransport {
-    pub(crate) fn new(
-        dialer: UpstreamDialer,
-        connections: ConnectionPool,
-        tracker: TaskTracker,
-        token: CancellationToken,
-    ) -> Self {
-        Self {
-            dialer,
-            connections,
-            tracker,
-            token,
-        }
-    }
-
     /// Sends a query and waits for its response until `deadline`.
     pub(crate) async fn exchange(
         &self,
@@ -187,13 +169,7 @@ impl TcpTransport {
         let dialer = self.dialer.clone();
         let dial = async move { dialer.dial(step_timeout).await };
         let (connection, driver) = PipelinedConnection::new(dial, self.connections.limits());
-        let token = self.token.clone();
-        self.tracker.spawn(async move {
-            tokio::select! {
-                () = token.cancelled() => {}
-                () = driver => {}
-            }
-        });
+        self.spawner.run(driver);
         connection
     }
 

@@ -108,7 +108,7 @@ impl ForwardDraft {
     /// Returns the properties that choose an upstream and keep its connections open. `own` are the
     /// upstreams of a zone, or empty for the default ones.
     fn policy_and_expiry(&self, own: &[Upstream]) -> Vec<String> {
-        // dnsmasq asks the next server after these errors, and AdGuard Home its fallbacks after none.
+        // dnsmasq asks the next server after an error. AdGuard Home asks its fallbacks only if no response comes.
         let policy: &[&str] = match own {
             [_] => &[],
             _ if self.is_sequential => &IN_ORDER,
