@@ -231,17 +231,13 @@ mod tests {
 
     use super::UpstreamCondition::{Down, Good, Silent, Suspect};
     use super::*;
+    use crate::UpstreamSelectionPolicy::{Fastest, Random, RoundRobin, Sequential};
     use crate::upstream::hedge_delay::HedgeDelay;
     use crate::upstream::round_trip::RttEstimate;
 
     #[test]
     fn sequential_keeps_the_order_and_starts_over() {
-        let mut plan = plan(
-            UpstreamSelectionPolicy::Sequential,
-            &[Good, Good, Good],
-            0,
-            None,
-        );
+        let mut plan = plan(Sequential, &[Good, Good, Good], 0, None);
         assert_eq!(all_failing(&mut plan), [0, 1, 2, 0, 1, 2]);
     }
 
@@ -249,12 +245,7 @@ mod tests {
     fn round_robin_begins_one_further_each_time() {
         let firsts: Vec<usize> = (0..5)
             .map(|turn| {
-                let mut plan = plan(
-                    UpstreamSelectionPolicy::RoundRobin,
-                    &[Good, Good, Good],
-                    turn,
-                    None,
-                );
+                let mut plan = plan(RoundRobin, &[Good, Good, Good], turn, None);
                 plan.next().unwrap().upstream
             })
             .collect();
@@ -266,13 +257,8 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(1);
         let mut counts = [0; 3];
         for _ in 0..3000 {
-            let mut plan = UpstreamAttemptPlan::new(
-                UpstreamSelectionPolicy::Random,
-                &candidates(&[Good; 3]),
-                0,
-                None,
-                &mut rng,
-            );
+            let mut plan =
+                UpstreamAttemptPlan::new(Random, &candidates(&[Good; 3]), 0, None, &mut rng);
             counts[plan.next().unwrap().upstream] += 1;
         }
         assert!(
@@ -283,11 +269,7 @@ mod tests {
 
     #[test]
     fn upstreams_are_ordered_by_health() {
-        for policy in [
-            UpstreamSelectionPolicy::Random,
-            UpstreamSelectionPolicy::RoundRobin,
-            UpstreamSelectionPolicy::Sequential,
-        ] {
+        for policy in [Random, RoundRobin, Sequential] {
             let mut plan = plan(policy, &[Down, Silent, Good], 0, None);
             let order = all_failing(&mut plan);
             assert_eq!(order[..3], [2, 1, 0], "{policy:?}");
@@ -297,10 +279,10 @@ mod tests {
     #[test]
     fn a_fixed_order_is_kept_until_a_probe_has_failed() {
         for (policy, condition, first) in [
-            (UpstreamSelectionPolicy::Sequential, Suspect, 0),
-            (UpstreamSelectionPolicy::Sequential, Silent, 1),
-            (UpstreamSelectionPolicy::RoundRobin, Suspect, 1),
-            (UpstreamSelectionPolicy::Random, Suspect, 1),
+            (Sequential, Suspect, 0),
+            (Sequential, Silent, 1),
+            (RoundRobin, Suspect, 1),
+            (Random, Suspect, 1),
         ] {
             let mut plan = plan(policy, &[condition, Good], 0, None);
             assert_eq!(plan.next().unwrap().upstream, first, "{policy:?}");
@@ -316,12 +298,7 @@ mod tests {
             (Some(0), 8),
             (Some(99), 8),
         ] {
-            let mut plan = plan(
-                UpstreamSelectionPolicy::Sequential,
-                &[Good, Good],
-                0,
-                setting,
-            );
+            let mut plan = plan(Sequential, &[Good, Good], 0, setting);
             assert_eq!(all_failing(&mut plan).len(), expected, "{setting:?}");
         }
     }
@@ -329,12 +306,7 @@ mod tests {
     #[test]
     fn slow_attempts_count_where_a_number_is_set() {
         for (setting, expected) in [(None, 8), (Some(1), 1), (Some(3), 3), (Some(0), 8)] {
-            let mut plan = plan(
-                UpstreamSelectionPolicy::Sequential,
-                &[Good, Good],
-                0,
-                setting,
-            );
+            let mut plan = plan(Sequential, &[Good, Good], 0, setting);
             let mut sent = 0;
             while plan.next().is_some() {
                 sent += 1;
@@ -347,12 +319,7 @@ mod tests {
     #[test]
     fn a_slow_attempt_that_fails_counts_once() {
         for (setting, expected) in [(None, 4), (Some(3), 3)] {
-            let mut plan = plan(
-                UpstreamSelectionPolicy::Sequential,
-                &[Good, Good],
-                0,
-                setting,
-            );
+            let mut plan = plan(Sequential, &[Good, Good], 0, setting);
             let mut sent = 0;
             while plan.next().is_some() {
                 sent += 1;
@@ -368,13 +335,8 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(3);
         let mut latencies = Vec::new();
         for turn in 0..650 {
-            let mut plan = UpstreamAttemptPlan::new(
-                UpstreamSelectionPolicy::RoundRobin,
-                &candidates(&[Good; 2]),
-                turn,
-                None,
-                &mut rng,
-            );
+            let mut plan =
+                UpstreamAttemptPlan::new(RoundRobin, &candidates(&[Good; 2]), turn, None, &mut rng);
             let mut now = Duration::ZERO;
             while let Some(attempt) = plan.next() {
                 // A query or its response gets lost.
@@ -393,36 +355,23 @@ mod tests {
 
     #[test]
     fn all_down_tries_each_once() {
-        let mut plan = plan(
-            UpstreamSelectionPolicy::Sequential,
-            &[Down, Down, Down],
-            0,
-            None,
-        );
+        let mut plan = plan(Sequential, &[Down, Down, Down], 0, None);
         assert!(plan.all_down());
         let mut order = all_failing(&mut plan);
         order.sort_unstable();
         assert_eq!(order, [0, 1, 2]);
-        let mut plan = self::plan(UpstreamSelectionPolicy::Sequential, &[Down, Down], 0, None);
+        let mut plan = self::plan(Sequential, &[Down, Down], 0, None);
         plan.next();
         plan.slow();
         plan.next();
         plan.slow();
         assert_eq!(plan.next(), None, "slow or not");
-        assert!(
-            !self::plan(
-                UpstreamSelectionPolicy::Sequential,
-                &[Down, Suspect],
-                0,
-                None
-            )
-            .all_down()
-        );
+        assert!(!self::plan(Sequential, &[Down, Suspect], 0, None).all_down());
     }
 
     #[test]
     fn an_upstream_that_answered_is_not_tried_again() {
-        let mut plan = plan(UpstreamSelectionPolicy::Sequential, &[Good, Good], 0, None);
+        let mut plan = plan(Sequential, &[Good, Good], 0, None);
         let first = plan.next().unwrap();
         plan.settle(first.upstream);
         assert_eq!(all_failing(&mut plan), [1, 1, 1, 1]);
@@ -430,7 +379,7 @@ mod tests {
 
     #[test]
     fn failover_responses_do_not_use_up_attempts() {
-        let mut plan = plan(UpstreamSelectionPolicy::Sequential, &[Good; 4], 0, Some(1));
+        let mut plan = plan(Sequential, &[Good; 4], 0, Some(1));
         for expected in 0..4 {
             let attempt = plan.next().unwrap();
             assert_eq!(attempt.upstream, expected);
@@ -441,10 +390,7 @@ mod tests {
 
     #[test]
     fn a_plan_without_upstreams_is_empty() {
-        assert_eq!(
-            plan(UpstreamSelectionPolicy::RoundRobin, &[], 7, None).next(),
-            None
-        );
+        assert_eq!(plan(RoundRobin, &[], 7, None).next(), None);
     }
 
     #[test]
@@ -455,23 +401,11 @@ mod tests {
         };
         let candidates = [with(Some(30)), with(Some(10)), with(None), with(Some(20))];
         let mut rng = StdRng::seed_from_u64(1);
-        let mut plan = UpstreamAttemptPlan::new(
-            UpstreamSelectionPolicy::Fastest,
-            &candidates,
-            0,
-            None,
-            &mut rng,
-        );
+        let mut plan = UpstreamAttemptPlan::new(Fastest, &candidates, 0, None, &mut rng);
         assert_eq!(all_failing(&mut plan)[..4], [2, 1, 3, 0]);
         let mut candidates = candidates;
         candidates[2].condition = Suspect;
-        let mut plan = UpstreamAttemptPlan::new(
-            UpstreamSelectionPolicy::Fastest,
-            &candidates,
-            0,
-            None,
-            &mut rng,
-        );
+        let mut plan = UpstreamAttemptPlan::new(Fastest, &candidates, 0, None, &mut rng);
         assert_eq!(all_failing(&mut plan)[..4], [1, 3, 0, 2]);
     }
 
@@ -485,13 +419,7 @@ mod tests {
         let others = (0..3200)
             .filter(|&turn| {
                 let candidates = [with(10), with(20)];
-                let mut plan = UpstreamAttemptPlan::new(
-                    UpstreamSelectionPolicy::Fastest,
-                    &candidates,
-                    turn,
-                    None,
-                    &mut rng,
-                );
+                let mut plan = UpstreamAttemptPlan::new(Fastest, &candidates, turn, None, &mut rng);
                 plan.next().unwrap().upstream == 1
             })
             .count();

@@ -8,7 +8,9 @@ use portolan_forward::{
 use portolan_proto::{ExtendedDnsError, Rcode};
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 
-use crate::support::{ResolverFixture, config, eventually, question, round_robin, sleep_ms};
+use crate::support::{
+    ResolverFixture, address, config, eventually, question, round_robin, scripted, sleep_ms,
+};
 
 #[tokio::test(start_paused = true)]
 async fn only_a_verdict_keeps_servfail_from_the_next_upstream() {
@@ -27,7 +29,7 @@ async fn only_a_verdict_keeps_servfail_from_the_next_upstream() {
                 change(config);
             })
             .await;
-            let answer = setup.query(&question("a.example")).await.unwrap();
+            let answer = setup.ask("a.example").await;
             let expected = match code {
                 6..=12 => (Rcode::SERVFAIL, Some(ExtendedDnsError(code)), 0),
                 _ => (Rcode::NOERROR, None, 1),
@@ -142,7 +144,7 @@ async fn verdicts_do_not_count_against_the_upstream() {
     let setup = ResolverFixture::new(&[&validator, &lax], strict).await;
     for number in 0..40 {
         let name = format!("domain{number}.example");
-        let answer = setup.query(&question(&name)).await.unwrap();
+        let answer = setup.ask(&name).await;
         assert_eq!(answer.message.rcode(), Rcode::SERVFAIL);
         let status = &setup.resolver.stanzas()[0].states()[0];
         assert_eq!((status.state, status.failures), ("good", 0));
@@ -151,7 +153,7 @@ async fn verdicts_do_not_count_against_the_upstream() {
 
 #[tokio::test(start_paused = true)]
 async fn a_validator_that_rejects_even_the_test_queries_is_reported() {
-    let validator = FakeUpstream::start(bogus).await.unwrap();
+    let validator = scripted(bogus).await;
     let setup = ResolverFixture::new(&[&validator], |_| {}).await;
     assert_eq!(rcode(&setup).await, Rcode::SERVFAIL);
     let is_failing = || setup.resolver.stanzas()[0].states()[0].state == "failing";
@@ -167,10 +169,6 @@ fn servfail(query: &ReceivedQuery, code: u16) -> UpstreamAction {
 
 fn bogus(query: &ReceivedQuery) -> UpstreamAction {
     servfail(query, 6)
-}
-
-fn address(query: &ReceivedQuery) -> UpstreamAction {
-    ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
 }
 
 /// Starts an upstream that does not validate.

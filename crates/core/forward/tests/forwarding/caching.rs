@@ -14,15 +14,16 @@ use tokio::time::Instant;
 
 use crate::hedging::{assert_slowest, handler_with_mute};
 use crate::support::{
-    CLIENT, ResolverFixture, config, eventually, question, question_with_type, sleep_ms,
+    CLIENT, ResolverFixture, address, after, closed_port, config, eventually, question,
+    question_with_type, scripted, sleep_ms,
 };
 
 #[tokio::test(start_paused = true)]
 async fn the_second_query_is_answered_from_the_cache() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |_| {}).await;
-    let first = setup.query(&question("a.example")).await.unwrap();
-    let second = setup.query(&question("A.Example")).await.unwrap();
+    let first = setup.ask("a.example").await;
+    let second = setup.ask("A.Example").await;
     assert!(first.upstream.is_some());
     assert_eq!(second.upstream, None);
     assert_eq!(upstream.count(), 1);
@@ -33,10 +34,7 @@ async fn the_second_query_is_answered_from_the_cache() {
 
 #[tokio::test(start_paused = true)]
 async fn the_first_reply_has_the_ttl_of_the_cache() {
-    let upstream =
-        FakeUpstream::start(|query| ReplyBuilder::to(query).a([192, 0, 2, 1], 4000).send())
-            .await
-            .unwrap();
+    let upstream = scripted(|query| ReplyBuilder::to(query).a([192, 0, 2, 1], 4000).send()).await;
     let setup = with_cache(&upstream, |config| config.success.max_ttl = 30).await;
     assert_eq!(ttl(&setup, &question("a.example")).await, 30);
 }
@@ -45,15 +43,13 @@ async fn the_first_reply_has_the_ttl_of_the_cache() {
 async fn servfail_is_cached_unless_its_ttl_is_0() {
     for (servfail, expected) in [(5, 1), (0, 2)] {
         let upstream =
-            FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
-                .await
-                .unwrap();
+            scripted(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send()).await;
         let setup = with_cache(&upstream, |config| {
             config.servfail = Duration::from_secs(servfail);
         })
         .await;
         for _ in 0..2 {
-            let answer = setup.query(&question("a.example")).await.unwrap();
+            let answer = setup.ask("a.example").await;
             assert_eq!(answer.message.rcode(), Rcode::SERVFAIL);
         }
         assert_eq!(upstream.count(), expected, "servfail {servfail}");
@@ -62,16 +58,14 @@ async fn servfail_is_cached_unless_its_ttl_is_0() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_query_is_not_repeated_within_a_second() {
-    let dead = FakeUpstream::answering().await.unwrap();
-    let addr = dead.addr();
-    dead.stop().await;
+    let addr = closed_port().await;
     let config = config(&[], |config| {
         config.upstreams = vec![UpstreamConfig::Addr(addr)];
     });
     let setup = ResolverFixture::with_stanzas(Some(CacheConfig::default()), &[config]).await;
     setup.query(&question("a.example")).await.unwrap_err();
     let sent = setup.counter("coredns_forward_requests_total");
-    let answer = setup.query(&question("a.example")).await.unwrap();
+    let answer = setup.ask("a.example").await;
     assert_eq!(answer.message.rcode(), Rcode::SERVFAIL);
     assert_eq!(answer.ede, Some(ExtendedDnsError::CACHED_ERROR));
     assert_eq!(setup.counter("coredns_forward_requests_total"), sent);
@@ -79,13 +73,12 @@ async fn a_failed_query_is_not_repeated_within_a_second() {
 
 #[tokio::test(start_paused = true)]
 async fn stale_answers_are_immediate_and_refreshed_once() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let octet = u8::try_from(query.index).unwrap();
         let reply = ReplyBuilder::to(query).a([192, 0, 2, octet], 60).send();
-        UpstreamAction::After(Duration::from_millis(30), Box::new(reply))
+        after(30, reply)
     })
-    .await
-    .unwrap();
+    .await;
     let setup = with_cache(&upstream, |config| {
         config.serve_stale = Some(ServeStaleConfig::default());
     })
@@ -111,7 +104,7 @@ async fn stale_answers_are_immediate_and_refreshed_once() {
 
 #[tokio::test(start_paused = true)]
 async fn only_recent_addresses_are_immediate_but_all_answers_outlast_an_outage() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let reply = ReplyBuilder::to(query);
         match (&*query.qname.to_string(), query.qtype) {
             ("host.example.", Rtype::A) => reply.a([192, 0, 2, 1], 60).send(),
@@ -120,8 +113,7 @@ async fn only_recent_addresses_are_immediate_but_all_answers_outlast_an_outage()
             _ => reply.soa(60, 60).send(),
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = with_cache(&upstream, immediate_addresses).await;
     let cases = [
         ("host.example", Rtype::A, true),
@@ -163,17 +155,17 @@ async fn only_recent_addresses_are_immediate_but_all_answers_outlast_an_outage()
 #[tokio::test(start_paused = true)]
 async fn only_the_first_client_of_an_outage_waits_long_for_a_stale_answer() {
     let mute = Arc::new(AtomicBool::new(false));
-    let upstream = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
+    let upstream = scripted(handler_with_mute(&mute)).await;
     let setup = with_cache(&upstream, |config| {
         config.serve_stale = Some(verify(Duration::ZERO));
     })
     .await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     mute.store(true, Ordering::Relaxed);
     tokio::time::advance(Duration::from_secs(61)).await;
     for longest in [1_850, 300] {
         let started = Instant::now();
-        setup.query(&question("a.example")).await.unwrap();
+        setup.ask("a.example").await;
         assert_slowest(&[started.elapsed()], longest, "stale");
     }
 }
@@ -181,7 +173,7 @@ async fn only_the_first_client_of_an_outage_waits_long_for_a_stale_answer() {
 #[tokio::test(start_paused = true)]
 async fn an_old_address_has_a_long_ttl_only_while_the_outage_lasts() {
     let mute = Arc::new(AtomicBool::new(false));
-    let upstream = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
+    let upstream = scripted(handler_with_mute(&mute)).await;
     let setup = with_cache(&upstream, immediate_addresses).await;
     let house = question("house.example");
     setup.query(&house).await.unwrap();
@@ -191,7 +183,7 @@ async fn an_old_address_has_a_long_ttl_only_while_the_outage_lasts() {
     sleep_ms(3_000).await;
     assert_eq!(ttl(&setup, &house).await, 30);
     mute.store(false, Ordering::Relaxed);
-    setup.query(&question("other.example")).await.unwrap();
+    setup.ask("other.example").await;
     assert_eq!(ttl(&setup, &house).await, 1);
 }
 
@@ -199,7 +191,7 @@ async fn an_old_address_has_a_long_ttl_only_while_the_outage_lasts() {
 async fn an_expired_private_name_is_asked_for_first() {
     const PUBLIC: [u8; 4] = [192, 0, 2, 1];
     // The block's zone, FROM, the name, whether the answer has authority, and its address.
-    for (block, from, name, has_authority, address, is_private) in [
+    for (block, from, name, has_authority, octets, is_private) in [
         (".", ".", "www.example", false, PUBLIC, false),
         (".", ".", "www.example", false, [192, 168, 1, 50], true),
         (".", ".", "www.example", true, PUBLIC, true),
@@ -209,8 +201,8 @@ async fn an_expired_private_name_is_asked_for_first() {
         ("lan", ".", "laptop.lan", false, PUBLIC, true),
     ] {
         let flags = 0x8180 | (u16::from(has_authority) * Flags::AUTHORITATIVE);
-        let reply = move |query: &_| ReplyBuilder::to(query).flags(flags).a(address, 60).send();
-        let router = FakeUpstream::start(reply).await.unwrap();
+        let reply = move |query: &_| ReplyBuilder::to(query).flags(flags).a(octets, 60).send();
+        let router = scripted(reply).await;
         let setup = with_cache(&router, immediate_addresses).await;
         let config = config(&[&router], |config| {
             config.from = from.parse().unwrap();
@@ -227,17 +219,14 @@ async fn an_expired_private_name_is_asked_for_first() {
         assert_eq!(
             stale.is_none(),
             is_private,
-            "{block} {from} {name} {address:?}"
+            "{block} {from} {name} {octets:?}"
         );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_name_of_an_upstream_is_not_cached() {
-    let upstream =
-        FakeUpstream::start(|query| ReplyBuilder::to(query).a([127, 0, 0, 1], 60).send())
-            .await
-            .unwrap();
+    let upstream = scripted(|query| ReplyBuilder::to(query).a([127, 0, 0, 1], 60).send()).await;
     let by_name = config(&[], |config| {
         config.upstreams = vec![UpstreamConfig::Hostname {
             host: "DNS.example".into(),
@@ -247,19 +236,18 @@ async fn the_name_of_an_upstream_is_not_cached() {
     });
     let setup = ResolverFixture::with_stanzas(Some(CacheConfig::default()), &[by_name]).await;
     for (name, entries) in [("dns.example", 0.0), ("www.dns.example", 1.0)] {
-        setup.query(&question(name)).await.unwrap();
+        setup.ask(name).await;
         assert_eq!(setup.cached_entries(), entries, "{name}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn verify_mode_prefers_a_fresh_upstream_answer() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let octet = u8::try_from(query.index).unwrap();
         ReplyBuilder::to(query).a([192, 0, 2, octet], 1).send()
     })
-    .await
-    .unwrap();
+    .await;
     let setup = with_cache(&upstream, |config| {
         config.success.min_ttl = 1;
         config.serve_stale = Some(verify(Duration::ZERO));
@@ -278,22 +266,18 @@ async fn verify_falls_back_when_upstreams_fail_or_are_slow() {
     for (what, timeout) in [("servfail", 1000), ("slow", 100), ("silent", 100)] {
         let broken = Arc::new(AtomicBool::new(false));
         let is_broken = Arc::clone(&broken);
-        let upstream = FakeUpstream::start(move |query| {
+        let upstream = scripted(move |query| {
             let reply = ReplyBuilder::to(query);
             if !is_broken.load(Ordering::Relaxed) {
                 return reply.a([192, 0, 2, 1], 1).send();
             }
             match what {
                 "servfail" => reply.rcode(Rcode::SERVFAIL).send(),
-                "slow" => UpstreamAction::After(
-                    Duration::from_millis(1200),
-                    Box::new(reply.a([192, 0, 2, 2], 60).send()),
-                ),
+                "slow" => after(1200, reply.a([192, 0, 2, 2], 60).send()),
                 _ => UpstreamAction::Drop,
             }
         })
-        .await
-        .unwrap();
+        .await;
         let setup = with_cache(&upstream, |config| {
             config.success.min_ttl = 1;
             config.serve_stale = Some(verify(Duration::from_millis(timeout)));
@@ -343,7 +327,7 @@ async fn popular_entries_are_fetched_again_before_they_expire() {
 
 #[tokio::test(start_paused = true)]
 async fn a_truncated_refresh_is_retried_over_tcp() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
         // The first answer fits, later ones do not.
         if query.tcp || query.index == 0 {
@@ -352,8 +336,7 @@ async fn a_truncated_refresh_is_retried_over_tcp() {
             reply.flags(Flags::TRUNCATED).send()
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = with_cache(&upstream, |config| {
         config.serve_stale = Some(ServeStaleConfig::default());
     })
@@ -369,7 +352,7 @@ async fn a_truncated_refresh_is_retried_over_tcp() {
 async fn a_cache_outlives_a_reload() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |_| {}).await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     let cache = setup.cache.clone();
     let reloaded = Resolver::new(cache, setup.resolver.stanzas().to_vec(), &setup.context);
     let answer = reloaded
@@ -382,14 +365,13 @@ async fn a_cache_outlives_a_reload() {
 async fn a_refresh_cancelled_by_a_reload_is_started_again() {
     let silent = Arc::new(AtomicBool::new(false));
     let is_silent = Arc::clone(&silent);
-    let upstream = FakeUpstream::start(move |query| {
+    let upstream = scripted(move |query| {
         if is_silent.load(Ordering::Relaxed) {
             return UpstreamAction::Drop;
         }
-        ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+        address(query)
     })
-    .await
-    .unwrap();
+    .await;
     let before = with_cache(&upstream, |config| {
         config.serve_stale = Some(ServeStaleConfig::default());
     })
@@ -413,12 +395,11 @@ async fn a_refresh_cancelled_by_a_reload_is_started_again() {
 
 #[tokio::test(start_paused = true)]
 async fn fifty_identical_queries_cause_one_upstream_query() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
-        UpstreamAction::After(Duration::from_millis(100), Box::new(reply.send()))
+        after(100, reply.send())
     })
-    .await
-    .unwrap();
+    .await;
     for has_cache in [true, false] {
         let before = upstream.count();
         let cache = has_cache.then(CacheConfig::default);
@@ -440,7 +421,7 @@ async fn a_thread_without_a_runtime_may_look_up() {
         config.serve_stale = Some(ServeStaleConfig::default());
     })
     .await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     let resolver = setup.resolver.clone();
     let worker = std::thread::spawn(move || {
         resolver
@@ -453,15 +434,14 @@ async fn a_thread_without_a_runtime_may_look_up() {
 
 #[tokio::test(start_paused = true)]
 async fn shutdown_ends_refreshes() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         if query.index == 0 {
-            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+            address(query)
         } else {
             UpstreamAction::Drop
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = with_cache(&upstream, |config| {
         config.serve_stale = Some(ServeStaleConfig::default());
     })
@@ -517,7 +497,7 @@ fn in_seconds(seconds: u64) -> std::time::Instant {
 #[tokio::test(start_paused = true)]
 async fn a_cached_denial_does_not_apply_to_other_names_or_types() {
     // Like a validating resolver that has local names below a name that does not exist.
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let reply = ReplyBuilder::to(query).flags(0x81a0);
         let is_own = query.qname.to_string() == "nas.home.lan.";
         match query.qtype {
@@ -525,8 +505,7 @@ async fn a_cached_denial_does_not_apply_to_other_names_or_types() {
             _ => reply.soa(60, 60).rcode(Rcode::NXDOMAIN).send(),
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = with_cache(&upstream, |_| {}).await;
     let own = question("nas.home.lan");
     for denied in [
@@ -544,13 +523,12 @@ async fn a_cached_denial_does_not_apply_to_other_names_or_types() {
 async fn an_answer_after_the_deadline_is_cached_for_the_next_client() {
     // Identical queries join the one in flight, as at any resolver.
     let known = Instant::now() + Duration::from_millis(3500);
-    let upstream = FakeUpstream::start(move |query| {
+    let upstream = scripted(move |query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 300).send();
         let left = known.saturating_duration_since(Instant::now());
         UpstreamAction::After(left, Box::new(reply))
     })
-    .await
-    .unwrap();
+    .await;
     let setup = with_cache(&upstream, |_| {}).await;
     let question = Arc::new(question("a.example"));
     let started = Instant::now();
@@ -568,7 +546,7 @@ async fn an_answer_after_the_deadline_is_cached_for_the_next_client() {
 async fn an_answer_in_flight_during_a_flush_is_not_cached() {
     let cache: Arc<OnceLock<Arc<ResponseCache>>> = Arc::default();
     let flushed = Arc::clone(&cache);
-    let upstream = FakeUpstream::start(move |query| {
+    let upstream = scripted(move |query| {
         let all = CacheFlushSelector {
             name: Name::root(),
             qtype: None,
@@ -577,15 +555,14 @@ async fn an_answer_in_flight_during_a_flush_is_not_cached() {
         if let Some(cache) = flushed.get() {
             cache.flush(&all);
         }
-        ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+        address(query)
     })
-    .await
-    .unwrap();
+    .await;
     let setup = with_cache(&upstream, |_| {}).await;
     let kept = setup.cache.as_ref().unwrap();
     cache.set(Arc::clone(kept)).unwrap();
     for count in 1..=2 {
-        setup.query(&question("a.example")).await.unwrap();
+        setup.ask("a.example").await;
         assert_eq!(upstream.count(), count);
         assert_eq!(setup.cached_entries(), 0.0);
     }
@@ -602,7 +579,7 @@ async fn a_subtree_can_be_flushed() {
         "a.example",
     ];
     for name in names {
-        setup.query(&question(name)).await.unwrap();
+        setup.ask(name).await;
     }
     let cache = setup.cache.as_ref().unwrap();
     let below = CacheFlushSelector {
@@ -613,7 +590,7 @@ async fn a_subtree_can_be_flushed() {
     assert_eq!(cache.flush(&below), 2);
     assert_eq!(setup.cached_entries(), 2.0);
     for name in names {
-        setup.query(&question(name)).await.unwrap();
+        setup.ask(name).await;
     }
     assert_eq!(upstream.count(), 6);
     assert_eq!(cache.flush(&below), 2);

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_forward::UpstreamSelectionPolicy::{Fastest, Random, RoundRobin, Sequential};
@@ -12,7 +11,7 @@ use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, Upst
 use tokio::time::Instant;
 
 use self::Fault::{Filter, LostUplink, Office, Rejects, Silent, Slow, SomeNames, Stopped, Verdict};
-use crate::support::{ResolverFixture, config, question, sleep_ms};
+use crate::support::{ResolverFixture, address, after, config, question, scripted, sleep_ms};
 
 /// The behavior of the first of two upstreams.
 #[derive(Clone, Copy, Debug)]
@@ -138,14 +137,12 @@ impl<'a> Site<'a> {
     ) -> Self {
         let has_fault = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&has_fault);
-        let first = FakeUpstream::start(move |query| match flag.load(Ordering::Relaxed) {
+        let first = scripted(move |query| match flag.load(Ordering::Relaxed) {
             true => respond(fault, query),
-            false => answer_after(0, query),
-        });
-        let first = first.await.unwrap();
-        let backup = FakeUpstream::start(|query| answer_after(15, query))
-            .await
-            .unwrap();
+            false => address(query),
+        })
+        .await;
+        let backup = scripted(|query| after(15, address(query))).await;
         let stanza = ForwardStanza::build(config(&[&first, &backup], change), &setup.context).await;
         let resolver = Resolver::new(None, vec![stanza.unwrap()], &setup.context);
         let mut site = Self {
@@ -191,22 +188,17 @@ fn respond(fault: Fault, query: &ReceivedQuery) -> UpstreamAction {
     let fail =
         |rcode: Option<Rcode>| rcode.map_or(UpstreamAction::Drop, |rcode| error(rcode).send());
     match fault {
-        Slow => answer_after(1_800, query),
+        Slow => after(1_800, address(query)),
         Stopped | Silent => UpstreamAction::Drop,
         LostUplink(rcode) if name != "." && !is_local => fail(rcode),
-        LostUplink(Some(_)) | Office if is_local => answer_after(100, query),
+        LostUplink(Some(_)) | Office if is_local => after(100, address(query)),
         SomeNames(rcode) if is_clients => fail(rcode),
         Rejects(rcode) => error(rcode).send(),
         Office => error(REFUSED).send(),
         Filter if is_clients => error(SERVFAIL).ede(15).send(),
         Verdict if is_clients => error(SERVFAIL).ede(6).send(),
-        _ => answer_after(0, query),
+        _ => address(query),
     }
-}
-
-fn answer_after(millis: u64, query: &ReceivedQuery) -> UpstreamAction {
-    let answer = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
-    UpstreamAction::After(Duration::from_millis(millis), Box::new(answer))
 }
 
 fn has_seen(upstream: &FakeUpstream, name: &str) -> bool {

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::encrypted::TlsFixture;
 use crate::hedging::{assert_slowest, handler_with_mute, latencies_at_50_qps};
 use crate::support::{
-    ResolverFixture, eventually, question, question_with_type, round_robin, sleep_ms,
+    ResolverFixture, eventually, question, question_with_type, round_robin, scripted, sleep_ms,
 };
 
 /// The longest latency in milliseconds: the hedge delay for an upstream that has never answered,
@@ -22,7 +22,7 @@ const FAILOVER: u128 = 300;
 #[tokio::test(start_paused = true)]
 async fn incomplete_responses_over_tcp_cost_one_hedge_delay() {
     for (way, script) in INCOMPLETE_RESPONSES {
-        let broken = FakeUpstream::start(script).await.unwrap();
+        let broken = scripted(script).await;
         let good = FakeUpstream::answering().await.unwrap();
         let setup = ResolverFixture::new(&[&broken, &good], |config| {
             round_robin(config);
@@ -37,7 +37,7 @@ async fn incomplete_responses_over_tcp_cost_one_hedge_delay() {
 async fn incomplete_responses_over_tls_cost_one_hedge_delay() {
     let trust = TlsFixture::new();
     for (way, script) in INCOMPLETE_RESPONSES {
-        let broken = FakeUpstream::start(script).await.unwrap();
+        let broken = scripted(script).await;
         let good = FakeUpstream::answering().await.unwrap();
         let fronts = [
             trust.front_of(broken.addr()).await,
@@ -53,7 +53,7 @@ async fn incomplete_responses_over_tls_cost_one_hedge_delay() {
 #[tokio::test(start_paused = true)]
 async fn incomplete_responses_of_the_only_upstream_fail_within_three_seconds() {
     for (way, script) in INCOMPLETE_RESPONSES {
-        let broken = FakeUpstream::start(script).await.unwrap();
+        let broken = scripted(script).await;
         let setup = ResolverFixture::new(&[&broken], |config| config.force_tcp = true).await;
         let started = Instant::now();
         let failure = setup.query(&question("a.example")).await.unwrap_err();
@@ -65,7 +65,7 @@ async fn incomplete_responses_of_the_only_upstream_fail_within_three_seconds() {
 #[tokio::test(start_paused = true)]
 async fn an_upstream_over_tls_that_falls_silent_costs_one_hedge_delay() {
     let (trust, mute) = (TlsFixture::new(), Arc::new(AtomicBool::new(false)));
-    let breaking = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
+    let breaking = scripted(handler_with_mute(&mute)).await;
     let good = FakeUpstream::answering().await.unwrap();
     let fronts = [
         trust.front_of(breaking.addr()).await,
@@ -108,12 +108,11 @@ pub(crate) async fn assert_connections_drain(setup: ResolverFixture) {
 
 #[tokio::test(start_paused = true)]
 async fn three_hundred_large_answers_at_once_all_pass() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let add = |reply: ReplyBuilder, _| reply.answer(Rtype::TXT, 60, &[255; 256]);
         (0..234).fold(ReplyBuilder::to(query), add).send()
     })
-    .await
-    .unwrap();
+    .await;
     let setup = &ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
     let asked = (0..300).map(|number| async move {
         let question = question_with_type(&format!("n{number}.example"), Rtype::TXT);

@@ -7,7 +7,7 @@ use portolan_proto::Rcode;
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
-use crate::support::{ResolverFixture, eventually, question, sleep_ms};
+use crate::support::{ResolverFixture, address, after, eventually, question, scripted, sleep_ms};
 
 #[tokio::test(start_paused = true)]
 async fn an_opt_that_is_refused_in_any_way_is_left_out() {
@@ -28,15 +28,15 @@ async fn an_opt_that_is_refused_in_any_way_is_left_out() {
     ];
     for (what, refusal) in refusals {
         for force_tcp in [false, true] {
-            let upstream = FakeUpstream::start(move |query| match query.edns_payload {
+            let upstream = scripted(move |query| match query.edns_payload {
                 Some(_) => refusal(query),
                 None => plain(query),
-            });
-            let upstream = upstream.await.unwrap();
+            })
+            .await;
             let setup =
                 ResolverFixture::new(&[&upstream], |config| config.force_tcp = force_tcp).await;
             for name in ["a.example", "b.example", "c.example"] {
-                let answer = setup.query(&question(name)).await.unwrap();
+                let answer = setup.ask(name).await;
                 assert_eq!(answer.message.rcode(), Rcode::NOERROR, "{what} {force_tcp}");
             }
             assert_eq!(upstream.count(), 4, "{what} {force_tcp}: it is remembered");
@@ -46,10 +46,10 @@ async fn an_opt_that_is_refused_in_any_way_is_left_out() {
 
 #[tokio::test(start_paused = true)]
 async fn one_refusal_of_an_upstream_that_sends_an_opt_is_not_remembered() {
-    let upstream = FakeUpstream::start(refusing_odd).await.unwrap();
+    let upstream = scripted(refusing_odd).await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     for name in ["a.example", "odd.example", "b.example"] {
-        let answer = setup.query(&question(name)).await.unwrap();
+        let answer = setup.ask(name).await;
         assert_eq!(answer.message.rcode(), Rcode::NOERROR);
     }
     let with_opt = upstream
@@ -61,7 +61,7 @@ async fn one_refusal_of_an_upstream_that_sends_an_opt_is_not_remembered() {
 
 #[tokio::test(start_paused = true)]
 async fn an_upstream_that_drops_edns_delays_only_the_first_query() {
-    let upstream = FakeUpstream::start(dropping_edns).await.unwrap();
+    let upstream = scripted(dropping_edns).await;
     // Probes are disabled, so only client queries can reveal the problem.
     let setup = ResolverFixture::new(&[&upstream], |config| config.max_fails = 0).await;
     assert!(timed(&setup, "a.example").await < Duration::from_secs(1));
@@ -73,7 +73,7 @@ async fn an_upstream_that_drops_edns_delays_only_the_first_query() {
 
 #[tokio::test(start_paused = true)]
 async fn one_of_two_upstreams_that_drops_edns_is_detected() {
-    let dropping = FakeUpstream::start(dropping_edns).await.unwrap();
+    let dropping = scripted(dropping_edns).await;
     let good = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&dropping, &good], |config| {
         config.policy = UpstreamSelectionPolicy::RoundRobin;
@@ -99,12 +99,11 @@ async fn one_of_two_upstreams_that_drops_edns_is_detected() {
 
 #[tokio::test(start_paused = true)]
 async fn an_upstream_that_was_slow_once_still_gets_edns() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let millis = if query.index == 0 { 600 } else { 0 };
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
-        UpstreamAction::After(Duration::from_millis(millis), Box::new(reply))
-    });
-    let upstream = upstream.await.unwrap();
+        after(millis, address(query))
+    })
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |config| config.max_fails = 0).await;
     timed(&setup, "a.example").await;
     // Wait for its first answer to arrive.
@@ -117,7 +116,7 @@ async fn an_upstream_that_was_slow_once_still_gets_edns() {
 
 #[tokio::test(start_paused = true)]
 async fn a_do_query_falls_back_to_no_edns_with_a_short_ttl() {
-    let upstream = FakeUpstream::start(dropping_edns).await.unwrap();
+    let upstream = scripted(dropping_edns).await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let mut question = question("a.example");
     question.dnssec_ok = true;
@@ -127,9 +126,9 @@ async fn a_do_query_falls_back_to_no_edns_with_a_short_ttl() {
 
 #[tokio::test(start_paused = true)]
 async fn a_do_query_gets_a_short_ttl_after_one_edns_refusal() {
-    let upstream = FakeUpstream::start(refusing_odd).await.unwrap();
+    let upstream = scripted(refusing_odd).await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     let mut question = question("odd.example");
     question.dnssec_ok = true;
     let answer = setup.query(&question).await.unwrap();
@@ -141,7 +140,7 @@ fn refusing_odd(query: &ReceivedQuery) -> UpstreamAction {
     let is_odd = query.question.starts_with(b"\x03odd");
     match query.edns_payload {
         Some(_) if is_odd => refuse(query, Rcode::SERVFAIL).send(),
-        Some(_) => ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send(),
+        Some(_) => address(query),
         None => plain(query),
     }
 }
@@ -168,7 +167,7 @@ fn refuse(query: &ReceivedQuery, rcode: Rcode) -> ReplyBuilder {
 /// Resolves `name` and returns the elapsed time.
 async fn timed(setup: &ResolverFixture, name: &str) -> Duration {
     let started = Instant::now();
-    let answer = setup.query(&question(name)).await.unwrap();
+    let answer = setup.ask(name).await;
     assert_eq!(answer.message.rcode(), Rcode::NOERROR, "{name}");
     started.elapsed()
 }

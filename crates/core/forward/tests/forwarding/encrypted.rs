@@ -16,7 +16,10 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-use crate::support::{ResolverFixture, context, eventually, question, sleep_ms};
+use crate::support::{
+    ResolverFixture, address, assert_from, context, eventually, question, random, scripted,
+    sleep_ms,
+};
 
 /// The TLS server name of the upstreams.
 const NAME: &str = "dns.example";
@@ -34,7 +37,7 @@ async fn queries_share_one_handshake() {
         let answer = setup.query(&question(&format!("n{index}.example"))).await;
         let answer = answer.unwrap();
         assert_eq!(answer.message.rcode(), Rcode::NOERROR);
-        assert_eq!(answer.upstream.as_deref(), Some(&*front.addr().to_string()));
+        assert_from(&answer, front.addr());
     }
     let questions: Vec<_> = (0..8).map(|n| question(&format!("m{n}.example"))).collect();
     let queries = questions.iter().map(|question| setup.query(question));
@@ -53,10 +56,10 @@ async fn a_reload_keeps_a_connection_unless_its_settings_or_certificates_change(
     let front = trust.front(&backend).await;
     let mut config = trust.config(&[front.addr()]);
     let mut setup = trust.setup(&[front.addr()], |_| {}).await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     let mut handshakes_after_reload = async |config: &ForwardConfig| {
         setup.reload(config).await;
-        setup.query(&question("a.example")).await.unwrap();
+        setup.ask("a.example").await;
         front.seen().full
     };
     assert_eq!(handshakes_after_reload(&config).await, 1);
@@ -81,7 +84,7 @@ async fn the_next_connection_resumes_the_session() {
         })
         .await;
     for _ in 0..3 {
-        setup.query(&question("a.example")).await.unwrap();
+        setup.ask("a.example").await;
         sleep_ms(200).await;
     }
     let seen = front.seen();
@@ -211,13 +214,13 @@ async fn an_upstream_restart_fails_no_query() {
     let front = trust.front(&backend).await;
     let addr = front.addr();
     let setup = trust.setup(&[addr], |_| {}).await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     front.stop().await;
     let again = TlsFront::start_at(addr, &trust.identity, backend.addr())
         .await
         .unwrap();
     let started = Instant::now();
-    setup.query(&question("b.example")).await.unwrap();
+    setup.ask("b.example").await;
     assert!(started.elapsed() < FAILOVER, "{:?}", started.elapsed());
     assert_eq!(again.seen().datagrams, 0);
 }
@@ -237,14 +240,14 @@ async fn an_upstream_that_comes_back_is_used_within_a_second() {
         .unwrap();
     let started = Instant::now();
     eventually("a handshake", || back.seen().full > 0).await;
-    setup.query(&question("b.example")).await.unwrap();
+    setup.ask("b.example").await;
     assert!(started.elapsed() < Duration::from_secs(1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_longest_answer_passes() {
     let trust = TlsFixture::new();
-    let backend = FakeUpstream::start(|query| {
+    let backend = scripted(|query| {
         let mut reply = ReplyBuilder::to(query);
         for index in 0..4000_u16 {
             let [high, low] = index.to_be_bytes();
@@ -252,41 +255,32 @@ async fn the_longest_answer_passes() {
         }
         reply.send()
     })
-    .await
-    .unwrap();
+    .await;
     let front = trust.front(&backend).await;
     let setup = trust.setup(&[front.addr()], |_| {}).await;
-    let answer = setup.query(&question("a.example")).await.unwrap();
+    let answer = setup.ask("a.example").await;
     assert_eq!(answer.message.records().count(), 4000);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_query_does_not_hold_up_the_others() {
     let trust = TlsFixture::new();
-    let backend = FakeUpstream::start(|query| {
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+    let backend = scripted(|query| {
+        let reply = address(query);
         if query.question.starts_with(b"\x04slow") {
             return UpstreamAction::Drop;
         }
         reply
     })
-    .await
-    .unwrap();
+    .await;
     let front = trust.front(&backend).await;
-    let setup = trust
-        .setup(&[front.addr()], |config| {
-            config.policy = UpstreamSelectionPolicy::Random;
-        })
-        .await;
+    let setup = trust.setup(&[front.addr()], random).await;
     let slow = question("slow.example");
     let others = async {
         sleep_ms(20).await;
         for index in 0..10 {
             let started = Instant::now();
-            setup
-                .query(&question(&format!("n{index}.example")))
-                .await
-                .unwrap();
+            setup.ask(&format!("n{index}.example")).await;
             assert!(started.elapsed() < Duration::from_millis(200));
         }
     };

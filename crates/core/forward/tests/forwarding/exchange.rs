@@ -8,28 +8,27 @@ use portolan_proto::{Flags, Query, Rcode, Rtype};
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
-use crate::support::{ResolverFixture, eventually, question, question_with_type, sleep_ms};
+use crate::support::{
+    ResolverFixture, address, after, assert_faster, assert_from, eventually, question,
+    question_with_type, scripted, sleep_ms,
+};
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_passes_through_with_its_flags() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         ReplyBuilder::to(query)
             .a([192, 0, 2, 7], 60)
             .flags(Flags::AUTHORITATIVE | Flags::AUTHENTIC_DATA)
             .send()
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
-    let answer = setup.query(&question("a.example")).await.unwrap();
+    let answer = setup.ask("a.example").await;
     assert_eq!(
         answer.message.records().next().unwrap().rdata(),
         [192, 0, 2, 7]
     );
-    assert_eq!(
-        answer.upstream.as_deref(),
-        Some(&*upstream.addr().to_string())
-    );
+    assert_from(&answer, upstream.addr());
     let flags = Flags::AUTHORITATIVE | Flags::AUTHENTIC_DATA;
     assert!(answer.message.flags().has(flags));
 }
@@ -62,10 +61,7 @@ async fn source_ports_and_ids_are_fresh_for_each_query() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     for index in 0..400 {
-        setup
-            .query(&question(&format!("n{index}.example")))
-            .await
-            .unwrap();
+        setup.ask(&format!("n{index}.example")).await;
     }
     let queries = upstream.queries();
     let ports: HashSet<u16> = queries.iter().map(|query| query.source.port()).collect();
@@ -77,7 +73,7 @@ async fn source_ports_and_ids_are_fresh_for_each_query() {
 
 #[tokio::test(start_paused = true)]
 async fn twenty_wrong_answers_do_not_hide_the_right_one() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let right = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
         let wrong = [
             right.clone().id(query.id ^ 1).send(),
@@ -92,31 +88,23 @@ async fn twenty_wrong_answers_do_not_hide_the_right_one() {
             UpstreamAction::Send(vec![0xff; 3]),
         ];
         let mut all: Vec<UpstreamAction> = wrong.iter().cycle().take(20).cloned().collect();
-        all.push(UpstreamAction::After(
-            Duration::from_millis(20),
-            Box::new(right.send()),
-        ));
+        all.push(after(20, right.send()));
         UpstreamAction::Each(all)
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let started = Instant::now();
-    let answer = setup.query(&question("a.example")).await.unwrap();
+    let answer = setup.ask("a.example").await;
     assert_eq!(answer.message.rcode(), Rcode::NOERROR);
     assert_eq!(answer.message.records().count(), 1);
-    assert!(
-        started.elapsed() < Duration::from_millis(350),
-        "{:?}",
-        started.elapsed()
-    );
+    assert_faster(started, 350);
     assert_eq!(upstream.count(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_upstream_without_edns_is_queried_without_it() {
     for bare in [false, true] {
-        let upstream = FakeUpstream::start(move |query| {
+        let upstream = scripted(move |query| {
             let reply = ReplyBuilder::to(query).without_edns();
             match query.edns_payload {
                 Some(_) if bare => reply.rcode(Rcode::FORMERR).without_question().send(),
@@ -124,8 +112,7 @@ async fn an_upstream_without_edns_is_queried_without_it() {
                 None => reply.a([192, 0, 2, 1], 60).send(),
             }
         })
-        .await
-        .unwrap();
+        .await;
         let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
         for transport in [Transport::Udp, Transport::Tcp] {
             let mut question = question("a.example");
@@ -142,11 +129,9 @@ async fn an_upstream_without_edns_is_queried_without_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_truncated_response_is_passed_to_the_client() {
-    let upstream = FakeUpstream::start(|query| ReplyBuilder::to(query).truncated().send())
-        .await
-        .unwrap();
+    let upstream = scripted(|query| ReplyBuilder::to(query).truncated().send()).await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
-    let answer = setup.query(&question("a.example")).await.unwrap();
+    let answer = setup.ask("a.example").await;
     assert!(answer.message.flags().has(Flags::TRUNCATED));
     assert_eq!(upstream.connections(), 0);
 }
@@ -162,12 +147,11 @@ async fn transports_follow_client_and_settings() {
         ("prefer_udp", Transport::Tcp, &[false, true]),
     ];
     for (setting, transport, expected) in cases {
-        let upstream = FakeUpstream::start(|query| {
+        let upstream = scripted(|query| {
             let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
             if query.tcp { reply } else { reply.truncated() }.send()
         })
-        .await
-        .unwrap();
+        .await;
         let setup = ResolverFixture::new(&[&upstream], |config| {
             config.force_tcp = setting == "force_tcp";
             config.prefer_udp = setting == "prefer_udp";
@@ -190,11 +174,11 @@ async fn connections_are_reused_and_expire() {
     })
     .await;
     for _ in 0..5 {
-        setup.query(&question("a.example")).await.unwrap();
+        setup.ask("a.example").await;
     }
     assert_eq!(upstream.connections(), 1);
     sleep_ms(250).await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     assert_eq!(upstream.connections(), 2);
     let (hits, misses) = (
         setup.counter("coredns_proxy_conn_cache_hits_total"),
@@ -212,7 +196,7 @@ async fn max_age_ends_a_connection_in_use() {
     })
     .await;
     for _ in 0..4 {
-        setup.query(&question("a.example")).await.unwrap();
+        setup.ask("a.example").await;
         sleep_ms(60).await;
     }
     assert_eq!(upstream.connections(), 2);
@@ -220,12 +204,7 @@ async fn max_age_ends_a_connection_in_use() {
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_queries_share_connections() {
-    let upstream = FakeUpstream::start(|query| {
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
-        UpstreamAction::After(Duration::from_millis(20), Box::new(reply))
-    })
-    .await
-    .unwrap();
+    let upstream = scripted(|query| after(20, address(query))).await;
     let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
     for _ in 0..2 {
         let questions: Vec<_> = (0..24)
@@ -243,16 +222,14 @@ async fn concurrent_queries_share_connections() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_query_does_not_block_others_on_its_connection() {
     // This upstream answers the queries on a connection strictly in order.
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let is_slow = query.question.starts_with(b"\x04slow");
         let millis = if is_slow { 1_000 } else { 0 };
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
-        UpstreamAction::After(Duration::from_millis(millis), Box::new(reply))
+        after(millis, address(query))
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
-    setup.query(&question("warm.example")).await.unwrap();
+    setup.ask("warm.example").await;
     let slow = question("slow.example");
     let quick = async {
         sleep_ms(20).await;
@@ -277,14 +254,8 @@ async fn a_slow_query_does_not_block_others_on_its_connection() {
 
 #[tokio::test(start_paused = true)]
 async fn an_upstream_that_serves_one_query_per_connection_still_answers_all() {
-    let upstream = FakeUpstream::start(|query| {
-        UpstreamAction::Each(vec![
-            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send(),
-            UpstreamAction::Close,
-        ])
-    })
-    .await
-    .unwrap();
+    let upstream =
+        scripted(|query| UpstreamAction::Each(vec![address(query), UpstreamAction::Close])).await;
     let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
     for round in 0..3 {
         let questions: Vec<_> = (0..6).map(|n| question(&format!("n{n}.example"))).collect();
@@ -297,26 +268,25 @@ async fn an_upstream_that_serves_one_query_per_connection_still_answers_all() {
 #[tokio::test(start_paused = true)]
 async fn a_query_on_a_closed_connection_is_retried() {
     // The upstream closes the connection instead of answering the second query.
-    let upstream = FakeUpstream::start(|query| {
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+    let upstream = scripted(|query| {
+        let reply = address(query);
         if query.index == 1 {
             UpstreamAction::Close
         } else {
             reply
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
-    setup.query(&question("a.example")).await.unwrap();
-    setup.query(&question("b.example")).await.unwrap();
+    setup.ask("a.example").await;
+    setup.ask("b.example").await;
     assert_eq!(upstream.connections(), 2);
     assert_eq!(upstream.count_without_probes(), 3);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_wrong_answer_on_a_connection_is_a_failure() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
         if query.is_probe() {
             reply.send()
@@ -324,8 +294,7 @@ async fn a_wrong_answer_on_a_connection_is_a_failure() {
             reply.about(&"b.example".parse().unwrap()).send()
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
     let failure = setup.query(&question("a.example")).await.unwrap_err();
     assert_eq!(failure.rcode, Rcode::SERVFAIL);
@@ -375,15 +344,14 @@ async fn queries_leave_from_the_source_address() {
 
 #[tokio::test(start_paused = true)]
 async fn hop_by_hop_rcodes_do_not_reach_the_client() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         // BADCOOKIE: the upper bits of the code are in the OPT record.
         let mut message = ReplyBuilder::to(query).rcode(Rcode(7)).build();
         let ttl = message.len() - 6;
         message[ttl] = 1;
         UpstreamAction::Send(message)
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let failure = setup.query(&question("a.example")).await.unwrap_err();
     assert!(
@@ -396,7 +364,7 @@ async fn hop_by_hop_rcodes_do_not_reach_the_client() {
 async fn answers_are_counted_under_both_names() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     assert_eq!(setup.counter("coredns_forward_requests_total"), 1.0);
     assert_eq!(setup.counter("coredns_forward_responses_total"), 1.0);
     for name in [
@@ -423,13 +391,12 @@ async fn answers_are_counted_under_both_names() {
 
 #[tokio::test(start_paused = true)]
 async fn unknown_types_pass_through() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         ReplyBuilder::to(query)
             .answer(query.qtype, 60, &[0xde, 0xad, 0xbe, 0xef])
             .send()
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let question = question_with_type("weird.example", Rtype(65280));
     let answer = setup.query(&question).await.unwrap();
@@ -441,7 +408,7 @@ async fn unknown_types_pass_through() {
 
 #[tokio::test(start_paused = true)]
 async fn an_upstream_without_edns_is_remembered() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let reply = ReplyBuilder::to(query).without_edns();
         if query.edns_payload.is_some() {
             reply.rcode(Rcode::FORMERR).send()
@@ -449,8 +416,7 @@ async fn an_upstream_without_edns_is_remembered() {
             reply.a([192, 0, 2, 1], 60).send()
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     for transport in [Transport::Udp, Transport::Udp, Transport::Tcp] {
         let mut question = question("a.example");
@@ -468,7 +434,7 @@ async fn names_are_sent_in_random_case_and_must_be_echoed() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |config| config.case_randomization = true).await;
     for _ in 0..5 {
-        setup.query(&question(name)).await.unwrap();
+        setup.ask(name).await;
     }
     let mut spellings: Vec<_> = upstream
         .queries()
@@ -481,16 +447,15 @@ async fn names_are_sent_in_random_case_and_must_be_echoed() {
 
     // A response in another letter case is retried over TCP, where it cannot be spoofed, and the
     // upstream's behavior is remembered.
-    let lowering = FakeUpstream::start(|query| {
+    let lowering = scripted(|query| {
         let mut query = query.clone();
         query.question.make_ascii_lowercase();
         ReplyBuilder::to(&query).a([192, 0, 2, 1], 60).send()
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&lowering], |config| config.case_randomization = true).await;
     for _ in 0..3 {
-        setup.query(&question(name)).await.unwrap();
+        setup.ask(name).await;
     }
     let tcp: Vec<bool> = lowering.queries().iter().map(|query| query.tcp).collect();
     assert_eq!(tcp, [false, true, false, false]);

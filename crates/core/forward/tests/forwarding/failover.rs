@@ -13,34 +13,24 @@ use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
 use crate::support::{
-    CLIENT, ResolverFixture, config, context, eventually, question, question_with_type,
-    round_robin, sleep_ms,
+    CLIENT, ResolverFixture, address, after, assert_faster, assert_from, closed_port, config,
+    context, eventually, question, question_with_type, random, round_robin, scripted, sleep_ms,
 };
 
 #[tokio::test(start_paused = true)]
 async fn a_black_hole_costs_one_hedge_delay_and_is_then_avoided() {
     let dead = FakeUpstream::black_hole().await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
-    let setup = ResolverFixture::new(&[&dead, &good], |config| {
-        config.policy = UpstreamSelectionPolicy::RoundRobin;
-    })
-    .await;
+    let setup = ResolverFixture::new(&[&dead, &good], round_robin).await;
     let started = Instant::now();
-    let answer = setup.query(&question("a.example")).await.unwrap();
-    assert_eq!(answer.upstream.as_deref(), Some(&*good.addr().to_string()));
-    assert!(
-        started.elapsed() < Duration::from_secs(1),
-        "{:?}",
-        started.elapsed()
-    );
+    let answer = setup.ask("a.example").await;
+    assert_from(&answer, good.addr());
+    assert_faster(started, 1_000);
     // Round robin would send half of the next queries to the dead upstream first, but it is now
     // avoided.
     for index in 0..50 {
-        let answer = setup
-            .query(&question(&format!("n{index}.example")))
-            .await
-            .unwrap();
-        assert_eq!(answer.upstream.as_deref(), Some(&*good.addr().to_string()));
+        let answer = setup.ask(&format!("n{index}.example")).await;
+        assert_from(&answer, good.addr());
     }
     let asked = dead.count_without_probes();
     assert!((1..=10).contains(&asked), "{asked}");
@@ -48,9 +38,7 @@ async fn a_black_hole_costs_one_hedge_delay_and_is_then_avoided() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_port_causes_no_delay() {
-    let dead = FakeUpstream::answering().await.unwrap();
-    let addr = dead.addr();
-    dead.stop().await;
+    let addr = closed_port().await;
     let good = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::with_stanzas(
         None,
@@ -64,11 +52,7 @@ async fn a_refused_port_causes_no_delay() {
         let mut question = question("a.example");
         question.transport = transport;
         setup.query(&question).await.unwrap();
-        assert!(
-            started.elapsed() < Duration::from_millis(200),
-            "{:?}",
-            started.elapsed()
-        );
+        assert_faster(started, 200);
     }
 }
 
@@ -94,33 +78,19 @@ async fn two_black_holes_end_in_servfail_within_the_budget() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_answer_is_accepted_after_hedging_to_another_upstream() {
-    let slow = FakeUpstream::start(|query| {
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
-        UpstreamAction::After(Duration::from_millis(700), Box::new(reply))
-    })
-    .await
-    .unwrap();
+    let slow = scripted(|query| after(700, address(query))).await;
     let dead = FakeUpstream::black_hole().await.unwrap();
     let setup = ResolverFixture::new(&[&slow, &dead], round_robin).await;
     let started = Instant::now();
-    let answer = setup.query(&question("a.example")).await.unwrap();
-    assert_eq!(answer.upstream.as_deref(), Some(&*slow.addr().to_string()));
-    assert!(
-        started.elapsed() < Duration::from_millis(1500),
-        "{:?}",
-        started.elapsed()
-    );
+    let answer = setup.ask("a.example").await;
+    assert_from(&answer, slow.addr());
+    assert_faster(started, 1500);
     assert_eq!(dead.count_without_probes(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_longer_read_timeout_lets_an_answer_use_most_of_the_budget() {
-    let slow = FakeUpstream::start(|query| {
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
-        UpstreamAction::After(Duration::from_millis(2_500), Box::new(reply))
-    })
-    .await
-    .unwrap();
+    let slow = scripted(|query| after(2_500, address(query))).await;
     let setup = ResolverFixture::new(&[&slow], |config| {
         config.prefer_udp = true;
         config.read_timeout = Duration::from_secs(5);
@@ -133,52 +103,46 @@ async fn a_longer_read_timeout_lets_an_answer_use_most_of_the_budget() {
 
 #[tokio::test(start_paused = true)]
 async fn sequential_order_survives_one_slow_answer() {
-    let first = FakeUpstream::start(|query| {
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+    let first = scripted(|query| {
+        let reply = address(query);
         // The first answer is slow, and so is the answer to the probe.
         let slow = query.index == 0 || query.is_probe();
-        UpstreamAction::After(
-            Duration::from_millis(u64::from(slow) * 700),
-            Box::new(reply),
-        )
+        after(u64::from(slow) * 700, reply)
     })
-    .await
-    .unwrap();
+    .await;
     let second = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&first, &second], |_| {}).await;
-    setup.query(&question("slow.example")).await.unwrap();
-    let answer = setup.query(&question("a.example")).await.unwrap();
-    assert_eq!(answer.upstream.as_deref(), Some(&*first.addr().to_string()));
+    setup.ask("slow.example").await;
+    let answer = setup.ask("a.example").await;
+    assert_from(&answer, first.addr());
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_lost_datagram_does_not_fail_a_single_upstream() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         if query.index == 0 {
             UpstreamAction::Drop
         } else {
-            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+            address(query)
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let started = Instant::now();
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     assert!(started.elapsed() < Duration::from_millis(1500));
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_upstream_that_drops_every_second_query_never_means_servfail() {
-    let flaky = FakeUpstream::start(|query| {
+    let flaky = scripted(|query| {
         if query.index % 2 == 0 {
             UpstreamAction::Drop
         } else {
-            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+            address(query)
         }
     })
-    .await
-    .unwrap();
+    .await;
     let good = FakeUpstream::answering().await.unwrap();
     let third = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&flaky, &good, &third], |config| {
@@ -202,19 +166,11 @@ async fn error_rcodes_are_hidden_while_one_upstream_is_healthy() {
         Rcode::NOTAUTH,
         Rcode(11),
     ] {
-        let bad = FakeUpstream::start(move |query| ReplyBuilder::to(query).rcode(rcode).send())
-            .await
-            .unwrap();
+        let bad = scripted(move |query| ReplyBuilder::to(query).rcode(rcode).send()).await;
         let good = FakeUpstream::answering().await.unwrap();
-        let setup = ResolverFixture::new(&[&bad, &good], |config| {
-            config.policy = UpstreamSelectionPolicy::Random;
-        })
-        .await;
+        let setup = ResolverFixture::new(&[&bad, &good], random).await;
         for index in 0..60 {
-            let answer = setup
-                .query(&question(&format!("n{index}.example")))
-                .await
-                .unwrap();
+            let answer = setup.ask(&format!("n{index}.example")).await;
             assert_eq!(answer.message.rcode(), Rcode::NOERROR);
         }
         assert!(bad.count() > 0);
@@ -223,28 +179,23 @@ async fn error_rcodes_are_hidden_while_one_upstream_is_healthy() {
 
 #[tokio::test(start_paused = true)]
 async fn the_last_error_response_is_returned_when_all_upstreams_fail() {
-    let refuses = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::REFUSED).send())
-        .await
-        .unwrap();
-    let fails = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
-        .await
-        .unwrap();
+    let refuses = scripted(|query| ReplyBuilder::to(query).rcode(Rcode::REFUSED).send()).await;
+    let fails = scripted(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send()).await;
     let setup = ResolverFixture::new(&[&refuses, &fails], round_robin).await;
-    let answer = setup.query(&question("a.example")).await.unwrap();
+    let answer = setup.ask("a.example").await;
     assert_eq!(answer.message.rcode(), Rcode::SERVFAIL);
     assert_eq!((refuses.count(), fails.count()), (1, 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn failover_rcodes_are_configurable() {
-    let denies = FakeUpstream::start(|query| {
+    let denies = scripted(|query| {
         ReplyBuilder::to(query)
             .rcode(Rcode::NXDOMAIN)
             .soa(60, 60)
             .send()
     })
-    .await
-    .unwrap();
+    .await;
     let good = FakeUpstream::answering().await.unwrap();
     for (failover, expected) in [
         (vec![Rcode::NXDOMAIN], Rcode::NOERROR),
@@ -252,7 +203,7 @@ async fn failover_rcodes_are_configurable() {
     ] {
         let setup =
             ResolverFixture::new(&[&denies, &good], |config| config.failover = failover).await;
-        let answer = setup.query(&question("a.example")).await.unwrap();
+        let answer = setup.ask("a.example").await;
         assert_eq!(answer.message.rcode(), expected);
     }
 }
@@ -272,26 +223,25 @@ async fn attempts_end_at_max_connect_attempts() {
             config.upstreams = addrs.iter().copied().map(UpstreamConfig::Addr).collect();
             config.max_connect_attempts = setting;
         })
-        .await
-        .counter_after_failure("coredns_forward_requests_total")
         .await;
-        assert_eq!(setup, expected, "{setting:?}");
+        setup.query(&question("a.example")).await.unwrap_err();
+        let sent = setup.counter("coredns_forward_requests_total");
+        assert_eq!(sent, expected, "{setting:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_failure_triggers_one_probe() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         if query.index == 0 {
             UpstreamAction::Drop
         } else {
             ReplyBuilder::to(query).send()
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     sleep_ms(700).await;
     let probes: Vec<_> = upstream
         .queries()
@@ -307,22 +257,21 @@ async fn one_failure_triggers_one_probe() {
 async fn no_probe_is_sent_without_a_failure() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     sleep_ms(600).await;
     assert_eq!(upstream.count(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn max_fails_0_disables_probes() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         if query.index < 2 {
             UpstreamAction::Drop
         } else {
             ReplyBuilder::to(query).send()
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |config| config.max_fails = 0).await;
     setup.query(&question("a.example")).await.ok();
     sleep_ms(700).await;
@@ -331,12 +280,11 @@ async fn max_fails_0_disables_probes() {
 
 #[tokio::test(start_paused = true)]
 async fn probes_follow_the_health_check_settings() {
-    let upstream = FakeUpstream::start(|query| match query.qtype {
+    let upstream = scripted(|query| match query.qtype {
         Rtype::NS => ReplyBuilder::to(query).rcode(Rcode::REFUSED).send(),
         _ => UpstreamAction::Drop,
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |config| {
         config.health_check.no_rec = true;
         config.health_check.domain = "probe.example".parse().unwrap();
@@ -357,7 +305,7 @@ async fn probes_follow_the_health_check_settings() {
 async fn a_new_failure_is_probed_at_once_though_the_interval_is_long() {
     let mode = Arc::new(AtomicUsize::new(0));
     let upstream_mode = Arc::clone(&mode);
-    let upstream = FakeUpstream::start(move |query| {
+    let upstream = scripted(move |query| {
         // Mode 0 drops everything, mode 1 answers only queries, mode 2 answers only probes.
         let answers = match upstream_mode.load(Ordering::Relaxed) {
             0 => false,
@@ -365,13 +313,12 @@ async fn a_new_failure_is_probed_at_once_though_the_interval_is_long() {
             _ => query.is_probe(),
         };
         if answers {
-            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+            address(query)
         } else {
             UpstreamAction::Drop
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |config| {
         config.health_check.interval = Duration::from_secs(60);
         config.read_timeout = Duration::from_millis(300);
@@ -383,7 +330,7 @@ async fn a_new_failure_is_probed_at_once_though_the_interval_is_long() {
     // Let the first probe fail. The next scheduled one is due in a minute.
     sleep_ms(1100).await;
     mode.store(1, Ordering::Relaxed);
-    setup.query(&question("b.example")).await.unwrap();
+    setup.ask("b.example").await;
     mode.store(2, Ordering::Relaxed);
     setup.query(&question("c.example")).await.unwrap_err();
     eventually("the second probe", || probes() >= 2).await;
@@ -391,17 +338,16 @@ async fn a_new_failure_is_probed_at_once_though_the_interval_is_long() {
 
 #[tokio::test(start_paused = true)]
 async fn probes_use_tcp_when_queries_do() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         if query.index == 0 {
             UpstreamAction::Close
         } else {
             ReplyBuilder::to(query).send()
         }
     })
-    .await
-    .unwrap();
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     eventually("a probe", || {
         upstream.queries().iter().any(|q| q.is_probe())
     })
@@ -411,9 +357,7 @@ async fn probes_use_tcp_when_queries_do() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dead_upstream_is_down_after_its_probes_and_up_with_the_first_response() {
-    let dead = FakeUpstream::answering().await.unwrap();
-    let addr = dead.addr();
-    dead.stop().await;
+    let addr = closed_port().await;
     let setup = ResolverFixture::new(&[], |config| {
         config.upstreams = vec![UpstreamConfig::Addr(addr)];
         config.failfast_all_unhealthy_upstreams = true;
@@ -438,21 +382,15 @@ async fn a_dead_upstream_is_down_after_its_probes_and_up_with_the_first_response
     let old = setup.counter("coredns_forward_healthcheck_failures_total");
     assert!((old - failures).abs() <= 1.0);
 
-    let back = FakeUpstream::start_at(addr, |query| {
-        ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
-    })
-    .await
-    .unwrap();
+    let back = FakeUpstream::start_at(addr, address).await.unwrap();
     eventually("a probe of the one that is back", || back.count() > 0).await;
     sleep_ms(20).await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_refusing_upstream_is_probed_once_per_interval_regardless_of_failed_queries() {
-    let dead = FakeUpstream::answering().await.unwrap();
-    let addr = dead.addr();
-    dead.stop().await;
+    let addr = closed_port().await;
     let setup = ResolverFixture::new(&[], |config| {
         config.upstreams = vec![UpstreamConfig::Addr(addr)];
         config.force_tcp = true;
@@ -474,16 +412,14 @@ async fn a_refusing_upstream_is_probed_once_per_interval_regardless_of_failed_qu
 
 #[tokio::test(start_paused = true)]
 async fn servfail_fails_a_strict_health_check() {
-    let broken = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
-        .await
-        .unwrap();
+    let broken = scripted(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send()).await;
     for (strict, expected) in [(false, 0.0), (true, 1.0)] {
         let setup = ResolverFixture::new(&[&broken], |config| {
             config.health_check.strict = strict;
             config.health_check.interval = Duration::from_millis(50);
         })
         .await;
-        setup.query(&question("a.example")).await.unwrap();
+        setup.ask("a.example").await;
         if strict {
             eventually("a failed probe", || {
                 setup.counter("coredns_proxy_healthcheck_failures_total") >= expected
@@ -499,9 +435,7 @@ async fn servfail_fails_a_strict_health_check() {
 
 #[tokio::test(start_paused = true)]
 async fn unhealthy_upstreams_are_still_tried_without_failfast() {
-    let dead = FakeUpstream::answering().await.unwrap();
-    let addr = dead.addr();
-    dead.stop().await;
+    let addr = closed_port().await;
     let setup = ResolverFixture::new(&[], |config| {
         config.upstreams = vec![UpstreamConfig::Addr(addr)];
         config.max_fails = 1;
@@ -518,22 +452,17 @@ async fn unhealthy_upstreams_are_still_tried_without_failfast() {
         if query.is_probe() {
             UpstreamAction::Drop
         } else {
-            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+            address(query)
         }
     })
     .await
     .unwrap();
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn queries_above_max_concurrent_are_refused() {
-    let slow = FakeUpstream::start(|query| {
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
-        UpstreamAction::After(Duration::from_millis(150), Box::new(reply))
-    })
-    .await
-    .unwrap();
+    let slow = scripted(|query| after(150, address(query))).await;
     let setup = ResolverFixture::new(&[&slow], |config| config.max_concurrent = 2).await;
     let (a, b, c) = (
         question("a.example"),
@@ -550,7 +479,7 @@ async fn queries_above_max_concurrent_are_refused() {
         setup.counter("coredns_forward_max_concurrent_rejects_total"),
         1.0
     );
-    setup.query(&question("d.example")).await.unwrap();
+    setup.ask("d.example").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -637,16 +566,15 @@ async fn only_private_clients_are_allowed_by_default() {
 #[tokio::test(start_paused = true)]
 async fn stanzas_share_one_total_time_budget() {
     let slow = Duration::from_millis(1500);
-    let first = FakeUpstream::start(move |query| {
+    let first = scripted(move |query| {
         let denied = ReplyBuilder::to(query)
             .rcode(Rcode::NXDOMAIN)
             .soa(60, 60)
             .send();
         UpstreamAction::After(slow, Box::new(denied))
     })
-    .await
-    .unwrap();
-    let silent = FakeUpstream::start(|_| UpstreamAction::Drop).await.unwrap();
+    .await;
+    let silent = scripted(|_| UpstreamAction::Drop).await;
     let next = |config: &mut ForwardConfig| config.next = vec![Rcode::NXDOMAIN];
     let setup =
         ResolverFixture::with_stanzas(None, &[config(&[&first], next), config(&[&silent], |_| {})])
@@ -662,7 +590,7 @@ async fn stanzas_share_one_total_time_budget() {
 
 #[tokio::test(start_paused = true)]
 async fn next_passes_the_query_to_the_following_stanza() {
-    let first = FakeUpstream::start(|query| {
+    let first = scripted(|query| {
         if query.qname.to_string().starts_with("nodata") {
             ReplyBuilder::to(query).soa(60, 60).send()
         } else {
@@ -672,8 +600,7 @@ async fn next_passes_the_query_to_the_following_stanza() {
                 .send()
         }
     })
-    .await
-    .unwrap();
+    .await;
     let second = FakeUpstream::answering().await.unwrap();
     let next = |config: &mut ForwardConfig| {
         config.next = vec![Rcode::NXDOMAIN];
@@ -683,15 +610,12 @@ async fn next_passes_the_query_to_the_following_stanza() {
         ResolverFixture::with_stanzas(None, &[config(&[&first], next), config(&[&second], |_| {})])
             .await;
     for name in ["a.example", "nodata.example"] {
-        let answer = setup.query(&question(name)).await.unwrap();
-        assert_eq!(
-            answer.upstream.as_deref(),
-            Some(&*second.addr().to_string())
-        );
+        let answer = setup.ask(name).await;
+        assert_from(&answer, second.addr());
     }
     // Without a following stanza, the answer is returned as it is.
     let setup = ResolverFixture::with_stanzas(None, &[config(&[&first], next)]).await;
-    let answer = setup.query(&question("a.example")).await.unwrap();
+    let answer = setup.ask("a.example").await;
     assert_eq!(answer.message.rcode(), Rcode::NXDOMAIN);
     // Without `next`, the second stanza is not queried.
     let before = second.count();
@@ -700,7 +624,7 @@ async fn next_passes_the_query_to_the_following_stanza() {
         &[config(&[&first], |_| {}), config(&[&second], |_| {})],
     )
     .await;
-    setup.query(&question("nodata.example")).await.unwrap();
+    setup.ask("nodata.example").await;
     assert_eq!(second.count(), before);
 }
 
@@ -718,21 +642,20 @@ async fn stanzas_are_tried_in_order() {
         ],
     )
     .await;
-    setup.query(&question("a.example")).await.unwrap();
-    setup.query(&question("a.org")).await.unwrap();
+    setup.ask("a.example").await;
+    setup.ask("a.org").await;
     assert_eq!((first.count(), second.count()), (1, 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn host_names_are_resolved_through_the_resolver() {
-    let resolver = FakeUpstream::start(|query| match query.qtype {
+    let resolver = scripted(|query| match query.qtype {
         // Drop EDNS queries, as old routers do.
         _ if query.edns_payload.is_some() => UpstreamAction::Drop,
         Rtype::A => ReplyBuilder::to(query).a([127, 0, 0, 1], 60).send(),
         _ => ReplyBuilder::to(query).soa(60, 60).send(),
     })
-    .await
-    .unwrap();
+    .await;
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[], |config| {
         config.upstreams = vec![UpstreamConfig::Hostname {
@@ -742,8 +665,8 @@ async fn host_names_are_resolved_through_the_resolver() {
         config.resolver = vec![resolver.addr()];
     })
     .await;
-    setup.query(&question("a.example")).await.unwrap();
-    setup.query(&question("b.example")).await.unwrap();
+    setup.ask("a.example").await;
+    setup.ask("b.example").await;
     // A query that is sent again keeps its ID.
     let queries = resolver.queries();
     let queries: std::collections::HashSet<_> =
@@ -796,12 +719,4 @@ async fn dropping_a_stanza_ends_its_tasks() {
     tokio::time::timeout(Duration::from_secs(2), tracker.wait())
         .await
         .expect("all tasks end");
-}
-
-impl ResolverFixture {
-    /// Sends one query that must fail, then returns the value of the counter `name`.
-    async fn counter_after_failure(self, name: &str) -> f64 {
-        self.query(&question("a.example")).await.unwrap_err();
-        self.counter(name)
-    }
 }

@@ -8,20 +8,20 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_forward::UpstreamSelectionPolicy;
 use portolan_proto::{Name, Rcode};
-use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, UpstreamAction};
 use tokio::time::Instant;
 
-use crate::support::{ResolverFixture, config, eventually, question, sleep_ms};
+use crate::support::{
+    ResolverFixture, address, after, assert_faster, config, eventually, question, random, scripted,
+    sleep_ms,
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_black_hole_delays_few_queries_and_loses_none() {
     let mute = Arc::new(AtomicBool::new(false));
-    let breaking = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
+    let breaking = scripted(handler_with_mute(&mute)).await;
     let good = FakeUpstream::answering().await.unwrap();
-    let setup = ResolverFixture::new(&[&breaking, &good], |config| {
-        config.policy = UpstreamSelectionPolicy::Random;
-    })
-    .await;
+    let setup = ResolverFixture::new(&[&breaking, &good], random).await;
     latencies_at_50_qps(&setup, 25).await;
     mute.store(true, Ordering::Relaxed);
     let took = latencies_at_50_qps(&setup, 150).await;
@@ -33,16 +33,9 @@ async fn a_black_hole_delays_few_queries_and_loses_none() {
 #[tokio::test(start_paused = true)]
 async fn upstreams_that_fail_in_turn_cost_one_hedge_delay_each() {
     let mutes = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
-    let first = FakeUpstream::start(handler_with_mute(&mutes[0]))
-        .await
-        .unwrap();
-    let second = FakeUpstream::start(handler_with_mute(&mutes[1]))
-        .await
-        .unwrap();
-    let setup = ResolverFixture::new(&[&first, &second], |config| {
-        config.policy = UpstreamSelectionPolicy::Random;
-    })
-    .await;
+    let first = scripted(handler_with_mute(&mutes[0])).await;
+    let second = scripted(handler_with_mute(&mutes[1])).await;
+    let setup = ResolverFixture::new(&[&first, &second], random).await;
     // The healthy upstream falls silent just as the other one recovers.
     for step in [[false, false], [true, false], [false, true], [false, false]] {
         for (mute, is_mute) in mutes.iter().zip(step) {
@@ -60,16 +53,13 @@ async fn late_and_reordered_answers_are_passed_on_at_once() {
     // Every third answer is overtaken by those to the next queries.
     let delay = |name: &str| [40, 60, 120][name.len() % 3];
     let late = move |query: &ReceivedQuery| {
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+        let reply = address(query);
         let delay = Duration::from_millis(delay(&query.qname.to_string()));
         UpstreamAction::After(delay, Box::new(reply))
     };
-    let first = FakeUpstream::start(late).await.unwrap();
-    let second = FakeUpstream::start(late).await.unwrap();
-    let setup = &ResolverFixture::new(&[&first, &second], |config| {
-        config.policy = UpstreamSelectionPolicy::Random;
-    })
-    .await;
+    let first = scripted(late).await;
+    let second = scripted(late).await;
+    let setup = &ResolverFixture::new(&[&first, &second], random).await;
     let asked = (0..90).map(|index| async move {
         sleep_ms(20 * u64::try_from(index).unwrap()).await;
         let name = format!("n{index:02}{}.example.", "x".repeat(index % 3));
@@ -103,10 +93,7 @@ async fn an_upstream_that_never_responded_delays_few_queries() {
 async fn a_refused_port_adds_no_latency() {
     let breaking = FakeUpstream::answering().await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
-    let setup = ResolverFixture::new(&[&breaking, &good], |config| {
-        config.policy = UpstreamSelectionPolicy::Random;
-    })
-    .await;
+    let setup = ResolverFixture::new(&[&breaking, &good], random).await;
     latencies_at_50_qps(&setup, 25).await;
     breaking.stop().await;
     let took = latencies_at_50_qps(&setup, 100).await;
@@ -116,13 +103,11 @@ async fn a_refused_port_adds_no_latency() {
 #[tokio::test(start_paused = true)]
 async fn a_pending_query_fails_over_when_another_query_is_refused() {
     let mute = Arc::new(AtomicBool::new(false));
-    let breaking = FakeUpstream::start(delayed_handler(100, &mute))
-        .await
-        .unwrap();
+    let breaking = scripted(delayed_handler(100, &mute)).await;
     let good = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&breaking, &good], |_| {}).await;
     // After this query the hedge delay is 200 ms, and no answer is overdue before then.
-    setup.query(&question("known.example")).await.unwrap();
+    setup.ask("known.example").await;
     mute.store(true, Ordering::Relaxed);
     let taken = measure_latency(&setup, "taken.example");
     let refused = async {
@@ -139,9 +124,7 @@ async fn a_pending_query_fails_over_when_another_query_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn an_overdue_answer_triggers_a_probe_that_detects_a_stopped_upstream() {
     let mute = Arc::new(AtomicBool::new(false));
-    let breaking = FakeUpstream::start(delayed_handler(120, &mute))
-        .await
-        .unwrap();
+    let breaking = scripted(delayed_handler(120, &mute)).await;
     let good = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&breaking, &good], |_| {}).await;
     // After this many equal samples, any answer that takes much more than 120 ms is overdue, long
@@ -172,18 +155,15 @@ async fn at_most_one_query_in_twenty_is_hedged_with_healthy_upstreams() {
                 .skip(2)
                 .take_while(|octet| octet.is_ascii_digit());
             let number = digits.fold(0, |sum, octet| 10 * sum + usize::from(octet - b'0'));
-            let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+            let reply = address(query);
             if number % every == every - 1 && !query.is_probe() {
-                return UpstreamAction::After(Duration::from_millis(millis), Box::new(reply));
+                return after(millis, reply);
             }
             reply
         };
-        let first = FakeUpstream::start(varying).await.unwrap();
-        let second = FakeUpstream::start(varying).await.unwrap();
-        let setup = ResolverFixture::new(&[&first, &second], |config| {
-            config.policy = UpstreamSelectionPolicy::Random;
-        })
-        .await;
+        let first = scripted(varying).await;
+        let second = scripted(varying).await;
+        let setup = ResolverFixture::new(&[&first, &second], random).await;
         let took = latencies_at_50_qps(&setup, 400).await;
         assert_eq!(took.len(), 400);
         // Unusually slow queries are hedged regardless of the budget. Allow for a few: they occur
@@ -210,15 +190,12 @@ async fn no_query_fails_at_a_quarter_packet_loss() {
             if number * 7919 % 100 < 28 {
                 return UpstreamAction::Drop;
             }
-            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+            address(query)
         }
     };
-    let first = FakeUpstream::start(lossy()).await.unwrap();
-    let second = FakeUpstream::start(lossy()).await.unwrap();
-    let setup = ResolverFixture::new(&[&first, &second], |config| {
-        config.policy = UpstreamSelectionPolicy::Random;
-    })
-    .await;
+    let first = scripted(lossy()).await;
+    let second = scripted(lossy()).await;
+    let setup = ResolverFixture::new(&[&first, &second], random).await;
     let mut took = latencies_at_50_qps(&setup, 300).await;
     took.sort_unstable();
     // Three or four queries lose several packets in a row, depending on the random choice of
@@ -228,12 +205,7 @@ async fn no_query_fails_at_a_quarter_packet_loss() {
 
 #[tokio::test(start_paused = true)]
 async fn the_fastest_upstream_gets_the_queries() {
-    let slow = FakeUpstream::start(|query| {
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
-        UpstreamAction::After(Duration::from_millis(30), Box::new(reply))
-    })
-    .await
-    .unwrap();
+    let slow = scripted(|query| after(30, address(query))).await;
     let fast = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::with_stanzas(
         None,
@@ -243,10 +215,7 @@ async fn the_fastest_upstream_gets_the_queries() {
     )
     .await;
     for index in 0..100 {
-        setup
-            .query(&question(&format!("n{index}.example")))
-            .await
-            .unwrap();
+        setup.ask(&format!("n{index}.example")).await;
     }
     let asked = slow.count_without_probes();
     assert!((1..=8).contains(&asked), "{asked} of 100 to the slow one");
@@ -254,9 +223,7 @@ async fn the_fastest_upstream_gets_the_queries() {
 
 #[tokio::test(start_paused = true)]
 async fn no_client_waits_while_a_slow_upstream_is_measured_again() {
-    let slow = FakeUpstream::start(delayed_handler(200, &Arc::default()))
-        .await
-        .unwrap();
+    let slow = scripted(delayed_handler(200, &Arc::default())).await;
     let fast = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&slow, &fast], |config| {
         config.policy = UpstreamSelectionPolicy::Fastest;
@@ -275,12 +242,9 @@ async fn no_client_waits_while_a_slow_upstream_is_measured_again() {
 #[tokio::test(start_paused = true)]
 async fn service_recovers_immediately_after_a_total_outage() {
     let mute = Arc::new(AtomicBool::new(false));
-    let first = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
-    let second = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
-    let setup = ResolverFixture::new(&[&first, &second], |config| {
-        config.policy = UpstreamSelectionPolicy::Random;
-    })
-    .await;
+    let first = scripted(handler_with_mute(&mute)).await;
+    let second = scripted(handler_with_mute(&mute)).await;
+    let setup = ResolverFixture::new(&[&first, &second], random).await;
     latencies_at_50_qps(&setup, 10).await;
     mute.store(true, Ordering::Relaxed);
     let during = (0..4).map(|index| {
@@ -299,12 +263,8 @@ async fn service_recovers_immediately_after_a_total_outage() {
     mute.store(false, Ordering::Relaxed);
     let started = Instant::now();
     sleep_ms(20).await;
-    setup.query(&question("after.example")).await.unwrap();
-    assert!(
-        started.elapsed() < Duration::from_secs(1),
-        "{:?}",
-        started.elapsed()
-    );
+    setup.ask("after.example").await;
+    assert_faster(started, 1_000);
 }
 
 /// Asserts that no latency exceeds `millis` milliseconds.
@@ -326,7 +286,7 @@ pub(crate) fn handler_with_mute(
         if mute.load(Ordering::Relaxed) {
             return UpstreamAction::Drop;
         }
-        ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+        address(query)
     }
 }
 
@@ -336,7 +296,7 @@ fn delayed_handler(
     mute: &Arc<AtomicBool>,
 ) -> impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static {
     let answer = handler_with_mute(mute);
-    move |query| UpstreamAction::After(Duration::from_millis(millis), Box::new(answer(query)))
+    move |query| after(millis, answer(query))
 }
 
 /// Waits until `upstream` has received a query for `name`.
@@ -349,7 +309,7 @@ async fn wait_for_query(upstream: &FakeUpstream, name: &str) {
 /// Resolves `name` and returns the latency. Panics unless the response is NOERROR.
 async fn measure_latency(setup: &ResolverFixture, name: &str) -> Duration {
     let started = Instant::now();
-    let answer = setup.query(&question(name)).await.unwrap();
+    let answer = setup.ask(name).await;
     assert_eq!(answer.message.rcode(), Rcode::NOERROR);
     started.elapsed()
 }

@@ -26,7 +26,7 @@ async fn the_age_header_is_subtracted_from_ttls() {
         ("x", 600),
     ] {
         let server = FakeDohServer::start(age, |_| StreamAction::Answer).await;
-        let answer = server.setup.query(&question("a.example")).await.unwrap();
+        let answer = server.setup.ask("a.example").await;
         assert_eq!(answer.message.records().next().unwrap().ttl, ttl, "{age}");
     }
 }

@@ -18,14 +18,15 @@ use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, Upst
 use tokio::time::Instant;
 
 use crate::support::{
-    CLIENT, InlineTask, ResolverFixture, config, eventually, question, round_robin,
+    CLIENT, InlineTask, ResolverFixture, address, after, config, eventually, question, round_robin,
+    scripted,
 };
 
 #[tokio::test(start_paused = true)]
 async fn a_simple_udp_query_is_answered_inline() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     assert_eq!(answered_inline(&setup), 1);
     let mut over_tcp = question("b.example");
     over_tcp.transport = Transport::Tcp;
@@ -73,7 +74,7 @@ async fn special_settings_force_the_general_path() {
     ];
     for change in changes {
         let setup = ResolverFixture::new(&[&upstream], change).await;
-        setup.query(&question("a.example")).await.unwrap();
+        setup.ask("a.example").await;
         assert_eq!(answered_inline(&setup), 0);
     }
 }
@@ -100,9 +101,7 @@ async fn round_robin_is_even_on_both_paths() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stopping_inline_forwarder_hands_off_its_queries() {
-    let upstream = FakeUpstream::start(|query| delayed_reply(query, 100))
-        .await
-        .unwrap();
+    let upstream = scripted(|query| delayed_reply(query, 100)).await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let asked = question("a.example");
     let first = setup.query(&asked);
@@ -119,9 +118,7 @@ async fn a_stopping_inline_forwarder_hands_off_its_queries() {
 
 #[tokio::test(start_paused = true)]
 async fn a_query_abandoned_inline_is_resent_by_coalesced_waiters() {
-    let upstream = FakeUpstream::start(|query| delayed_reply(query, 700))
-        .await
-        .unwrap();
+    let upstream = scripted(|query| delayed_reply(query, 700)).await;
     let setup =
         ResolverFixture::new(&[&upstream], |config| config.max_connect_attempts = Some(1)).await;
     let asked = question("a.example");
@@ -137,14 +134,14 @@ async fn a_query_abandoned_inline_is_resent_by_coalesced_waiters() {
 
 #[tokio::test(start_paused = true)]
 async fn inline_sockets_are_discarded_after_a_timeout_on_the_general_path() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         if query.qname.to_string().starts_with("mute") {
             UpstreamAction::Drop
         } else {
-            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+            address(query)
         }
-    });
-    let upstream = upstream.await.unwrap();
+    })
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |config| {
         config.max_connect_attempts = Some(1);
         config.read_timeout = Duration::from_millis(300);
@@ -167,9 +164,7 @@ async fn inline_sockets_are_discarded_after_a_timeout_on_the_general_path() {
 
 #[tokio::test(start_paused = true)]
 async fn identical_queries_share_one_inline_answer() {
-    let upstream = FakeUpstream::start(|query| delayed_reply(query, 50))
-        .await
-        .unwrap();
+    let upstream = scripted(|query| delayed_reply(query, 50)).await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let asked = question("a.example");
     let (first, others) = tokio::join!(setup.query(&asked), resolve_duplicates(&setup, &asked));
@@ -186,9 +181,7 @@ async fn identical_queries_share_one_inline_answer() {
 #[tokio::test(start_paused = true)]
 async fn identical_queries_share_a_late_answer() {
     // The hedge delay for an upstream that has never responded is 500 ms.
-    let upstream = FakeUpstream::start(|query| delayed_reply(query, 700))
-        .await
-        .unwrap();
+    let upstream = scripted(|query| delayed_reply(query, 700)).await;
     let setup = ResolverFixture::new(&[&upstream], |config| {
         config.max_connect_attempts = Some(1);
     })
@@ -203,13 +196,11 @@ async fn identical_queries_share_a_late_answer() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_answer_is_read_from_the_original_socket() {
-    let slow = FakeUpstream::start(|query| delayed_reply(query, 700))
-        .await
-        .unwrap();
+    let slow = scripted(|query| delayed_reply(query, 700)).await;
     let setup =
         ResolverFixture::new(&[&slow], |config| config.max_connect_attempts = Some(1)).await;
     let started = Instant::now();
-    setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
     let took = started.elapsed();
     assert!((700..900).contains(&took.as_millis()), "{took:?}");
     assert_eq!(slow.count_without_probes(), 1);
@@ -220,11 +211,11 @@ async fn slow_queries_do_not_delay_later_ones() {
     // The inline forwarder waits for at most 250 ms.
     const SLOW: u64 = 125;
     for is_busy in [false, true] {
-        let upstream = FakeUpstream::start(|query| {
+        let upstream = scripted(|query| {
             let is_slow = query.qname.to_string().starts_with("slow");
             delayed_reply(query, if is_slow { SLOW } else { 0 })
-        });
-        let upstream = upstream.await.unwrap();
+        })
+        .await;
         let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
         setup.inline.set_busy(is_busy);
         let ask = |kind: &'static str| {
@@ -247,7 +238,7 @@ async fn slow_queries_do_not_delay_later_ones() {
 
 #[tokio::test(start_paused = true)]
 async fn forged_answers_are_ignored() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         let reply = || ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
         let other = "b.example".parse().unwrap();
         UpstreamAction::Each(vec![
@@ -257,12 +248,11 @@ async fn forged_answers_are_ignored() {
             ReplyBuilder::to(query).a([192, 0, 2, 9], 60).send(),
         ])
     })
-    .await
-    .unwrap();
+    .await;
     for is_busy in [false, true] {
         let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
         setup.inline.set_busy(is_busy);
-        let answer = setup.query(&question("a.example")).await.unwrap();
+        let answer = setup.ask("a.example").await;
         let record = answer.message.records().next().unwrap();
         assert_eq!(record.rdata(), [192, 0, 2, 9]);
         assert_eq!(answered_inline(&setup), 1);
@@ -304,8 +294,8 @@ async fn a_socket_that_received_data_while_idle_is_not_reused() {
 
 /// Plants spoofed datagrams on idle sockets and checks that those sockets are never used again.
 async fn check_spoofing_while_idle(is_busy: bool) {
-    let upstream = FakeUpstream::start(|query| {
-        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+    let upstream = scripted(|query| {
+        let reply = address(query);
         if !query.qname.to_string().starts_with("guess") {
             return reply;
         }
@@ -314,8 +304,8 @@ async fn check_spoofing_while_idle(is_busy: bool) {
             reply,
             UpstreamAction::After(PAUSE / 2, Box::new(guess)),
         ])
-    });
-    let upstream = upstream.await.unwrap();
+    })
+    .await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     setup.inline.set_busy(is_busy);
     let first = collect_source_ports(&setup, &upstream, "first", 1_100).await;
@@ -334,8 +324,8 @@ async fn inline_answers_are_cached() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let configs = [config(&[&upstream], |_| {})];
     let setup = ResolverFixture::with_stanzas(Some(CacheConfig::default()), &configs).await;
-    setup.query(&question("a.example")).await.unwrap();
-    let again = setup.query(&question("a.example")).await.unwrap();
+    setup.ask("a.example").await;
+    let again = setup.ask("a.example").await;
     assert_eq!(again.upstream, None);
     assert_eq!(answered_inline(&setup), 1);
     assert_eq!(upstream.count(), 1);
@@ -357,7 +347,7 @@ async fn a_response_that_needs_a_retry_moves_to_the_general_path() {
     });
     let (failing, old) = (failing.await.unwrap(), old.await.unwrap());
     let setup = ResolverFixture::new(&[&failing, &old], round_robin).await;
-    let answer = setup.query(&question("a.example")).await.unwrap();
+    let answer = setup.ask("a.example").await;
     assert_eq!(answer.message.rcode(), Rcode::NOERROR);
     assert_eq!(answered_inline(&setup), 0);
     assert_eq!(failing.count_without_probes(), 1);
@@ -413,8 +403,7 @@ fn answered_inline(setup: &ResolverFixture) -> usize {
 
 /// Returns an action that answers after `millis` milliseconds.
 fn delayed_reply(query: &ReceivedQuery, millis: u64) -> UpstreamAction {
-    let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
-    UpstreamAction::After(Duration::from_millis(millis), Box::new(reply))
+    after(millis, address(query))
 }
 
 /// Waits 20 ms, then resolves the same question five times concurrently on the general path.

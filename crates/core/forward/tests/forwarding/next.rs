@@ -57,7 +57,7 @@ async fn a_special_name_reaches_only_the_stanzas_that_forward_it() {
         });
         let stanzas = [for_onion, config(&[&other], |_| {})];
         let setup = ResolverFixture::with_stanzas(None, &stanzas).await;
-        let answer = setup.query(&question("x.onion")).await.unwrap();
+        let answer = setup.ask("x.onion").await;
         assert_eq!(answer.message.rcode(), rcode);
         assert_eq!((tor.count(), other.count()), (1, 0));
     }
@@ -71,7 +71,7 @@ async fn a_special_name_passes_a_stanza_that_does_not_forward_it() {
     );
     let for_onion = config(&[&tor], |config| config.from = "onion".parse().unwrap());
     let setup = ResolverFixture::with_stanzas(None, &[config(&[&first], pass_on), for_onion]).await;
-    let answer = setup.query(&question("x.onion")).await.unwrap();
+    let answer = setup.ask("x.onion").await;
     assert_eq!(answer.message.rcode(), Rcode::NOERROR);
     assert_eq!((first.count(), tor.count()), (0, 1));
     assert_eq!(

@@ -6,34 +6,27 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_forward::Transport;
-use portolan_proto::Rcode;
-use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, UpstreamAction};
 
 use crate::hedging::{assert_slowest, handler_with_mute, latencies_at_50_qps};
-use crate::support::{ResolverFixture, eventually, question, sleep_ms};
+use crate::support::{
+    ResolverFixture, address, after, assert_from, eventually, question, scripted,
+};
 
 #[tokio::test(start_paused = true)]
 async fn the_backup_sees_no_name_that_the_first_upstream_is_slow_for() {
     for (millis, force_tcp) in [(300, false), (1_800, false), (600, true)] {
-        let first = FakeUpstream::start(move |query| {
+        let first = scripted(move |query| {
             let is_rare = query.qname.to_string().starts_with("rare");
-            UpstreamAction::After(
-                Duration::from_millis(u64::from(is_rare) * millis),
-                Box::new(answer(query)),
-            )
+            after(u64::from(is_rare) * millis, address(query))
         })
-        .await
-        .unwrap();
+        .await;
         let backup = FakeUpstream::answering().await.unwrap();
         let setup =
             &ResolverFixture::new(&[&first, &backup], |config| config.force_tcp = force_tcp).await;
         latencies_at_50_qps(setup, 25).await;
-        let rare = (0..3).map(|number| async move {
-            setup
-                .query(&question(&format!("rare{number}.example")))
-                .await
-                .unwrap()
-        });
+        let rare =
+            (0..3).map(|number| async move { setup.ask(&format!("rare{number}.example")).await });
         tokio::join!(join_all(rare), latencies_at_50_qps(setup, 25));
         assert_eq!(backup.count(), 0, "{millis} ms");
     }
@@ -45,10 +38,10 @@ async fn a_lost_datagram_is_repeated_to_the_first_upstream() {
         if query.index < 2 {
             UpstreamAction::Drop
         } else {
-            answer(query)
+            address(query)
         }
     };
-    let first = FakeUpstream::start(script).await.unwrap();
+    let first = scripted(script).await;
     let backup = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&first, &backup], |_| {}).await;
     assert_slowest(&latencies_at_50_qps(&setup, 1).await, 550, "repeated");
@@ -58,24 +51,12 @@ async fn a_lost_datagram_is_repeated_to_the_first_upstream() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_backup_replaces_an_upstream_that_fails_every_query() {
-    let first = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
-        .await
-        .unwrap();
-    let backup = FakeUpstream::answering().await.unwrap();
-    let setup = ResolverFixture::new(&[&first, &backup], |_| {}).await;
-    setup.query(&question("a.example")).await.unwrap();
-    sleep_ms(500).await;
-    assert_slowest(&latencies_at_50_qps(&setup, 10).await, 20, "replaced");
-}
-
-#[tokio::test(start_paused = true)]
 async fn silent_upstreams_cost_the_first_clients_the_read_timeout_and_later_ones_nothing() {
     for (count, longest) in [(1, 2_100), (3, 2_600)] {
         let mute = Arc::new(AtomicBool::new(false));
         let mut upstreams = Vec::new();
         for _ in 0..count {
-            upstreams.push(FakeUpstream::start(handler_with_mute(&mute)).await.unwrap());
+            upstreams.push(scripted(handler_with_mute(&mute)).await);
         }
         upstreams.push(FakeUpstream::answering().await.unwrap());
         let setup = ResolverFixture::new(&Vec::from_iter(&upstreams), |_| {}).await;
@@ -90,25 +71,21 @@ async fn silent_upstreams_cost_the_first_clients_the_read_timeout_and_later_ones
             !setup.resolver.stanzas()[0].states()[0].fails()
         })
         .await;
-        let answer = setup.query(&question("a.example")).await.unwrap();
-        assert_eq!(
-            answer.upstream.as_deref(),
-            Some(&*upstreams[0].addr().to_string())
-        );
+        let answer = setup.ask("a.example").await;
+        assert_from(&answer, upstreams[0].addr());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_router_that_ignores_the_root_comes_back_after_a_lost_name() {
-    let router = FakeUpstream::start(|query| match &*query.qname.to_string() {
+    let router = scripted(|query| match &*query.qname.to_string() {
         "." | "lost.example." => UpstreamAction::Drop,
-        _ => answer(query),
+        _ => address(query),
     })
-    .await
-    .unwrap();
+    .await;
     let backup = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&router, &backup], |_| {}).await;
-    setup.query(&question("lost.example")).await.unwrap();
+    setup.ask("lost.example").await;
     let fails = || setup.resolver.stanzas()[0].states()[0].fails();
     eventually("it fails", fails).await;
     eventually("it is back", || !fails()).await;
@@ -129,7 +106,7 @@ async fn without_probes_the_backup_is_asked_after_the_read_timeout() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_with_a_connection_is_answered_by_a_router_without_tcp() {
-    let router = FakeUpstream::start_udp_only(answer).await.unwrap();
+    let router = FakeUpstream::start_udp_only(address).await.unwrap();
     let backup = FakeUpstream::answering().await.unwrap();
     let questions = (0..8).map(|number| {
         let mut question = question(&format!("laptop{number}.lan"));
@@ -144,8 +121,4 @@ async fn a_client_with_a_connection_is_answered_by_a_router_without_tcp() {
         }
     }
     assert_eq!((router.count_without_probes(), backup.count()), (16, 0));
-}
-
-fn answer(query: &ReceivedQuery) -> UpstreamAction {
-    ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
 }

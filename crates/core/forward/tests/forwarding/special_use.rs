@@ -6,7 +6,9 @@ use portolan_forward::{ForwardStanza, Resolver};
 use portolan_proto::{Flags, Name, Rcode, Rtype};
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 
-use crate::support::{CLIENT, ResolverFixture, config, context, question, question_with_type};
+use crate::support::{
+    CLIENT, ResolverFixture, config, context, question, question_with_type, scripted,
+};
 
 /// Special-use names that are answered locally by default.
 const LOCAL_ONLY_NAMES: [&str; 4] = [
@@ -29,13 +31,13 @@ async fn special_use_names_are_not_forwarded() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     for name in LOCAL_ONLY_NAMES {
-        let answer = setup.query(&question(name)).await.unwrap();
+        let answer = setup.ask(name).await;
         assert_eq!(answer.upstream, None, "{name}");
         assert!(answer.message.flags().has(Flags::AUTHORITATIVE), "{name}");
     }
     assert_eq!(upstream.count(), 0);
     for name in ["x.test"].iter().chain(&PRIVATE_NAMES) {
-        let answer = setup.query(&question(name)).await.unwrap();
+        let answer = setup.ask(name).await;
         assert!(answer.upstream.is_some(), "{name}");
     }
 }
@@ -57,7 +59,7 @@ async fn local_zones_reach_no_upstream_and_private_zones_reach_a_private_one() {
         ("x.home.arpa", Rcode::NXDOMAIN),
         ("laptop", Rcode::NXDOMAIN),
     ] {
-        let answer = setup.query(&question(name)).await.unwrap();
+        let answer = setup.ask(name).await;
         let ttls = Vec::from_iter(answer.message.records().map(|record| record.ttl));
         assert_eq!((answer.message.rcode(), ttls), (rcode, vec![10]), "{name}");
     }
@@ -144,7 +146,7 @@ async fn next_does_not_pass_on_the_names_of_local_and_private_zones() {
         ("x.internal", (1, 0)),
         ("x.example", (2, 1)),
     ] {
-        setup.query(&question(name)).await.unwrap();
+        setup.ask(name).await;
         assert_eq!((router.count(), public.count()), counts, "{name}");
     }
 }
@@ -180,9 +182,9 @@ async fn a_special_use_zone_listed_in_from_is_forwarded() {
         ],
     )
     .await;
-    let answer = setup.query(&question("x.onion")).await.unwrap();
+    let answer = setup.ask("x.onion").await;
     assert!(answer.upstream.is_some());
-    let answer = setup.query(&question("x.invalid")).await.unwrap();
+    let answer = setup.ask("x.invalid").await;
     assert_eq!(answer.message.rcode(), Rcode::NXDOMAIN);
     assert_eq!(upstream.count(), 1);
 }
@@ -223,26 +225,25 @@ async fn special_use_names_can_be_forwarded_on_request() {
     let setup =
         ResolverFixture::new(&[&upstream], |config| config.forward_special_names = true).await;
     for name in LOCAL_ONLY_NAMES {
-        setup.query(&question(name)).await.unwrap();
+        setup.ask(name).await;
     }
     assert_eq!(upstream.count(), LOCAL_ONLY_NAMES.len());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_ttl_beyond_31_bits_is_0() {
-    let upstream = FakeUpstream::start(|query| {
+    let upstream = scripted(|query| {
         ReplyBuilder::to(query)
             .a([192, 0, 2, 1], 0x8000_0000)
             .a([192, 0, 2, 2], 60)
             .send()
     })
-    .await
-    .unwrap();
+    .await;
     let setup =
         ResolverFixture::with_stanzas(Some(Default::default()), &[config(&[&upstream], |_| {})])
             .await;
     for _ in 0..2 {
-        let answer = setup.query(&question("a.example")).await.unwrap();
+        let answer = setup.ask("a.example").await;
         let ttls: Vec<u32> = answer.message.records().map(|record| record.ttl).collect();
         assert_eq!(ttls, [0, 60]);
         // The message ends with two records of 16 octets each. The TTL starts 10 octets before the

@@ -16,7 +16,7 @@ use portolan_forward::{
 };
 use portolan_proto::{Class, Rtype};
 use portolan_runtime::Tasks;
-use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use prometheus::Registry;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -239,6 +239,11 @@ impl ResolverFixture {
         self.query_at(&self.resolver, question).await
     }
 
+    /// Resolves the address of a name, and panics if no upstream responds.
+    pub(crate) async fn ask(&self, name: &str) -> ForwardAnswer {
+        self.query(&question(name)).await.unwrap()
+    }
+
     /// Like [`Self::query`], with another resolver. Each further fixture would slow the clock down.
     pub(crate) async fn query_at(
         &self,
@@ -307,6 +312,45 @@ pub(crate) fn config(
 /// Selects a policy under which no upstream is a mere backup, and the first query still tries them in order.
 pub(crate) fn round_robin(config: &mut ForwardConfig) {
     config.policy = portolan_forward::UpstreamSelectionPolicy::RoundRobin;
+}
+
+pub(crate) fn random(config: &mut ForwardConfig) {
+    config.policy = portolan_forward::UpstreamSelectionPolicy::Random;
+}
+
+/// Starts an upstream that does what `script` returns.
+pub(crate) async fn scripted(
+    script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
+) -> FakeUpstream {
+    FakeUpstream::start(script).await.unwrap()
+}
+
+/// Returns an address at which nothing listens.
+pub(crate) async fn closed_port() -> SocketAddr {
+    let upstream = scripted(address).await;
+    let address = upstream.addr();
+    upstream.stop().await;
+    address
+}
+
+/// Answers a query with 192.0.2.1.
+pub(crate) fn address(query: &ReceivedQuery) -> UpstreamAction {
+    ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+}
+
+pub(crate) fn after(millis: u64, action: UpstreamAction) -> UpstreamAction {
+    UpstreamAction::After(Duration::from_millis(millis), Box::new(action))
+}
+
+#[track_caller]
+pub(crate) fn assert_faster(started: Instant, millis: u128) {
+    let elapsed = started.elapsed();
+    assert!(elapsed.as_millis() < millis, "{elapsed:?}");
+}
+
+#[track_caller]
+pub(crate) fn assert_from(answer: &ForwardAnswer, upstream: SocketAddr) {
+    assert_eq!(answer.upstream.as_deref(), Some(&*upstream.to_string()));
 }
 
 /// Returns a question of type A.
