@@ -34,10 +34,22 @@ fn timing_kinds_that_are_installed_later_are_found() -> anyhow::Result<()> {
 
 #[test]
 fn forbidden_kind_does_not_block_other_kinds() -> anyhow::Result<()> {
-    for (kind, property, level, status) in [
-        ("Gateway", ALL, "WARN", "forbids listing Gateway"),
-        ("Gateway", "", "INFO", "All is well"),
-        ("Ingress", "", "WARN", "forbids listing Ingress"),
+    for (kind, resource, property, level, status) in [
+        (
+            "Gateway",
+            "gateways",
+            ALL,
+            "WARN",
+            "forbids listing Gateway",
+        ),
+        ("Gateway", "gateways", "", "INFO", "All is well"),
+        (
+            "Ingress",
+            "ingresses",
+            "",
+            "WARN",
+            "forbids listing Ingress",
+        ),
     ] {
         let api = api(&[service("web", A1)])?;
         api.fail(kind, ApiFault::Status(403));
@@ -47,7 +59,7 @@ fn forbidden_kind_does_not_block_other_kinds() -> anyhow::Result<()> {
         server.ensure_answer("www", "NXDOMAIN")?;
         let line = server.site.process.wait_for_line("may not list a kind")?;
         ensure!(
-            line.contains(level) && line.contains(&format!("resources: [{}", kind.to_lowercase())),
+            line.contains(level) && line.contains(&format!("resources: [{resource}]")),
             "{line}"
         );
         ensure!(server.site.count("may not list") == 1);

@@ -13,7 +13,7 @@ use portolan_server::{QueryTrace, QueryTraceRequest};
 use crate::BlocklistService;
 use crate::effect::{Device, Intent, ordinary_name};
 
-/// The number of devices whose queries are traced. The others are assumed to use a usual one.
+/// The number of devices whose queries are traced. The others are assumed to have a usual filter.
 pub(super) const MAX_TRACED_DEVICES: usize = 256;
 
 /// Returns the known devices, each with its name from `before` and its present one. Stand-ins follow
