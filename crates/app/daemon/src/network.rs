@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use portolan_config::ValidatedConfig;
-use portolan_docker::{HostIps, LostAddressTracker};
 use portolan_forward::{HostInterfaceAddress, NeighborNetworks};
+use portolan_host_network::{HostIps, LostAddressTracker};
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::{now, tick};
 use portolan_server::bind::BindTarget;

@@ -132,7 +132,7 @@ impl SharedServices {
             registry,
             &tasks,
         )?;
-        let wan = WanMonitor::new(portolan_docker::host_addresses, registry);
+        let wan = WanMonitor::new(portolan_host_network::host_addresses, registry);
         let prober = HealthProber::new(descriptors, registry, &tasks);
         let pools = PoolRegistry::new(prober.clone(), wan.public());
         pools.register(registry)?;

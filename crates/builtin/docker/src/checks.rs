@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_health::{HealthProbe, HealthProber};
+use portolan_host_network::host_addresses;
 use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Rdata};
 use portolan_table::{RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
@@ -14,7 +15,6 @@ use tokio::sync::watch;
 use crate::config::DockerConfig;
 use crate::escape::escape_for_log;
 use crate::failing_check::FailingContainerCheck;
-use crate::host_ip::host_addresses;
 use crate::inventory::ContainerInventory;
 use crate::labels::HealthCheckLabel;
 use crate::probe_policy::{HealthProbeRefusal, permit};

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use portolan_client::HostPort;
+use portolan_host_network::is_own_address;
 
-use crate::host_ip::is_own_address;
 use crate::ssh::{SshEngine, SshUrlError};
 
 /// Port of the Docker API without TLS.

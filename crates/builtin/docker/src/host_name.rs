@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use portolan_host_network::HostAddressContext;
 use portolan_proto::{Name, Rdata};
 use portolan_table::{
     RecordChangeBatch, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId,
@@ -9,7 +10,6 @@ use portolan_table::{
 use tokio::sync::{mpsc, watch};
 
 use crate::directive::DockerSettings;
-use crate::host_ip::HostAddressContext;
 
 /// Serves address records for this host under the directive's host name and under its name server
 /// names, and updates them when the host's addresses change.

@@ -21,6 +21,7 @@ mod client;
 mod config;
 mod connection;
 mod container_addresses;
+mod container_warning;
 mod details;
 pub mod directive;
 mod endpoint;
@@ -32,7 +33,6 @@ mod explain;
 mod failing_check;
 mod fault_report;
 mod flagged;
-mod host_ip;
 mod host_name;
 mod inherited;
 mod inspection;
@@ -45,6 +45,7 @@ mod model;
 mod names;
 mod network;
 mod outage;
+mod own_container;
 mod pattern;
 mod ports;
 mod probe_policy;
@@ -68,6 +69,7 @@ mod watcher;
 
 pub use config::{DEFAULT_RECONCILE, DockerConfig};
 pub use container_addresses::{ContainerAddress, ContainerAddressReader};
+pub use container_warning::warn_of_container_address;
 pub use endpoint::{EndpointError, EngineEndpoint};
 pub use engines::EngineSettingError;
 pub use explain::{
@@ -75,10 +77,6 @@ pub use explain::{
     WebPort, WorkloadSummary,
 };
 pub use failing_check::FailingContainerCheck;
-pub use host_ip::{
-    HostAddressConsumer, HostAddressContext, HostAddressReporter, HostIps, LostAddressTracker,
-    host_addresses, is_default_route_veth, warn_of_container_address,
-};
 pub use host_name::serve_host_names;
 pub use inherited::InheritedRows;
 #[cfg(any(test, fuzzing))]

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::select_all;
+use portolan_host_network::host_addresses;
 use portolan_runtime::clock::{now, uptime};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -14,7 +15,6 @@ use tokio::time::sleep;
 use crate::client::EngineClient;
 use crate::container_addresses::ContainerAddressReader;
 use crate::error::EngineError;
-use crate::host_ip::host_addresses;
 use crate::model::{ContainerId, ObservedContainer, ProcessState};
 use crate::network::ContainerNetworks;
 

@@ -3,7 +3,7 @@
 use askama::Template;
 use portolan_admin::AdminResponse;
 use portolan_admin::url::{form_field, link};
-use portolan_docker::{HostIps, is_default_route_veth};
+use portolan_host_network::{HostIps, is_default_route_veth};
 use portolan_runtime::clock::now;
 
 use super::login::PageRights;

@@ -82,7 +82,7 @@ impl ClientDirectoryPlan {
             },
             queries: services.queries.clone(),
             is_in_bridged_container: container::has_marker_file()
-                && portolan_docker::is_default_route_veth(),
+                && portolan_host_network::is_default_route_veth(),
         };
         let maintain = directory.start(&self.settings.unwrap_or_default(), sources);
         tasks.spawn(maintain);

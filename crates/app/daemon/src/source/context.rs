@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use portolan_docker::HostAddressContext;
 use portolan_health::HealthProber;
+use portolan_host_network::HostAddressContext;
 use portolan_inspection::RecordSourceInspector;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;

@@ -11,7 +11,7 @@ use portolan_config as config;
 use portolan_config::{Located, ServerBlock, SourcePosition};
 use portolan_docker as docker;
 use portolan_docker::directive::DockerSettings;
-use portolan_docker::{HostAddressConsumer, HostAddressReporter};
+use portolan_host_network::{HostAddressConsumer, HostAddressReporter};
 use portolan_inspection::{RecordSourceInspector, derived};
 use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;

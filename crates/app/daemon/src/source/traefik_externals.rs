@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
 use portolan_corefile::unknown_action::UnknownNameAction;
-use portolan_docker::HostAddressConsumer;
 use portolan_files::traefik::{
     PLUGIN, TraefikExternals, TraefikMetrics, TraefikTask, TraefikTaskInputs, process_variables,
 };
+use portolan_host_network::HostAddressConsumer;
 use portolan_inspection::RecordSourceInspector;
 use portolan_proto::{Name, Rtype};
 use portolan_server::{LocalRecordLayer, LookupLog};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use portolan_docker as docker;
 use portolan_docker::InitialSyncState;
+use portolan_host_network::HostAddressReporter;
 use portolan_inspection::ContainerEngineHandle;
 use tokio::sync::watch;
 
@@ -24,7 +25,7 @@ pub(super) async fn start(
     let tasks = &context.tasks;
     let (name, endpoint) = (Arc::clone(&config.member), config.endpoint.clone());
     let detects_host = config.settings.host.detect;
-    let report = docker::HostAddressReporter::new(config.host_users.subscribe());
+    let report = HostAddressReporter::new(config.host_users.subscribe());
     let failing = config.failing.subscribe();
     let addresses = docker::ContainerAddressReader::new(&config, tasks);
     let inherited = match context.predecessor.and_then(|source| source.engine(&name)) {

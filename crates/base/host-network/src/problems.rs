@@ -4,15 +4,16 @@ use std::net::IpAddr;
 
 use portolan_problems::{Problem, ProblemKind};
 
-pub(super) const LOST_HOST_ADDRESS: ProblemKind = ProblemKind::warning("lost_host_address");
-pub(super) const FOREIGN_HOST_ADDRESS: ProblemKind = ProblemKind::info("foreign_host_address");
+pub(crate) const LOST_HOST_ADDRESS: ProblemKind = ProblemKind::warning("lost_host_address");
+pub(crate) const FOREIGN_HOST_ADDRESS: ProblemKind = ProblemKind::info("foreign_host_address");
 
-pub(super) const NO_HOST_ADDRESS: ProblemKind = ProblemKind::critical("no_host_address");
-pub(super) const WRONG_HOST_ADDRESS: ProblemKind = ProblemKind::critical("wrong_host_address");
+pub(crate) const NO_HOST_ADDRESS: ProblemKind = ProblemKind::critical("no_host_address");
+/// Names point to an address that other hosts cannot reach.
+pub const WRONG_HOST_ADDRESS: ProblemKind = ProblemKind::critical("wrong_host_address");
 
 /// Returns the problem that no address of this host is known. `effect` is a clause that says what
 /// `plugin` lacks without one.
-pub(super) fn no_host_address(plugin: &'static str, effect: &str) -> Problem {
+pub(crate) fn no_host_address(plugin: &'static str, effect: &str) -> Problem {
     let title = format!("{plugin} cannot detect the address of this host.");
     Problem::new(NO_HOST_ADDRESS, plugin, title)
         .with_detail(format!(
@@ -22,7 +23,7 @@ pub(super) fn no_host_address(plugin: &'static str, effect: &str) -> Problem {
         .with_plugin(plugin)
 }
 
-pub(super) fn lost_address(plugin: &'static str, address: IpAddr) -> Problem {
+pub(crate) fn lost_address(plugin: &'static str, address: IpAddr) -> Problem {
     let title = format!("Names point to {address}, which this host no longer has.");
     Problem::new(LOST_HOST_ADDRESS, address.to_string(), title)
         .with_detail("The address is set by HOSTIP or host_ip, but no interface has it now.")
@@ -34,7 +35,7 @@ pub(super) fn lost_address(plugin: &'static str, address: IpAddr) -> Problem {
         .with_plugin(plugin)
 }
 
-pub(super) fn foreign_address(plugin: &'static str, address: IpAddr) -> Problem {
+pub(crate) fn foreign_address(plugin: &'static str, address: IpAddr) -> Problem {
     let title = format!("Names point to {address}, which is not an address of this host.");
     Problem::new(FOREIGN_HOST_ADDRESS, address.to_string(), title)
         .with_detail("That is right only if another machine, such as a reverse proxy, has it.")
@@ -46,13 +47,14 @@ pub(super) fn foreign_address(plugin: &'static str, address: IpAddr) -> Problem 
 }
 
 /// `interface` is a phrase such as "the container bridge docker0".
-pub(super) fn interface_address(plugin: &'static str, address: IpAddr, interface: &str) -> Problem {
+pub(crate) fn interface_address(plugin: &'static str, address: IpAddr, interface: &str) -> Problem {
     let title = format!("Names point to {address}, the address of {interface}.");
     wrong_address(plugin, address, title)
         .with_remedy("Set HOSTIP or host_ip to the address of this host in the LAN.")
 }
 
-pub(super) fn container_address(plugin: &'static str, address: IpAddr) -> Problem {
+/// Describes an address that belongs to a container.
+pub fn container_address(plugin: &'static str, address: IpAddr) -> Problem {
     let title = format!("Names point to {address}, the address of this server's own container.");
     wrong_address(plugin, address, title).with_remedy(
         "Set HOSTIP or host_ip to the address of the host in the LAN, or use the host network.",

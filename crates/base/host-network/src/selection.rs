@@ -12,23 +12,13 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use address::{LocalAddress, is_reachable};
 use portolan_proto::is_private;
-use system::HostAddressSnapshot;
 
-mod address;
-mod container;
-mod container_warning;
-mod follow;
-mod lost;
-mod problems;
-mod system;
+use crate::address::{LocalAddress, is_reachable};
+use crate::system::{self, HostAddressSnapshot};
+
 #[cfg(test)]
 mod tests;
-
-pub use container_warning::warn_of_container_address;
-pub use follow::{HostAddressConsumer, HostAddressContext, HostAddressReporter};
-pub use lost::LostAddressTracker;
 
 /// The time for which an address may be missing before it is dropped or replaced by one of another
 /// interface. An address disappears briefly when its lease is renewed.
@@ -178,12 +168,12 @@ fn select_address(
 }
 
 /// Returns whether an interface of this host has `address`.
-pub(crate) fn is_own_address(address: IpAddr) -> bool {
+pub fn is_own_address(address: IpAddr) -> bool {
     HostAddressSnapshot::read().find(address).is_some()
 }
 
 /// Describes the interface that has `address`, if other hosts probably cannot reach it.
-fn unreachable_interface(address: IpAddr) -> Option<String> {
+pub(crate) fn unreachable_interface(address: IpAddr) -> Option<String> {
     let host = HostAddressSnapshot::read();
     let LocalAddress {
         interface,
@@ -207,7 +197,7 @@ fn unreachable_interface(address: IpAddr) -> Option<String> {
 
 /// Returns whether a configured address looks like one of the LAN, but is not one of this host. A
 /// container with its own network cannot tell that for the addresses outside that network.
-fn is_foreign(address: IpAddr) -> bool {
+pub(crate) fn is_foreign(address: IpAddr) -> bool {
     let v4 = match address {
         IpAddr::V4(v4) if v4.is_private() => v4,
         _ => return false,

@@ -2,12 +2,11 @@
 
 use std::net::IpAddr;
 
+use portolan_host_network::{HostAddressReporter, problems};
 use tokio::sync::watch;
 
-use super::container::container_owning_address;
-use super::follow::HostAddressReporter;
-use super::problems;
 use crate::endpoint::EngineEndpoint;
+use crate::own_container::container_owning_address;
 use crate::problems::PLUGIN;
 use crate::sink::InitialSyncState;
 

@@ -11,19 +11,19 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrStorage, recv, send, socket,
 };
 
-use super::address::LocalAddress;
+use crate::address::LocalAddress;
 
 /// A snapshot of this host's addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct HostAddressSnapshot {
-    pub(super) addresses: Vec<LocalAddress>,
+pub(crate) struct HostAddressSnapshot {
+    pub(crate) addresses: Vec<LocalAddress>,
     /// The source addresses of the IPv4 and IPv6 default routes. A temporary one is replaced by a
     /// stable address on the same interface.
-    pub(super) routed: Vec<IpAddr>,
+    pub(crate) routed: Vec<IpAddr>,
     /// The interfaces of the IPv4 default routes in the main table, best first. VPN clients leave
     /// those routes in place, and override them with rules or with more specific routes. The
     /// list is empty unless a tunnel has a default route.
-    pub(super) uplinks: Vec<String>,
+    pub(crate) uplinks: Vec<String>,
 }
 
 /// Destinations for looking up the default route; no packet is sent to them. Documentation
@@ -64,7 +64,7 @@ const IFLA_LINKINFO: u16 = 18;
 const IFLA_INFO_KIND: u16 = 1;
 
 impl HostAddressSnapshot {
-    pub(super) fn read() -> Self {
+    pub(crate) fn read() -> Self {
         // Without IPv6 there is no table.
         let unstable = parse_unstable_addresses(&fs::read_to_string(IF_INET6).unwrap_or_default());
         let source = |probes: &[IpAddr; 2]| {
@@ -107,7 +107,7 @@ impl HostAddressSnapshot {
 
     /// Returns the addresses that names should point to: the routed ones, each replaced by that of
     /// the LAN if it belongs to a tunnel.
-    pub(super) fn preferred(&self) -> impl Iterator<Item = &LocalAddress> + Clone {
+    pub(crate) fn preferred(&self) -> impl Iterator<Item = &LocalAddress> + Clone {
         let routed = self.routed.iter().filter_map(|address| self.find(*address));
         routed.map(|routed| {
             let on_uplink = |uplink: &String| {
@@ -116,7 +116,7 @@ impl HostAddressSnapshot {
                         && it.address.is_ipv4() == routed.address.is_ipv4()
                         && !it.is_tunnel
                         && it.is_stable
-                        && super::address::is_reachable(it.address)
+                        && crate::address::is_reachable(it.address)
                 })
             };
             let lan = self
@@ -129,7 +129,7 @@ impl HostAddressSnapshot {
     }
 
     /// Returns the entry for `address`, if the host has that address.
-    pub(super) fn find(&self, address: IpAddr) -> Option<&LocalAddress> {
+    pub(crate) fn find(&self, address: IpAddr) -> Option<&LocalAddress> {
         self.addresses.iter().find(|found| found.address == address)
     }
 
@@ -144,7 +144,7 @@ impl HostAddressSnapshot {
             found.interface == own.interface
                 && found.address.is_ipv6()
                 && found.is_stable
-                && super::address::is_reachable(found.address)
+                && crate::address::is_reachable(found.address)
         };
         let neighbor = self.addresses.iter().find(is_neighbor);
         neighbor.map(|found| found.address)
@@ -181,7 +181,7 @@ fn convert_interface_address(
 }
 
 /// Returns whether `address` is on a veth interface of this host.
-pub(super) fn is_veth(address: IpAddr) -> bool {
+pub fn is_veth(address: IpAddr) -> bool {
     let host = HostAddressSnapshot::read();
     let found = host
         .find(address)
@@ -190,7 +190,7 @@ pub(super) fn is_veth(address: IpAddr) -> bool {
 }
 
 /// Returns whether `address` is in the IPv4 network of an interface.
-pub(super) fn is_on_link(address: Ipv4Addr) -> bool {
+pub(crate) fn is_on_link(address: Ipv4Addr) -> bool {
     getifaddrs().into_iter().flatten().any(|interface| {
         let bits = |part: Option<SockaddrStorage>| Some(part?.as_sockaddr_in()?.ip().to_bits());
         let network = bits(interface.address).zip(bits(interface.netmask));
@@ -200,7 +200,7 @@ pub(super) fn is_on_link(address: Ipv4Addr) -> bool {
 
 /// Parses the kernel's table of routes and returns the interfaces of the default routes. Each line
 /// contains the interface and the destination, and has the metric and the mask in fields 7 and 8.
-pub(super) fn parse_uplinks(routes: &str) -> Vec<String> {
+pub(crate) fn parse_uplinks(routes: &str) -> Vec<String> {
     let parse_line = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
         [interface, "00000000", _, _, _, _, metric, "00000000", ..] => {
             Some((metric.parse::<u32>().ok()?, interface.to_owned()))

@@ -11,10 +11,11 @@ use portolan_target::PublicAddresses;
 use tokio::sync::watch;
 use tokio::time::{Instant, interval_at};
 
-use super::problems::{
+use crate::problems;
+use crate::problems::{
     FOREIGN_HOST_ADDRESS, LOST_HOST_ADDRESS, NO_HOST_ADDRESS, WRONG_HOST_ADDRESS,
 };
-use super::{is_foreign, problems, unreachable_interface};
+use crate::selection::{is_foreign, unreachable_interface};
 
 /// This host's current addresses, and the handles of the tasks that track them for one source of
 /// records.
@@ -63,7 +64,7 @@ impl HostAddressReporter {
     }
 
     /// Records an error. `log` receives the values of the log fields `problem` and `hint`.
-    pub(super) fn raise(&mut self, problem: Problem, log: impl FnOnce(Option<&str>, Option<&str>)) {
+    pub fn raise(&mut self, problem: Problem, log: impl FnOnce(Option<&str>, Option<&str>)) {
         self.errors
             .retain(|it| it.kind != problem.kind || it.subject != problem.subject);
         self.errors.push(problem.clone());
@@ -75,7 +76,7 @@ impl HostAddressReporter {
     }
 
     /// Clears the recorded errors of `kind`, except those for whose subject `keep` returns `true`.
-    pub(super) fn retain(&mut self, kind: ProblemKind, keep: impl Fn(&str) -> bool) {
+    pub fn retain(&mut self, kind: ProblemKind, keep: impl Fn(&str) -> bool) {
         self.errors
             .retain(|it| it.kind != kind || keep(&it.subject));
         self.reporter.retain(kind, keep);
@@ -83,7 +84,7 @@ impl HostAddressReporter {
 
     /// Awaits a future, and meanwhile raises or clears the problems as the addresses go into or out
     /// of use.
-    pub(super) async fn during<T>(&mut self, future: impl Future<Output = T>) -> T {
+    pub async fn during<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = std::pin::pin!(future);
         loop {
             tokio::select! {

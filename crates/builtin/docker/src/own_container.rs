@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
+use portolan_host_network::is_veth;
 use portolan_runtime::Tasks;
 
-use super::system;
 use crate::client::EngineClient;
 use crate::endpoint::EngineEndpoint;
 use crate::model::ObservedContainer;
@@ -16,7 +16,7 @@ pub(super) async fn container_owning_address(
     endpoint: &EngineEndpoint,
     address: IpAddr,
 ) -> Option<String> {
-    if !system::is_veth(address) {
+    if !is_veth(address) {
         return None;
     }
     let tasks = Tasks::default();

@@ -4,18 +4,18 @@ use std::net::IpAddr;
 
 /// An address on one of this host's network interfaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct LocalAddress {
-    pub(super) address: IpAddr,
-    pub(super) interface: String,
+pub(crate) struct LocalAddress {
+    pub(crate) address: IpAddr,
+    pub(crate) interface: String,
     /// Whether the interface is point-to-point, as VPN interfaces are.
-    pub(super) is_tunnel: bool,
+    pub(crate) is_tunnel: bool,
     /// Whether the address is long-lived: not temporary (RFC 8981), deprecated, tentative or a
     /// duplicate (RFC 4862).
-    pub(super) is_stable: bool,
+    pub(crate) is_stable: bool,
 }
 
 /// Returns whether other hosts could reach `address` at all.
-pub(super) fn is_reachable(address: IpAddr) -> bool {
+pub(crate) fn is_reachable(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(v4) => {
             !(v4.is_unspecified()

@@ -1,0 +1,15 @@
+//! The interfaces of this host, and the addresses at which other hosts reach it.
+
+#![forbid(unsafe_code)]
+
+mod address;
+mod follow;
+mod lost;
+pub mod problems;
+mod selection;
+mod system;
+
+pub use follow::{HostAddressConsumer, HostAddressContext, HostAddressReporter};
+pub use lost::LostAddressTracker;
+pub use selection::{HostIps, host_addresses, is_default_route_veth, is_own_address};
+pub use system::is_veth;
