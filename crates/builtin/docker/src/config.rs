@@ -10,10 +10,10 @@ use portolan_target::PublicAddresses;
 use tokio::sync::watch;
 
 use crate::directive::DockerSettings;
-use crate::endpoint::EngineEndpoint;
-use crate::failing_check::FailingContainerCheck;
-use crate::labels::LabelParseOptions;
-use crate::pattern::NamePatternConfig;
+use crate::engine::endpoint::EngineEndpoint;
+use crate::naming::labels::LabelParseOptions;
+use crate::naming::pattern::NamePatternConfig;
+use crate::source::failing_check::FailingContainerCheck;
 
 /// The default interval at which the container list is fetched to correct for missed events.
 pub const DEFAULT_RECONCILE: Duration = Duration::from_mins(1);

@@ -2,6 +2,7 @@
 //!
 //! As in Joyride, environment variables override the file.
 
+pub(crate) mod engines;
 mod environment;
 mod names;
 mod occurrences;
@@ -25,7 +26,7 @@ use portolan_target::AddressTarget;
 use portolan_text::{LabelSelector, NamePattern};
 
 pub use self::occurrences::by_engine;
-use crate::ssh::SshEngine;
+use crate::engine::ssh::SshEngine;
 
 /// The settings of `docker-cluster` that concern the containers of this host and their names.
 #[derive(Clone, Debug, PartialEq, Eq)]

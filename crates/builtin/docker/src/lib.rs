@@ -16,77 +16,37 @@
 
 #![forbid(unsafe_code)]
 
-mod checks;
-mod client;
 mod config;
-mod connection;
-mod container_addresses;
-mod container_warning;
-mod details;
 pub mod directive;
-mod endpoint;
-mod engines;
-mod error;
+mod engine;
 mod escape;
-mod events;
-mod explain;
-mod failing_check;
-mod fault_report;
-mod flagged;
-mod host_name;
-mod inherited;
-mod inspection;
+mod facts;
 mod inventory;
-mod labels;
-mod lenient;
-mod list;
-mod metrics;
-mod model;
-mod names;
-mod network;
-mod outage;
-mod own_container;
-mod pattern;
-mod ports;
-mod probe_policy;
-mod problems;
-mod records;
-mod relay;
+mod naming;
+mod reports;
 mod reserved_ports;
-mod screening;
-mod session;
-mod sink;
-mod socket_watch;
-mod ssh;
-mod store;
-mod swarm;
-mod task;
-mod tls;
-mod transport;
-mod variables;
-mod version;
-mod watcher;
+mod source;
 
 pub use config::{DEFAULT_RECONCILE, DockerConfig};
-pub use container_addresses::{ContainerAddress, ContainerAddressReader};
-pub use container_warning::warn_of_container_address;
-pub use endpoint::{EndpointError, EngineEndpoint};
-pub use engines::EngineSettingError;
-pub use explain::{
+pub use directive::engines::EngineSettingError;
+pub use engine::endpoint::{EndpointError, EngineEndpoint};
+pub use engine::ssh::{SshEngine, SshUrlError};
+pub use facts::WorkloadKind;
+#[cfg(any(test, fuzzing))]
+pub use naming::labels::fuzz::check as fuzz_labels;
+pub use naming::labels::{MAX_TTL, NAMES_LABEL, TARGET_LABEL, TTL_LABEL};
+pub use naming::pattern::NamePatternConfig;
+pub use reports::explain::{
     ContainerMatchReason, ContainerNameMatch, ContainerState, DockerExplainer, MissingName,
     WebPort, WorkloadSummary,
 };
-pub use failing_check::FailingContainerCheck;
-pub use host_name::serve_host_names;
-pub use inherited::InheritedRows;
-#[cfg(any(test, fuzzing))]
-pub use labels::fuzz::check as fuzz_labels;
-pub use labels::{MAX_TTL, NAMES_LABEL, TARGET_LABEL, TTL_LABEL};
-pub use metrics::DockerMetrics;
-pub use model::WorkloadKind;
-pub use pattern::NamePatternConfig;
 pub use reserved_ports::{ReservedPorts, follow_reserved_ports};
-pub use sink::InitialSyncState;
-pub use ssh::{SshEngine, SshUrlError};
-pub use store::NameStore;
-pub use task::{DockerHandle, DockerTask};
+pub use source::container_addresses::{ContainerAddress, ContainerAddressReader};
+pub use source::container_warning::warn_of_container_address;
+pub use source::failing_check::FailingContainerCheck;
+pub use source::host_name::serve_host_names;
+pub use source::inherited::InheritedRows;
+pub use source::metrics::DockerMetrics;
+pub use source::sink::InitialSyncState;
+pub use source::store::NameStore;
+pub use source::{DockerHandle, DockerTask};

@@ -12,11 +12,11 @@ use portolan_runtime::clock::{now, uptime};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::client::EngineClient;
-use crate::container_addresses::ContainerAddressReader;
-use crate::error::EngineError;
-use crate::model::{ContainerId, ObservedContainer, ProcessState};
-use crate::network::ContainerNetworks;
+use crate::engine::client::EngineClient;
+use crate::engine::error::EngineError;
+use crate::facts::network::ContainerNetworks;
+use crate::facts::{ContainerId, ObservedContainer, ProcessState};
+use crate::source::container_addresses::ContainerAddressReader;
 
 /// The addresses that containers publish, each with the name of one such container.
 pub type ReservedPorts = BTreeMap<SocketAddr, String>;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use portolan_table::{DesiredRecord, RecordSource, SourceRecordsUpdate};
 
-use crate::model::ContainerId;
-use crate::names::PackedNames;
+use crate::facts::ContainerId;
+use crate::naming::names::PackedNames;
 
 /// The work that the caller must carry out after the container inventory has handled an event, a
 /// response or a timeout.

@@ -11,10 +11,10 @@ use super::actions::ContainerInventoryActions;
 use super::container::TrackedContainer;
 use super::emitter::{ContainerRecordEmitter, default_addresses};
 use super::faults::ContainerAddressProblem;
-use crate::labels;
-use crate::model::{ContainerId, ObservedContainer};
-use crate::network::ContainerNetworks;
-use crate::records::ContainerRecords;
+use crate::facts::network::ContainerNetworks;
+use crate::facts::{ContainerId, ObservedContainer};
+use crate::naming::labels;
+use crate::naming::records::ContainerRecords;
 
 impl ContainerInventory {
     /// Applies new host addresses and re-emits the rows that point to this host.

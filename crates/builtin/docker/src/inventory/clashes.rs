@@ -13,7 +13,7 @@ use portolan_proto::Rdata;
 
 use super::container::TrackedContainer;
 use super::faults::ContainerProblem;
-use crate::pattern::NamePatternConfig;
+use crate::naming::pattern::NamePatternConfig;
 
 /// The delay between a change and the next comparison of names, so that a burst of changes is
 /// compared once.

@@ -10,10 +10,10 @@ use super::actions::{ContainerInspectRequest, ContainerInventoryActions};
 use super::faults::{ContainerAddressProblem, ContainerProblem};
 use super::pending_check::PendingHealthCheck;
 use crate::config::DockerConfig;
-use crate::details::ContainerDetails;
-use crate::model::{ContainerId, HealthStatus, ProcessState};
-use crate::ports::PublishedPorts;
-use crate::records::ContainerRecords;
+use crate::facts::details::ContainerDetails;
+use crate::facts::ports::PublishedPorts;
+use crate::facts::{ContainerId, HealthStatus, ProcessState};
+use crate::naming::records::ContainerRecords;
 
 /// The inventory's state for one container.
 #[derive(Debug)]

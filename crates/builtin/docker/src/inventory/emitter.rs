@@ -10,8 +10,8 @@ use super::actions::ContainerInventoryActions;
 use super::container::FormerContainerName;
 use super::placement::Placement;
 use crate::config::DockerConfig;
-use crate::model::{ContainerId, WorkloadKind};
-use crate::records::ContainerRecords;
+use crate::facts::{ContainerId, WorkloadKind};
+use crate::naming::records::ContainerRecords;
 
 /// Returns the default target addresses of a container: the addresses in `own` if its names should
 /// point to the container and `own` is not empty, otherwise those of the host.

@@ -6,8 +6,8 @@ use std::time::Instant;
 use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
 use super::pending_check::PendingHealthCheck;
-use crate::labels;
-use crate::model::{ContainerEvent, ContainerEventAction, ContainerId, HealthStatus, ProcessState};
+use crate::facts::{ContainerEvent, ContainerEventAction, ContainerId, HealthStatus, ProcessState};
+use crate::naming::labels;
 
 /// The maximum time in nanoseconds between two events that arrive out of order. An even older event
 /// means that the engine's clock was set back.

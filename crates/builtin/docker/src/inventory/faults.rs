@@ -6,10 +6,10 @@ use std::sync::Arc;
 use portolan_proto::Name;
 
 use super::ContainerInventory;
-use crate::explain::container_match::{ContainerMatchReason, ContainerNameMatch};
-use crate::flagged::FlaggedContainerName;
-use crate::labels::{IgnoredLabelValues, MisspelledTargetLabel, ParsedContainerLabels};
-use crate::model::{ContainerId, WorkloadKind};
+use crate::facts::{ContainerId, WorkloadKind};
+use crate::naming::flagged::FlaggedContainerName;
+use crate::naming::labels::{IgnoredLabelValues, MisspelledTargetLabel, ParsedContainerLabels};
+use crate::reports::explain::container_match::{ContainerMatchReason, ContainerNameMatch};
 
 /// Maximum number of rejected or sensitive names per container or service that are reported as
 /// problems.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::ContainerInventory;
 use super::actions::{ContainerInspectRequest, ContainerInventoryActions};
 use super::container::{ContainerInspectState, TrackedContainer};
-use crate::model::{ContainerId, ContainerInspectResult, HealthStatus, ProcessState};
+use crate::facts::{ContainerId, ContainerInspectResult, HealthStatus, ProcessState};
 
 /// The delay before the first retry of a failed inspection. It doubles with each failure.
 const INITIAL_INSPECT_BACKOFF: Duration = Duration::from_millis(100);

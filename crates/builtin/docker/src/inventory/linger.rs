@@ -13,7 +13,7 @@ use portolan_table::HoldReason;
 use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
 use super::limits::MAX_LINGER;
-use crate::model::ContainerId;
+use crate::facts::ContainerId;
 
 /// A time during which the engine did not respond.
 #[derive(Clone, Copy, Debug)]

@@ -7,9 +7,9 @@ use std::time::Instant;
 use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
 use super::limits::MAX_CONTAINERS;
-use crate::labels;
-use crate::model::{ContainerId, HealthStatus, ObservedContainer, ProcessState};
-use crate::swarm::SwarmService;
+use crate::engine::swarm::SwarmService;
+use crate::facts::{ContainerId, HealthStatus, ObservedContainer, ProcessState};
+use crate::naming::labels;
 
 impl ContainerInventory {
     /// Records that a container list is being requested.

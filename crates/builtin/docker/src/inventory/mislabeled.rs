@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::faults::{LabelDiagnostics, MislabeledWorkload};
-use crate::model::{ContainerEvent, ContainerEventAction, ContainerId, WorkloadKind};
+use crate::facts::{ContainerEvent, ContainerEventAction, ContainerId, WorkloadKind};
 
 /// The containers with invalid labels, by ID.
 #[derive(Debug, Default)]

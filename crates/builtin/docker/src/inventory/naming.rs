@@ -7,9 +7,9 @@ use super::ContainerInventory;
 use super::container::FormerContainerName;
 use super::faults::LabelDiagnostics;
 use super::limits::MAX_LINGER;
-use crate::model::{ContainerId, ContainerNamingInputs, ProcessState};
-use crate::records::ContainerRecords;
-use crate::screening;
+use crate::facts::{ContainerId, ContainerNamingInputs, ProcessState};
+use crate::naming::records::ContainerRecords;
+use crate::naming::screening;
 
 impl ContainerInventory {
     /// Computes the records that a container requests, unless they are up to date. Its labels never

@@ -16,10 +16,10 @@ use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
 use super::container::TrackedContainer;
 use crate::config::DockerConfig;
-use crate::model::ContainerId;
-use crate::network::ContainerNetworks;
-use crate::ports::PublishedPorts;
-use crate::records::ContainerRecords;
+use crate::facts::ContainerId;
+use crate::facts::network::ContainerNetworks;
+use crate::facts::ports::PublishedPorts;
+use crate::naming::records::ContainerRecords;
 
 /// The second addresses of this host, and the names that point to them.
 #[derive(Debug)]

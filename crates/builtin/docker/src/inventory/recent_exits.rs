@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use super::limits::MAX_CONTAINERS;
-use crate::model::ContainerId;
+use crate::facts::ContainerId;
 
 /// The time that an engine may take to clean up after a container exits.
 pub(super) const CLEANUP_WINDOW: Duration = Duration::from_secs(10);

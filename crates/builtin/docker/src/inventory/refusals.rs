@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::model::ContainerId;
+use crate::facts::ContainerId;
 
 /// The delay before the first retry. It doubles with each retry.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);

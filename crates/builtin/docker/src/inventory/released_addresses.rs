@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use crate::model::ContainerId;
-use crate::network::ContainerNetworks;
+use crate::facts::ContainerId;
+use crate::facts::network::ContainerNetworks;
 
 /// The addresses of exited containers that names still point to, by container.
 #[derive(Debug, Default)]

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use portolan_proto::Name;
 
 use crate::config::DockerConfig;
-use crate::model::{ContainerId, ContainerNamingInputs};
-use crate::screening;
+use crate::facts::{ContainerId, ContainerNamingInputs};
+use crate::naming::screening;
 
 /// The containers that have been created, and are not served yet.
 #[derive(Debug, Default)]

@@ -18,11 +18,11 @@ use super::faults::{ContainerProblem, LabelDiagnostics, MislabeledWorkload};
 use super::limits::MAX_LINGER;
 use super::placement::Placement;
 use crate::config::DockerConfig;
-use crate::labels::{ContainerDnsTarget, MAX_TARGETS};
-use crate::model::{ContainerId, WorkloadKind};
-use crate::records::ContainerRecords;
-use crate::screening;
-use crate::swarm::SwarmService;
+use crate::engine::swarm::SwarmService;
+use crate::facts::{ContainerId, WorkloadKind};
+use crate::naming::labels::{ContainerDnsTarget, MAX_TARGETS};
+use crate::naming::records::ContainerRecords;
+use crate::naming::screening;
 
 /// The inventory's state for all Swarm services.
 #[derive(Debug)]
@@ -297,8 +297,9 @@ mod tests {
     use portolan_table::TableLayerId;
 
     use super::*;
+    use crate::engine::endpoint::EngineEndpoint;
+    use crate::engine::{lenient, swarm};
     use crate::inventory::ContainerInventory;
-    use crate::{EngineEndpoint, lenient, swarm};
 
     #[test]
     fn stopped_host_network_service_is_removed_by_the_first_list_after_linger() {

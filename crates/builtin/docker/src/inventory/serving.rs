@@ -9,7 +9,7 @@ use super::ContainerInventory;
 use super::actions::{ContainerInventoryActions, NameChangeNotice};
 use super::container::ServedContainer;
 use super::emitter::{ContainerRecordEmitter, default_addresses};
-use crate::model::{ContainerId, ProcessState};
+use crate::facts::{ContainerId, ProcessState};
 
 /// Maximum number of a renamed container's previous names that are still served at the same time.
 pub(super) const MAX_FORMER_NAMES: usize = 8;

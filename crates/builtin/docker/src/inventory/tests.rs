@@ -8,14 +8,14 @@ use serde_json::json;
 use super::inspections::MAX_INSPECT_BACKOFF;
 use super::serving::MAX_FORMER_NAMES;
 use super::*;
-use crate::details::ContainerDetails;
-use crate::endpoint::EngineEndpoint;
-use crate::model::{
+use crate::engine::endpoint::EngineEndpoint;
+use crate::facts::details::ContainerDetails;
+use crate::facts::network::ContainerNetworks;
+use crate::facts::variables::NginxProxyVariables;
+use crate::facts::{
     ContainerEvent, ContainerEventAction, ContainerInspectResult, HealthStatus, Labels,
     ObservedContainer, ProcessState, WorkloadKind,
 };
-use crate::network::ContainerNetworks;
-use crate::variables::NginxProxyVariables;
 
 mod networks;
 mod outages;
@@ -929,7 +929,7 @@ fn listing(containers: &[ObservedContainer]) -> Vec<ObservedContainer> {
         })
     };
     let list: serde_json::Value = containers.iter().map(show).collect();
-    crate::list::parse(&list.to_string())
+    crate::engine::list::parse(&list.to_string())
 }
 
 fn labels(names: &str) -> Labels {

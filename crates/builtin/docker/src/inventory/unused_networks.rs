@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use super::faults::ContainerProblem;
 use crate::escape::escape_list_for_log;
-use crate::model::ContainerId;
-use crate::network::ContainerNetworks;
+use crate::facts::ContainerId;
+use crate::facts::network::ContainerNetworks;
 
 /// The configured target networks in which no container has been seen.
 #[derive(Debug, Default)]

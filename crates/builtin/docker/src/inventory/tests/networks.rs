@@ -160,7 +160,7 @@ impl InventoryFixture {
     fn listed(&mut self, containers: &[serde_json::Value]) -> ContainerInventoryActions {
         self.inventory.begin_list(self.now);
         let list = serde_json::Value::from(containers).to_string();
-        let list = crate::list::parse(&list);
+        let list = crate::engine::list::parse(&list);
         let actions = self.inventory.handle_list(list, self.now);
         self.apply(&actions);
         actions

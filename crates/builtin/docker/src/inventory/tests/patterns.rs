@@ -3,7 +3,7 @@
 use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
 
 use super::*;
-use crate::pattern::NamePatternConfig;
+use crate::naming::pattern::NamePatternConfig;
 
 /// An inventory together with the names that it has emitted to both layers.
 struct PatternFixture {

@@ -62,7 +62,7 @@ fn a_target_or_host_ip_or_the_rule_of_a_proxy_wins() {
 #[test]
 fn a_new_container_never_has_the_first_address_while_its_ports_are_unknown() {
     let listed = [entry("c1", "a.example", &[SECOND])];
-    let found = crate::list::parse(&json!(listed).to_string()).remove(0);
+    let found = crate::engine::list::parse(&json!(listed).to_string()).remove(0);
     for outcome in [
         ContainerInspectResult::Found(found),
         ContainerInspectResult::Refused,
@@ -185,7 +185,7 @@ impl TwoAddresses {
 
     fn list(&mut self, entries: &[Value]) -> ContainerInventoryActions {
         self.inventory.begin_list(self.now);
-        let list = crate::list::parse(&json!(entries).to_string());
+        let list = crate::engine::list::parse(&json!(entries).to_string());
         self.run(|inventory, now| inventory.handle_list(list, now))
     }
 

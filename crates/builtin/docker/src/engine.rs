@@ -1,0 +1,17 @@
+//! The connection to a Docker Engine, and the conversion of its responses.
+
+pub(crate) mod client;
+pub(crate) mod connection;
+pub(crate) mod endpoint;
+pub(crate) mod error;
+pub(crate) mod events;
+pub(crate) mod inspection;
+pub(crate) mod lenient;
+pub(crate) mod list;
+pub(crate) mod relay;
+pub(crate) mod socket_watch;
+pub(crate) mod ssh;
+pub(crate) mod swarm;
+pub(crate) mod tls;
+pub(crate) mod transport;
+pub(crate) mod version;

@@ -1,0 +1,419 @@
+//! The requests to the Docker Engine API, which bollard builds and whose responses it decodes.
+//!
+//! All are `GET` requests that a read-only socket proxy allows: `/_ping`, `/version`, `/events`,
+//! `/containers/json`, `/containers/{id}/json`, `/networks`, and with `swarm` also `/services`,
+//! `/tasks` and `/nodes`.
+
+use std::collections::HashMap;
+use std::future::ready;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bollard::Docker;
+use bollard::errors::Error as BollardError;
+use bollard::models::ContainerInspectResponse;
+use bollard::query_parameters::{EventsOptions, ListContainersOptions};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::Mutex;
+use portolan_runtime::Tasks;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use crate::config::DockerConfig;
+use crate::engine::connection::EngineConnection;
+use crate::engine::endpoint::EngineEndpoint;
+use crate::engine::error::EngineError;
+use crate::engine::swarm::SwarmService;
+use crate::engine::{events, inspection, lenient, list, relay, swarm};
+use crate::facts::network::LanNetworks;
+use crate::facts::{ContainerEvent, ContainerInspectResult, ObservedContainer, ports, variables};
+
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
+
+const INSPECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Timeout of `/networks`. It is short because the container list waits for it.
+const NETWORKS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Timeout of `/version`. It is short because the version is only informational.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The state of a container that is about to be restarted. Podman has no such state and rejects it
+/// in a filter.
+const RESTARTING: &str = "restarting";
+
+/// The path that lists the Swarm tasks that should be running: `filters` is
+/// `{"desired-state":["running"]}`.
+const TASKS: &str = "/tasks?filters=%7B%22desired-state%22%3A%5B%22running%22%5D%7D";
+
+/// The container events to subscribe to, under their Docker and Podman names.
+const EVENTS: [&str; 12] = [
+    "create",
+    "start",
+    "restart",
+    "die",
+    "died",
+    "stop",
+    "destroy",
+    "remove",
+    "pause",
+    "unpause",
+    "rename",
+    "health_status",
+];
+
+/// Maximum length of a chain of containers that is followed when each shares the network of the
+/// next.
+const MAX_SHARING_DEPTH: usize = 4;
+
+/// An API client for one connection to a Docker Engine.
+#[derive(Clone)]
+pub(crate) struct EngineClient {
+    connection: EngineConnection,
+    tasks: Tasks,
+    /// Notified when the response to `/events` begins.
+    subscribed: Arc<Notify>,
+}
+
+impl EngineClient {
+    /// Creates a client without sending anything.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the TLS certificates cannot be read.
+    pub(crate) fn new(endpoint: &EngineEndpoint, tasks: &Tasks) -> Result<Self, EngineError> {
+        Ok(Self {
+            connection: EngineConnection::new(endpoint, tasks)?,
+            tasks: tasks.clone(),
+            subscribed: Arc::new(Notify::new()),
+        })
+    }
+
+    /// Returns a client whose requests do not wait for those of this one. Over SSH, it logs in
+    /// again when it sends its first request.
+    pub(crate) fn independent(&self) -> Self {
+        Self {
+            connection: self.connection.independent(),
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn connection(&self) -> &EngineConnection {
+        &self.connection
+    }
+
+    /// Returns the engine's version, or `None` if the request fails.
+    pub(crate) async fn version(&self) -> Option<String> {
+        // A proxy may treat this path differently from the others.
+        let docker = self.docker_on(self.connection.with_own_prefix(), Ok);
+        let version = complete(VERSION_TIMEOUT, docker.version(), lenient::object).await;
+        version.ok()?.version
+    }
+
+    /// Subscribes to the events that `config` needs, starting at the time `since` if given. The
+    /// subscription is established once [`EngineClient::subscribed`] is notified.
+    pub(crate) fn events(
+        &self,
+        since: Option<String>,
+        config: &DockerConfig,
+    ) -> impl Stream<Item = Result<ContainerEvent, EngineError>> + use<> {
+        // To bollard, a stream that fails just ends. The cause is kept here, and follows the events.
+        let failure = Arc::new(Mutex::new(None));
+        let (client, cause) = (self.clone(), Arc::clone(&failure));
+        let docker = relay::docker(&self.tasks, move |target| {
+            let (client, cause) = (client.clone(), Arc::clone(&cause));
+            async move {
+                let answer = client.connection.get(&target).await?;
+                client.subscribed.notify_one();
+                Ok(events::lines(answer.into_body()).filter_map(move |line| {
+                    ready(line.map_err(|error| *cause.lock() = Some(error)).ok())
+                }))
+            }
+        });
+        let messages = docker.events(Some(EventsOptions {
+            since,
+            until: None,
+            filters: Some(event_filters(config)),
+        }));
+        let failure = stream::iter([failure]).filter_map(|it| ready(it.lock().take().map(Err)));
+        messages
+            .map_err(EngineError::from)
+            .try_filter_map(|message| ready(Ok(events::convert(message))))
+            .chain(failure)
+    }
+
+    /// Returns the signal that is notified when the response to `/events` begins.
+    pub(crate) fn subscribed(&self) -> Arc<Notify> {
+        Arc::clone(&self.subscribed)
+    }
+
+    /// Lists the created, running, paused and restarting containers, and also the stopped ones if
+    /// `with_stopped` is set.
+    pub(crate) async fn list(
+        &self,
+        with_stopped: bool,
+    ) -> Result<Vec<ObservedContainer>, EngineError> {
+        let mut states = vec!["running", "paused", RESTARTING, "created"];
+        if with_stopped {
+            states.push("exited");
+        }
+        let in_states = |states: &[&str]| ListContainersOptions {
+            filters: Some(HashMap::from([filter("status", states)])),
+            ..ListContainersOptions::default()
+        };
+        match self.list_with(in_states(&states)).await {
+            Err(EngineError::Refused { message, .. }) if message.contains(RESTARTING) => {
+                states.retain(|state| *state != RESTARTING);
+                self.list_with(in_states(&states)).await
+            }
+            list => list,
+        }
+    }
+
+    /// Lists all containers, including stopped ones.
+    pub(crate) async fn list_all(&self) -> Result<Vec<ObservedContainer>, EngineError> {
+        let all = ListContainersOptions {
+            all: true,
+            ..ListContainersOptions::default()
+        };
+        self.list_with(all).await
+    }
+
+    async fn list_with(
+        &self,
+        options: ListContainersOptions,
+    ) -> Result<Vec<ObservedContainer>, EngineError> {
+        let docker = self.docker();
+        let request = docker.list_containers(Some(options));
+        let summaries = complete(LIST_TIMEOUT, request, lenient::list).await?;
+        let mut list = list::convert(summaries);
+        for observed in &mut list {
+            self.correct_ports(observed);
+        }
+        Ok(list)
+    }
+
+    /// Adds IPv6 for Podman, which reports only 0.0.0.0 for a port that it forwards in both families.
+    fn correct_ports(&self, observed: &mut ObservedContainer) {
+        if let Some(networks) = &mut observed.networks
+            && self.connection.is_podman()
+        {
+            networks.extend_ipv4_wildcard();
+        }
+    }
+
+    /// Returns the IDs of the macvlan and ipvlan networks, or none if the request fails. Many socket
+    /// proxies refuse it.
+    pub(crate) async fn lan_networks(&self) -> Vec<String> {
+        let docker = self.docker_on(self.connection.with_own_prefix(), Ok);
+        let networks = complete(NETWORKS_TIMEOUT, docker.list_networks(None), lenient::list).await;
+        let networks = networks.into_iter().flatten();
+        networks
+            .filter(|network| {
+                network
+                    .driver
+                    .as_deref()
+                    .is_some_and(LanNetworks::is_driver)
+            })
+            .filter_map(|network| network.id)
+            .collect()
+    }
+
+    /// Lists the Swarm services with their tasks.
+    pub(crate) async fn services(&self) -> Result<Vec<SwarmService>, EngineError> {
+        let docker = self.docker();
+        let services = complete(LIST_TIMEOUT, docker.list_services(None), lenient::list).await?;
+        // bollard's model of a task lacks the names of its networks.
+        let tasks = timeout(LIST_TIMEOUT, self.connection.fetch(TASKS)).await;
+        let tasks = tasks.map_err(|_| EngineError::Timeout)??;
+        let nodes = complete(LIST_TIMEOUT, docker.list_nodes(None), lenient::list).await?;
+        Ok(swarm::join(services, &tasks, nodes)?)
+    }
+
+    /// Inspects a container. Also returns the error if the request was refused or failed.
+    pub(crate) async fn inspect(&self, id: &str) -> (ContainerInspectResult, Option<EngineError>) {
+        let found = timeout(INSPECT_TIMEOUT, self.inspect_with_shared_networks(id)).await;
+        match found.unwrap_or(Err(EngineError::Timeout)) {
+            Ok(observed) => (ContainerInspectResult::Found(observed), None),
+            Err(error) if error.status() == Some(404) => (ContainerInspectResult::Gone, None),
+            Err(error) if error.status() == Some(403) => {
+                (ContainerInspectResult::Refused, Some(error))
+            }
+            Err(error) => (ContainerInspectResult::Failed, Some(error)),
+        }
+    }
+
+    /// Returns the TCP ports of the host that a container takes when it runs. A list shows them only
+    /// while it does.
+    pub(crate) async fn port_bindings(&self, id: &str) -> Result<Vec<SocketAddr>, EngineError> {
+        Ok(ports::tcp_bindings(
+            self.fetch_inspection(id)
+                .await?
+                .host_config
+                .unwrap_or_default(),
+        ))
+    }
+
+    /// Inspects a container. If it shares the network of another container, takes the networks from
+    /// that one.
+    async fn inspect_with_shared_networks(
+        &self,
+        id: &str,
+    ) -> Result<ObservedContainer, EngineError> {
+        let (mut observed, mut host) = self.inspect_one(id).await?;
+        for _ in 0..MAX_SHARING_DEPTH {
+            let Some(name) = host.take() else {
+                break;
+            };
+            let (id, networks) = match self.inspect_one(&name).await {
+                Ok((other, next)) => {
+                    host = next;
+                    (other.id, other.networks)
+                }
+                // This 404 is about the other container, not the one being inspected.
+                Err(error) if error.status() == Some(404) => (name.into(), None),
+                Err(error) => return Err(error),
+            };
+            observed.networks = Some(networks.unwrap_or_default().shared_by(id));
+        }
+        self.correct_ports(&mut observed);
+        Ok(observed)
+    }
+
+    /// Inspects a container. Also returns the container whose network it shares, if any.
+    async fn inspect_one(
+        &self,
+        id: &str,
+    ) -> Result<(ObservedContainer, Option<String>), EngineError> {
+        Ok(inspection::convert(id, self.fetch_inspection(id).await?))
+    }
+
+    async fn fetch_inspection(&self, id: &str) -> Result<ContainerInspectResponse, EngineError> {
+        let adapt = |body: Vec<u8>| variables::remove_others(&body);
+        let docker = self.docker_on(self.connection.clone(), adapt);
+        complete(
+            INSPECT_TIMEOUT,
+            docker.inspect_container(id, None),
+            lenient::object,
+        )
+        .await
+    }
+
+    fn docker(&self) -> Docker {
+        self.docker_on(self.connection.clone(), Ok)
+    }
+
+    /// Returns a bollard client for responses that are read in one piece, and pass through `adapt`.
+    fn docker_on(
+        &self,
+        connection: EngineConnection,
+        adapt: fn(Vec<u8>) -> Result<Vec<u8>, serde_json::Error>,
+    ) -> Docker {
+        relay::docker(&self.tasks, move |target| {
+            let connection = connection.clone();
+            async move {
+                Ok(stream::iter([
+                    adapt(connection.fetch(&target).await?)?.into()
+                ]))
+            }
+        })
+    }
+}
+
+/// Waits up to `limit` for a request of bollard. If its model rejects the response, decodes that
+/// with `decode` instead.
+async fn complete<T>(
+    limit: Duration,
+    request: impl Future<Output = Result<T, BollardError>>,
+    decode: fn(&str) -> Result<T, serde_json::Error>,
+) -> Result<T, EngineError> {
+    match timeout(limit, request).await {
+        Ok(Err(BollardError::JsonDataError { contents, .. })) => Ok(decode(&contents)?),
+        Ok(result) => Ok(result?),
+        Err(_) => Err(EngineError::Timeout),
+    }
+}
+
+/// Returns the filters that select the events that `config` needs.
+fn event_filters(config: &DockerConfig) -> HashMap<String, Vec<String>> {
+    let (mut types, mut events) = (vec!["container"], EVENTS.to_vec());
+    if config.follows_networks() {
+        types.push("network");
+        events.extend(["connect", "disconnect"]);
+    } else if config.follows_lan_networks() {
+        types.push("network");
+    }
+    if config.settings.swarm {
+        types.extend(["service", "node"]);
+        events.push("update");
+    }
+    HashMap::from([filter("type", &types), filter("event", &events)])
+}
+
+fn filter(name: &str, values: &[&str]) -> (String, Vec<String>) {
+    let values = values.iter().map(|&value| value.to_owned());
+    (name.to_owned(), values.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_table::TableLayerId;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::facts::ports::PublishedPorts;
+
+    /// Returns a client of an engine that gives every request the same response.
+    async fn client_of(header: &str, body: &str, tasks: &Tasks) -> EngineClient {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("tcp://{}", listener.local_addr().unwrap());
+        let response = format!("HTTP/1.1 200 OK\r\n{header}\r\nConnection: close\r\n\r\n{body}");
+        tasks.spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                assert!(stream.read(&mut [0; 4_096]).await.unwrap() > 0);
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        EngineClient::new(&EngineEndpoint::parse(&url, None).unwrap(), tasks).unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_ipv4_wildcard_stands_for_both_families_only_with_podman() {
+        let (podman, docker) = ("Libpod-Api-Version: 5.8.2", "Server: Docker/28.2.2 (linux)");
+        let at = |address: &str| PublishedPorts::At([address.parse().unwrap()].into());
+        let ipv4 = r#""a": {"IPAddress": "10.88.0.2"}"#;
+        let both = r#""a": {"IPAddress": "10.89.0.2", "GlobalIPv6Address": "fd00::2"}"#;
+        for (header, networks, address, expected) in [
+            (podman, both, "0.0.0.0", PublishedPorts::Everywhere),
+            (podman, "", "0.0.0.0", PublishedPorts::Everywhere),
+            (podman, ipv4, "0.0.0.0", at("0.0.0.0")),
+            (podman, both, "192.0.2.2", at("192.0.2.2")),
+            (docker, both, "0.0.0.0", at("0.0.0.0")),
+        ] {
+            let container = format!(
+                r#"{{"Id": "c1", "Ports": [{{"IP": "{address}", "Type": "tcp", "PrivatePort": 80, "PublicPort": 80}}],
+                "NetworkSettings": {{"Networks": {{{networks}}}, "Ports": {{"80/tcp": [{{"HostIp": "{address}"}}]}}}}}}"#
+            );
+            let tasks = Tasks::default();
+            let client = client_of(header, &format!("[{container}]"), &tasks).await;
+            let listed = client.list_all().await.unwrap().remove(0);
+            let client = client_of(header, &container, &tasks).await;
+            let inspected = client.inspect_with_shared_networks("c1").await.unwrap();
+            for observed in [listed, inspected] {
+                let ports = observed.networks.unwrap().ports(&LanNetworks::default());
+                assert_eq!(ports, expected, "{header}: {container}");
+            }
+        }
+    }
+
+    #[test]
+    fn by_default_only_events_of_containers_are_requested() {
+        let endpoint = EngineEndpoint::Unix("unused".into());
+        let config = DockerConfig::new(TableLayerId(1), Arc::from("m"), endpoint, Vec::new());
+        let filters = event_filters(&config);
+        assert_eq!(filters["type"], ["container"]);
+        assert_eq!(filters["event"], EVENTS);
+    }
+}

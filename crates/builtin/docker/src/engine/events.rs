@@ -1,0 +1,213 @@
+//! Reads the response to `/events`: an endless stream with one JSON event per line.
+
+use std::sync::Arc;
+
+use bollard::models::{EventMessage, EventMessageScopeEnum, EventMessageTypeEnum};
+use futures_util::{Stream, stream};
+use hyper::body::{Bytes, Incoming};
+use portolan_client::BodyLineReader;
+use serde::Deserialize;
+
+use crate::engine::error::EngineError;
+use crate::engine::lenient;
+use crate::facts::network::LanNetworks;
+use crate::facts::{ContainerEvent, ContainerEventAction, Labels, strip_leading_slash};
+
+/// Maximum size of an event in octets. An event contains all labels of its container.
+const MAX_EVENT_SIZE: usize = 16 << 20;
+
+/// The attribute that carries the result of one of Podman's health checks.
+const HEALTH_ATTRIBUTE: &str = "health_status";
+
+/// The fields of an event that bollard's model may reject or lacks.
+#[derive(Deserialize)]
+struct UnusualFields {
+    #[serde(rename = "Type")]
+    kind: Option<String>,
+    scope: Option<String>,
+    /// The result of a health check. Only Podman reports it in this field.
+    #[serde(rename = "HealthStatus")]
+    health: Option<String>,
+}
+
+/// Splits the response body of `/events` into events that bollard can decode.
+pub(crate) fn lines(body: Incoming) -> impl Stream<Item = Result<Bytes, EngineError>> {
+    stream::try_unfold(
+        BodyLineReader::new(body, MAX_EVENT_SIZE),
+        |mut lines| async move {
+            while let Some(line) = lines.next().await? {
+                if let Some(line) = adapt(line.freeze())? {
+                    return Ok(Some((line, lines)));
+                }
+            }
+            Ok(None)
+        },
+    )
+}
+
+/// Adapts one line to bollard, which would end the stream at an unknown value. Returns `None` if the
+/// line is blank or is about an unknown type of object.
+fn adapt(line: Bytes) -> Result<Option<Bytes>, serde_json::Error> {
+    if line.trim_ascii().is_empty() {
+        return Ok(None);
+    }
+    let UnusualFields {
+        kind,
+        scope,
+        health,
+    } = serde_json::from_slice(&line)?;
+    if kind.is_some_and(|kind| kind.parse::<EventMessageTypeEnum>().is_err()) {
+        return Ok(None);
+    }
+    let is_scope_known = scope.is_none_or(|scope| scope.parse::<EventMessageScopeEnum>().is_ok());
+    if is_scope_known && health.is_none() {
+        return Ok(Some(line));
+    }
+    let mut message: EventMessage = lenient::object(&String::from_utf8_lossy(&line))?;
+    if let (Some(actor), Some(health)) = (&mut message.actor, health) {
+        let attributes = actor.attributes.get_or_insert_default();
+        attributes.insert(HEALTH_ATTRIBUTE.to_owned(), health);
+    }
+    Ok(Some(serde_json::to_vec(&message)?.into()))
+}
+
+/// Converts bollard's model of an event. Returns `None` if it identifies no container.
+pub(crate) fn convert(message: EventMessage) -> Option<ContainerEvent> {
+    let actor = message.actor?;
+    let id = actor.id.filter(|id| !id.is_empty())?;
+    let mut labels = actor.attributes.unwrap_or_default();
+    if message.typ == Some(EventMessageTypeEnum::NETWORK) {
+        let is_move = matches!(message.action.as_deref(), Some("connect" | "disconnect"));
+        let is_new_in_lan = message.action.as_deref() == Some("create")
+            && labels
+                .get("type")
+                .is_some_and(|driver| LanNetworks::is_driver(driver));
+        let (id, action) = match labels.remove("container").filter(|id| !id.is_empty()) {
+            Some(container) => (container, ContainerEventAction::Network),
+            // For Podman, the actor is the container instead of the network.
+            None if is_move => (id, ContainerEventAction::PodmanNetwork),
+            None if is_new_in_lan => (id, ContainerEventAction::LanNetwork),
+            None => return None,
+        };
+        return Some(ContainerEvent {
+            id: Arc::from(id),
+            action,
+            name: None,
+            labels: Labels::new(),
+            time: message.time_nano.unwrap_or_default(),
+        });
+    }
+    let health = labels.get(HEALTH_ATTRIBUTE).map(String::as_str);
+    let action = match message.typ {
+        Some(EventMessageTypeEnum::SERVICE | EventMessageTypeEnum::NODE) => {
+            ContainerEventAction::Swarm
+        }
+        _ => ContainerEventAction::parse(message.action.as_deref().unwrap_or_default(), health),
+    };
+    let seconds = || {
+        message
+            .time
+            .and_then(|time| time.checked_mul(1_000_000_000))
+    };
+    Some(ContainerEvent {
+        id: Arc::from(id),
+        action,
+        name: labels.get("name").map(|name| strip_leading_slash(name)),
+        labels,
+        time: message.time_nano.or_else(seconds).unwrap_or_default(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::facts::HealthStatus;
+
+    /// Reads a line as the client does, with bollard's strict decoding in the middle.
+    fn parse_line(line: &[u8]) -> Result<Option<ContainerEvent>, EngineError> {
+        let line = adapt(Bytes::copy_from_slice(line))?;
+        Ok(line.and_then(|line| convert(serde_json::from_slice(&line).unwrap())))
+    }
+
+    #[test]
+    fn an_unknown_scope_is_ignored() {
+        let line = br#"{"Type":"container","Action":"start","Actor":{"ID":"c1"},"scope":"pod"}"#;
+        let event = parse_line(line).unwrap().unwrap();
+        assert_eq!(event.action, ContainerEventAction::Start);
+    }
+
+    #[test]
+    fn lines_without_an_event_are_skipped_and_invalid_json_fails() {
+        for line in [
+            "",
+            "\r",
+            "{}",
+            r#"{"Action":"pull"}"#,
+            r#"{"Actor":{"ID":""}}"#,
+            r#"{"Type":"system","Action":"start","Actor":{"ID":"c1"}}"#,
+        ] {
+            assert!(parse_line(line.as_bytes()).unwrap().is_none(), "{line}");
+        }
+        assert!(matches!(parse_line(b"<html>"), Err(EngineError::Json(_))));
+    }
+
+    #[test]
+    fn health_status_is_read_from_docker_and_podman_events() {
+        for (message, expected) in [
+            (
+                r#""Action": "health_status: healthy""#,
+                ContainerEventAction::Health(HealthStatus::Healthy),
+            ),
+            (
+                r#""Action": "health_status", "HealthStatus": "unhealthy""#,
+                ContainerEventAction::PodmanHealth(HealthStatus::Unhealthy),
+            ),
+            (
+                r#""Action": "health_status""#,
+                ContainerEventAction::PodmanHealth(HealthStatus::Unknown),
+            ),
+            (
+                r#""Action": "health_status", "HealthStatus": null"#,
+                ContainerEventAction::PodmanHealth(HealthStatus::Unknown),
+            ),
+        ] {
+            let line = format!(r#"{{"Actor": {{"ID": "c1", "Attributes": null}}, {message}}}"#);
+            let event = parse_line(line.as_bytes()).unwrap().unwrap();
+            assert_eq!(event.action, expected, "{message}");
+        }
+    }
+
+    #[test]
+    fn network_event_is_attributed_to_its_container() {
+        let line = r#"{"Type":"network","Action":"connect","Actor":{"ID":"949d",
+            "Attributes":{"container":"c1","name":"shop_default","type":"bridge"}}}"#;
+        let event = parse_line(line.as_bytes()).unwrap().unwrap();
+        assert_eq!(
+            (&*event.id, event.action),
+            ("c1", ContainerEventAction::Network)
+        );
+        assert!(event.name.is_none() && event.facts().is_none());
+        let line = r#"{"Type":"network","Action":"connect","Actor":{"ID":"c1",
+            "Attributes":{"containerExitCode":"0","image":"","name":"web","podId":""}}}"#;
+        let event = parse_line(line.as_bytes()).unwrap().unwrap();
+        assert_eq!(
+            (&*event.id, event.action),
+            ("c1", ContainerEventAction::PodmanNetwork)
+        );
+        let line = line.replace("connect", "create");
+        assert!(parse_line(line.as_bytes()).unwrap().is_none());
+    }
+
+    #[test]
+    fn an_event_has_its_time_in_nanoseconds() {
+        for (message, expected) in [
+            (r#""time": 7, "timeNano": 7000000001"#, 7_000_000_001),
+            (r#""time": 7"#, 7_000_000_000),
+            (r#""scope": "local""#, 0),
+        ] {
+            let line = format!(r#"{{"Actor": {{"ID": "c1"}}, {message}}}"#);
+            let event = parse_line(line.as_bytes()).unwrap().unwrap();
+            assert_eq!(event.time, expected, "{message}");
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! Converts the response to `/containers/{id}/json`.
+
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+use bollard::models::{
+    ContainerConfig, ContainerInspectResponse, ContainerState, Health, HealthStatusEnum,
+};
+
+use crate::facts::details::ContainerDetails;
+use crate::facts::network::{ContainerNetworks, network_host};
+use crate::facts::ports::PublishedPorts;
+use crate::facts::variables::NginxProxyVariables;
+use crate::facts::{HealthStatus, ObservedContainer, ProcessState, strip_leading_slash};
+use crate::naming::pattern::project;
+
+/// Converts bollard's model of the inspection of the container `id`. Also returns the container
+/// whose network it shares, if any.
+pub(crate) fn convert(
+    id: &str,
+    container: ContainerInspectResponse,
+) -> (ObservedContainer, Option<String>) {
+    let id = container.id.as_deref().unwrap_or(id);
+    let mode = container.host_config.and_then(|config| config.network_mode);
+    let network_host = network_host(mode.as_deref()).map(str::to_owned);
+    let state = container.state.unwrap_or_default();
+    let config = container.config.unwrap_or_default();
+    let hostname = match network_host {
+        // In this case the engine reports the host name of the other container.
+        Some(_) => String::new(),
+        None => hostname(&config),
+    };
+    let settings = container.network_settings.unwrap_or_default();
+    let endpoints = settings.networks.iter().flat_map(|it| it.values());
+    let aliases = endpoints.flat_map(|endpoint| endpoint.aliases.iter().flatten());
+    let variables = NginxProxyVariables::from_environment(config.env.iter().flatten());
+    let details = ContainerDetails::new(id, variables, hostname, aliases.cloned());
+    let labels = config.labels.unwrap_or_default();
+    let networks = ContainerNetworks::new(settings.networks)
+        .with_ports(PublishedPorts::from_inspection(settings.ports.as_ref()))
+        .with_project(project(&labels));
+    let observed = ObservedContainer {
+        id: Arc::from(id),
+        name: container
+            .name
+            .as_deref()
+            .map(strip_leading_slash)
+            .unwrap_or_default(),
+        image: config.image.unwrap_or_default(),
+        details: Some(Arc::new(details)),
+        networks: Some(networks),
+        labels,
+        process: process_state(&state),
+        ports: Vec::new(),
+        is_paused: false,
+        checked_at: state.health.as_ref().and_then(last_check_end),
+        health: match state.health.map(|health| health.status) {
+            None | Some(Some(HealthStatusEnum::EMPTY)) => HealthStatus::Unchecked,
+            Some(Some(status)) => HealthStatus::parse(status.as_ref()),
+            Some(None) => HealthStatus::Unknown,
+        },
+    };
+    (observed, network_host)
+}
+
+/// Returns the container's host name joined with its domain.
+fn hostname(config: &ContainerConfig) -> String {
+    let parts = [&config.hostname, &config.domainname];
+    let parts = parts.into_iter().flatten().map(String::as_str);
+    let parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
+    parts.join(".")
+}
+
+/// Returns the process state, from the status word if it is known and otherwise from the flags.
+fn process_state(state: &ContainerState) -> ProcessState {
+    let from_status = state.status.and_then(|it| ProcessState::parse(it.as_ref()));
+    from_status.unwrap_or(match (state.restarting, state.running) {
+        (Some(true), _) => ProcessState::Restarting,
+        (_, Some(true)) => ProcessState::Running,
+        _ => ProcessState::Stopped,
+    })
+}
+
+fn last_check_end(health: &Health) -> Option<i64> {
+    unix_nanos(health.log.as_ref()?.last()?.end.as_ref()?)
+}
+
+/// Parses an RFC 3339 timestamp into Unix nanoseconds. Engines use their local time zone, which
+/// `humantime` rejects.
+fn unix_nanos(text: &str) -> Option<i64> {
+    let (local, zone) = text.split_at_checked(text.rfind(['Z', '+', '-'])?)?;
+    let local = humantime::parse_rfc3339_weak(local).ok()?;
+    let local = i64::try_from(local.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()?;
+    let offset: i16 = match zone {
+        "Z" => 0,
+        _ => zone.replace(':', "").parse().ok()?,
+    };
+    let minutes = i64::from(offset / 100 * 60 + offset % 100);
+    local.checked_sub(minutes * 60_000_000_000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::lenient;
+
+    fn parse(id: &str, json: &str) -> (ObservedContainer, Option<String>) {
+        convert(id, lenient::object(json).unwrap())
+    }
+
+    #[test]
+    fn process_state_is_read_from_the_status_or_the_flags() {
+        for (state, expected) in [
+            (r#""Status": "running""#, ProcessState::Running),
+            (
+                r#""Status": "paused", "Running": true"#,
+                ProcessState::Running,
+            ),
+            (
+                r#""Status": "restarting", "Running": true"#,
+                ProcessState::Restarting,
+            ),
+            (r#""Status": "exited""#, ProcessState::Stopped),
+            (r#""Status": "", "Running": true"#, ProcessState::Running),
+            (
+                r#""Running": true, "Restarting": true"#,
+                ProcessState::Restarting,
+            ),
+            (r#""Running": false"#, ProcessState::Stopped),
+        ] {
+            let answer = format!(r#"{{"State": {{{state}}}}}"#);
+            let (observed, _) = parse("c1", &answer);
+            assert_eq!(observed.process, expected, "{state}");
+        }
+    }
+
+    #[test]
+    fn the_end_of_the_latest_check_is_read_in_any_time_zone() {
+        for (end, expected) in [
+            ("1970-01-02T00:00:00.5Z", Some(86_400_500_000_000)),
+            ("1970-01-02T05:30:00.5+05:30", Some(86_400_500_000_000)),
+            ("1970-01-01T20:30:00-03:30", Some(86_400_000_000_000)),
+            ("yesterday", None),
+        ] {
+            let answer = format!(
+                r#"{{"State": {{"Health": {{"Log": [{{"End": ""}}, {{"End": "{end}"}}]}}}}}}"#
+            );
+            let (observed, _) = parse("c1", &answer);
+            assert_eq!(observed.checked_at, expected, "{end}");
+        }
+    }
+
+    #[test]
+    fn unknown_values_from_other_engines_are_tolerated() {
+        for (health, expected) in [
+            ("null", HealthStatus::Unchecked),
+            (r#"{"Status": ""}"#, HealthStatus::Unchecked),
+            (r#"{"Status": "none"}"#, HealthStatus::Unchecked),
+            (
+                r#"{"Status": "healthy", "Log": null}"#,
+                HealthStatus::Healthy,
+            ),
+            // Podman after unpause.
+            (r#"{"Status": "reset"}"#, HealthStatus::Unknown),
+            (r#"{"Status": "stopped"}"#, HealthStatus::Unknown),
+        ] {
+            let answer = format!(
+                r#"{{"Name": "/web", "Config": {{"Labels": {{"a": "b"}}}}, "HostConfig": [7],
+                    "State": {{"Status": "running", "Health": {health}, "Pid": "x"}}}}"#
+            );
+            let (observed, _) = parse("c1", &answer);
+            assert_eq!(observed.health, expected, "{health}");
+            assert_eq!((&*observed.name, observed.labels.len()), ("web", 1));
+        }
+    }
+
+    #[test]
+    fn hostname_is_used_only_if_set_explicitly() {
+        for (config, mode, expected) in [
+            (
+                r#""Hostname": "mail.example.org""#,
+                "lan",
+                Some("mail.example.org"),
+            ),
+            (
+                r#""Hostname": "mail", "Domainname": "example.org""#,
+                "lan",
+                Some("mail.example.org"),
+            ),
+            (
+                r#""Hostname": "0123456789ab", "Domainname": """#,
+                "lan",
+                None,
+            ),
+            (r#""Hostname": "other""#, "container:c2", None),
+            (r#""Hostname": null"#, "none", None),
+        ] {
+            let answer = format!(
+                r#"{{"Config": {{{config}}}, "HostConfig": {{"NetworkMode": "{mode}"}},
+                    "NetworkSettings": {{"Networks": {{
+                        "a": {{"Aliases": ["db", "0123456789ab"]}}, "b": {{"Aliases": null}}, "c": null}}}}}}"#
+            );
+            let (observed, host) = parse("0123456789abcd", &answer);
+            let details = observed.details.unwrap();
+            assert_eq!(details.hostname.as_deref(), expected, "{config}");
+            assert_eq!(details.aliases, ["db"]);
+            assert_eq!(host.is_some(), mode == "container:c2");
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! Joins a Swarm manager's responses to `/services`, `/tasks` and `/nodes`.
+//!
+//! The environment variables of services are never kept, because they hold passwords.
+//!
+//! Only a running task shows that a service uses the `host` network. Until such a service has run
+//! one, its names point to `host_ip`.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use bollard::models::{EndpointPortConfigPublishModeEnum, Node, NodeState, Service};
+use serde::Deserialize;
+use serde::de::Error as _;
+
+use crate::facts::network::ContainerNetworks;
+use crate::facts::{HealthStatus, ObservedContainer, ProcessState};
+use crate::naming::pattern::project;
+
+/// A Swarm service with its running tasks.
+#[derive(Debug)]
+pub(crate) struct SwarmService {
+    /// The service's ID, name and labels. It counts as running while one of its tasks runs.
+    pub(crate) observed: ObservedContainer,
+    /// Whether the service is reachable only on the nodes of its tasks, because it publishes a port
+    /// with `mode=host` or uses the host network.
+    pub(crate) is_bound_to_nodes: bool,
+    /// The tasks that run.
+    pub(crate) tasks: Vec<SwarmTask>,
+}
+
+/// A running task of a Swarm service.
+#[derive(Debug)]
+pub(crate) struct SwarmTask {
+    /// The address of the task's node, if the manager knows one.
+    pub(crate) node: Option<IpAddr>,
+    /// The task's networks, excluding the ingress network.
+    pub(crate) networks: ContainerNetworks,
+}
+
+/// The relevant fields of a Swarm task. bollard's model expects the task's networks in the format of
+/// `/networks`, and so loses their names.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct TaskJson {
+    #[serde(default, rename = "ServiceID")]
+    service: String,
+    #[serde(default, rename = "NodeID")]
+    node: String,
+    status: TaskStatusJson,
+    networks_attachments: Option<Vec<TaskNetworkJson>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct TaskStatusJson {
+    state: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct TaskNetworkJson {
+    network: NetworkJson,
+    /// The task's addresses in CIDR notation.
+    addresses: Option<Vec<String>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct NetworkJson {
+    spec: NetworkSpecJson,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct NetworkSpecJson {
+    /// The network's name. In a stack, it is prefixed with the stack's name and an underscore.
+    name: String,
+    /// Whether this is the ingress network of the routing mesh.
+    ingress: bool,
+}
+
+/// Joins the services and nodes with the response to `/tasks`. They are not one atomic snapshot, so
+/// tasks of unknown services or nodes are skipped.
+///
+/// # Errors
+///
+/// Fails if `tasks` is not the expected JSON list, or if a service or node has no ID.
+pub(crate) fn join(
+    services: Vec<Service>,
+    tasks: &[u8],
+    nodes: Vec<Node>,
+) -> Result<Vec<SwarmService>, serde_json::Error> {
+    let required = |id: Option<String>| id.ok_or_else(|| serde_json::Error::missing_field("ID"));
+    let mut found = BTreeMap::new();
+    for mut service in services {
+        let id = required(service.id.take())?;
+        found.insert(id.clone(), SwarmService::new(id, service));
+    }
+    let mut addresses = BTreeMap::new();
+    for node in nodes {
+        let address = node_address(&node);
+        // The tasks of a node that is down are listed as running until they are replaced.
+        if node.status.and_then(|status| status.state) != Some(NodeState::DOWN) {
+            addresses.insert(required(node.id)?, address);
+        }
+    }
+    for task in serde_json::from_slice::<Option<Vec<TaskJson>>>(tasks)?.unwrap_or_default() {
+        if task.status.state == "running"
+            && let Some(service) = found.get_mut(&task.service)
+            && let Some(node) = addresses.get(&task.node)
+        {
+            service.add_task(task, *node);
+        }
+    }
+    Ok(found.into_values().collect())
+}
+
+impl SwarmService {
+    /// Creates a service without tasks.
+    fn new(id: String, service: Service) -> Self {
+        let ports = service.endpoint.and_then(|it| it.ports).unwrap_or_default();
+        let spec = service.spec.unwrap_or_default();
+        Self {
+            observed: ObservedContainer {
+                id: id.into(),
+                name: spec.name.unwrap_or_default(),
+                labels: spec.labels.unwrap_or_default(),
+                image: String::new(),
+                details: None,
+                ports: Vec::new(),
+                is_paused: false,
+                checked_at: None,
+                networks: None,
+                process: ProcessState::Stopped,
+                // Swarm calls a task running only once it is healthy.
+                health: HealthStatus::Unchecked,
+            },
+            is_bound_to_nodes: ports
+                .iter()
+                .any(|it| it.publish_mode == Some(EndpointPortConfigPublishModeEnum::HOST)),
+            tasks: Vec::new(),
+        }
+    }
+
+    /// Adds a running task whose node has the address `node`.
+    fn add_task(&mut self, task: TaskJson, node: Option<IpAddr>) {
+        let mut networks =
+            ContainerNetworks::default().with_project(project(&self.observed.labels));
+        for TaskNetworkJson { network, addresses } in task.networks_attachments.unwrap_or_default()
+        {
+            self.is_bound_to_nodes |= network.spec.name == "host";
+            if !network.spec.ingress {
+                networks.attach(network.spec.name, &addresses.unwrap_or_default());
+            }
+        }
+        self.observed.process = ProcessState::Running;
+        self.tasks.push(SwarmTask { node, networks });
+    }
+}
+
+/// Returns a node's address. If a manager reports `0.0.0.0` or a loopback address for itself, uses
+/// the address at which other managers reach it.
+fn node_address(node: &Node) -> Option<IpAddr> {
+    let reported = || node.status.as_ref()?.addr.as_ref()?.parse().ok();
+    let as_manager = || node.manager_status.as_ref()?.addr.as_ref()?.parse().ok();
+    [reported(), as_manager().as_ref().map(SocketAddr::ip)]
+        .into_iter()
+        .flatten()
+        .find(|it| !it.is_unspecified() && !it.is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::lenient;
+
+    fn parse_services(
+        services: &str,
+        tasks: &[u8],
+        nodes: &str,
+    ) -> Result<Vec<SwarmService>, serde_json::Error> {
+        join(lenient::list(services)?, tasks, lenient::list(nodes)?)
+    }
+
+    #[test]
+    fn only_running_tasks_on_nodes_that_are_up_count() {
+        let nodes = r#"[
+            {"ID":"a","Status":{"State":"ready","Addr":"0.0.0.0"},"ManagerStatus":{"Addr":"192.0.2.1:2377"}},
+            {"ID":"b","Status":{"State":"unknown","Addr":"2001:db8::2"}},
+            {"ID":"c","Status":{"State":"down","Addr":"192.0.2.3"}}]"#;
+        let tasks = br#"[
+            {"ID":"1","ServiceID":"s","NodeID":"a","Status":{"State":"running"}},
+            {"ID":"2","ServiceID":"s","NodeID":"a","Status":{"State":"starting"}},
+            {"ID":"3","ServiceID":"s","NodeID":"b","Status":{"State":"running"}},
+            {"ID":"4","ServiceID":"s","NodeID":"c","Status":{"State":"running"}},
+            {"ID":"5","ServiceID":"s","Status":{"State":"pending"}},
+            {"ID":"6","ServiceID":"gone","NodeID":"a","Status":{"State":"running"}}]"#;
+        let services =
+            parse_services(r#"[{"ID":"s","Spec":{"Labels":null}}]"#, tasks, nodes).unwrap();
+        let nodes: Vec<_> = services[0]
+            .tasks
+            .iter()
+            .map(|it| it.node.unwrap().to_string())
+            .collect();
+        assert_eq!(nodes, ["192.0.2.1", "2001:db8::2"]);
+    }
+
+    #[test]
+    fn invalid_response_is_not_treated_as_an_empty_swarm() {
+        for answer in ["", "{}", "[{}]", "<html>", r#"[{"ID":"s"}"#] {
+            assert!(parse_services(answer, b"[]", "[]").is_err(), "{answer}");
+            assert!(
+                parse_services("[]", answer.as_bytes(), "[]").is_err(),
+                "{answer}"
+            );
+            assert!(parse_services("[]", b"[]", answer).is_err(), "{answer}");
+        }
+    }
+}

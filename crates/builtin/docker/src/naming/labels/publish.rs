@@ -1,0 +1,340 @@
+//! Parses the labels that request publishing to external DNS servers: those of external-dns, and
+//! `portolan.publish`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portolan_proto::{Name, Rtype};
+use portolan_text::{unquoted, words};
+
+use super::problems::{IgnoredLabelValues, bounded};
+use super::target::{ContainerDnsTarget, read_target};
+use crate::facts::Labels;
+
+/// Label that says whether the names of a container are published, and by which publishers.
+pub(super) const PUBLISH_LABEL: &str = "portolan.publish";
+
+/// Label that says whether Cloudflare proxies the names of a container.
+const PROXIED_LABEL: &str = "external-dns.io/cloudflare-proxied";
+
+/// The prefix of the external-dns labels.
+const PREFIX: &str = "external-dns.io/";
+
+/// The records that a container requests to publish to external DNS servers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ContainerPublishRequest {
+    /// The names from external-dns labels.
+    pub(crate) records: Vec<ExternalDnsName>,
+    /// Whether the container's other names are published as well.
+    pub(crate) includes_other_names: bool,
+    /// Whether Cloudflare should proxy the names, if a label sets that.
+    pub(crate) proxied: Option<bool>,
+    /// The names of the `publish` directives that should publish the records. Empty means all of
+    /// them.
+    pub(crate) publishers: Vec<Arc<str>>,
+}
+
+/// A name from an external-dns label, with its record options.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ExternalDnsName {
+    pub(crate) name: Name,
+    /// The target, or `None` for the target of the container's other names.
+    pub(crate) target: Option<ContainerDnsTarget>,
+    /// The TTL in seconds, if a label sets one.
+    pub(crate) ttl: Option<u32>,
+    /// The only record type to publish, if a label sets one.
+    pub(crate) rtype: Option<Rtype>,
+}
+
+/// Returns whether the container has any label about publishing.
+pub(super) fn has_publish_labels(labels: &Labels) -> bool {
+    labels.contains_key(PUBLISH_LABEL) || labels.keys().any(|key| parse_hostname_key(key).is_some())
+}
+
+/// Returns whether `portolan.publish=false` forbids publishing.
+pub(super) fn is_disabled(labels: &Labels) -> bool {
+    labels
+        .get(PUBLISH_LABEL)
+        .is_some_and(|text| unquoted(text).eq_ignore_ascii_case("false"))
+}
+
+/// Parses the publish labels. Returns `None` if the container requests no publishing.
+pub(super) fn read(
+    labels: &Labels,
+    max_names: usize,
+    problems: &mut IgnoredLabelValues,
+) -> Option<ContainerPublishRequest> {
+    let mut published = ContainerPublishRequest::default();
+    if let Some(text) = labels.get(PUBLISH_LABEL) {
+        match unquoted(text).to_ascii_lowercase().as_str() {
+            "false" => return None,
+            "true" => published.includes_other_names = true,
+            "" => problems.add(
+                PUBLISH_LABEL,
+                text,
+                "expected true, false or names of publishers",
+            ),
+            _ => {
+                published.includes_other_names = true;
+                let text = bounded(PUBLISH_LABEL, text, problems);
+                published.publishers = words(text).take(max_names).map(Arc::from).collect();
+            }
+        }
+    }
+    if let Some(text) = labels.get(PROXIED_LABEL) {
+        published.proxied = unquoted(text).to_ascii_lowercase().parse().ok();
+        if published.proxied.is_none() {
+            problems.add(PROXIED_LABEL, text, "expected true or false");
+        }
+    }
+    let indexed = labels
+        .iter()
+        .filter_map(|(key, text)| Some((parse_hostname_key(key)?, (key, text))));
+    // The label without a number sorts first.
+    let indexed: BTreeMap<(Option<u64>, &str), (&String, &String)> = indexed.collect();
+    let mut excess = 0;
+    for ((_, suffix), (key, text)) in indexed {
+        let label = |name: &str| {
+            let key = format!("{PREFIX}{name}{suffix}");
+            labels.get_key_value(&key)
+        };
+        let Some(rtype) = read_type(label("record-type"), problems) else {
+            continue;
+        };
+        let target = label("target").filter(|(_, text)| !unquoted(text).is_empty());
+        let target = match target {
+            None => None,
+            Some((key, text)) => match read_target(key, text, problems) {
+                Some(
+                    target @ (ContainerDnsTarget::Addresses(_) | ContainerDnsTarget::Alias(_)),
+                ) => Some(target),
+                Some(ContainerDnsTarget::Public(_)) => {
+                    problems.add(
+                        key,
+                        text,
+                        "this target is only valid in the label portolan.target",
+                    );
+                    continue;
+                }
+                // Skip the name: the default target is unlikely to be what was meant.
+                Some(ContainerDnsTarget::Host | ContainerDnsTarget::Own(_)) | None => continue,
+            },
+        };
+        if !matches_type(rtype, target.as_ref()) {
+            let rtype = rtype.map_or_else(String::new, |rtype| rtype.to_string());
+            problems.add(
+                key,
+                text,
+                format!("the target does not match the record type {rtype}"),
+            );
+            continue;
+        }
+        let ttl = label("ttl").and_then(|(key, text)| {
+            let ttl = parse_ttl_seconds(unquoted(text));
+            if ttl.is_none() {
+                problems.add(key, text, "expected a TTL such as 300 or 5m");
+            }
+            ttl.filter(|ttl| *ttl > 0)
+        });
+        for word in words(bounded(key, text, problems)) {
+            match Name::from_host(word) {
+                Ok(_) if published.records.len() >= max_names => excess += 1,
+                Ok(name) => published.records.push(ExternalDnsName {
+                    name,
+                    target: target.clone(),
+                    ttl,
+                    rtype,
+                }),
+                Err(reason) => problems.add(key, word, reason),
+            }
+        }
+    }
+    if excess > 0 {
+        let reason = format!("the container exceeds its limit of {max_names} names by {excess}");
+        problems.add_many("external-dns.io/hostname", excess, reason);
+    }
+    let is_empty = published.records.is_empty() && !published.includes_other_names;
+    (!is_empty).then_some(published)
+}
+
+/// Parses the key of an external-dns `hostname` label into its optional number and the suffix that
+/// its related labels share.
+fn parse_hostname_key(key: &str) -> Option<(Option<u64>, &str)> {
+    let suffix = key.strip_prefix(PREFIX)?.strip_prefix("hostname")?;
+    if suffix.is_empty() {
+        return Some((None, suffix));
+    }
+    let digits = suffix.strip_prefix('-')?;
+    let is_number = digits.bytes().all(|octet| octet.is_ascii_digit());
+    let number = digits.parse().ok().filter(|_| is_number)?;
+    Some((Some(number), suffix))
+}
+
+/// Parses a record type label. Returns `Some(None)` if no type is set, and `None` if the type is
+/// not supported.
+fn read_type(
+    label: Option<(&String, &String)>,
+    problems: &mut IgnoredLabelValues,
+) -> Option<Option<Rtype>> {
+    let Some((key, text)) = label.filter(|(_, text)| !unquoted(text).is_empty()) else {
+        return Some(None);
+    };
+    let rtype = unquoted(text).parse::<Rtype>().ok();
+    let known = rtype.filter(|rtype| [Rtype::A, Rtype::AAAA, Rtype::CNAME].contains(rtype));
+    if known.is_none() {
+        problems.add(key, text, "only A, AAAA and CNAME are published");
+    }
+    known.map(Some)
+}
+
+/// Returns whether `target` can produce a record of type `rtype`.
+fn matches_type(rtype: Option<Rtype>, target: Option<&ContainerDnsTarget>) -> bool {
+    match (rtype, target) {
+        (None, _) | (_, None) => true,
+        (Some(rtype), Some(ContainerDnsTarget::Addresses(addresses))) => {
+            addresses.iter().any(|address| {
+                let own = if address.is_ipv4() {
+                    Rtype::A
+                } else {
+                    Rtype::AAAA
+                };
+                own == rtype
+            })
+        }
+        (Some(rtype), Some(_)) => rtype == Rtype::CNAME,
+    }
+}
+
+/// Parses a TTL given in seconds or as a duration such as `1h30m`. The result is capped at one day.
+fn parse_ttl_seconds(text: &str) -> Option<u32> {
+    if let Ok(seconds) = text.parse::<u32>() {
+        return Some(seconds.min(super::ttl::MAX_TTL));
+    }
+    let mut total = 0_u32;
+    let mut rest = text;
+    while !rest.is_empty() {
+        let end = rest.find(|c: char| !c.is_ascii_digit())?;
+        let (number, unit) = rest.split_at_checked(end)?;
+        let factor = match unit.chars().next()? {
+            's' => 1,
+            'm' => 60,
+            'h' => 3600,
+            _ => return None,
+        };
+        let part = number.parse::<u32>().ok()?.checked_mul(factor)?;
+        total = total.checked_add(part)?;
+        rest = unit.get(1..)?;
+    }
+    (!text.is_empty()).then_some(total.min(super::ttl::MAX_TTL))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses labels given one per line, with `e/` short for `external-dns.io/`.
+    fn published(lines: &str) -> (Option<ContainerPublishRequest>, IgnoredLabelValues) {
+        let lines = lines.lines().map(str::trim).filter(|line| !line.is_empty());
+        let label = |line: &str| {
+            let (key, text) = line.split_once('=').unwrap();
+            let key = key.replace("e/", "external-dns.io/");
+            (key, text.to_owned())
+        };
+        let mut problems = IgnoredLabelValues::default();
+        let read = read(&lines.map(label).collect(), 100, &mut problems);
+        (read, problems)
+    }
+
+    fn format_records(published: &ContainerPublishRequest) -> Vec<String> {
+        let records = published.records.iter().map(|record| {
+            let target = match &record.target {
+                None => "host".to_owned(),
+                Some(ContainerDnsTarget::Addresses(addresses)) => format!("{addresses:?}"),
+                Some(ContainerDnsTarget::Alias(name)) => name.to_string(),
+                Some(other) => panic!("{other:?}"),
+            };
+            let ttl = record.ttl.map_or_else(String::new, |ttl| format!(" {ttl}"));
+            format!("{} {target}{ttl}", record.name)
+        });
+        records.collect()
+    }
+
+    #[test]
+    fn names_are_ordered_by_number_despite_gaps() {
+        let (found, problems) = published(
+            "e/hostname-10=ten.example
+             e/target-10=backend.internal
+             e/hostname-2=two.example, *.two.example
+             e/target-2=192.0.2.2
+             e/ttl-2=1m30s
+             e/hostname=\"one.example\"
+             e/target=2001:db8::1
+             e/record-type=aaaa
+             e/ttl=0
+             e/hostname-x=not.example
+             e/hostname-3=host.example",
+        );
+        assert_eq!(
+            format_records(&found.unwrap()),
+            [
+                "one.example. [2001:db8::1]",
+                "two.example. [192.0.2.2] 90",
+                "*.two.example. [192.0.2.2] 90",
+                "host.example. host",
+                "ten.example. backend.internal.",
+            ]
+        );
+        assert_eq!(problems, IgnoredLabelValues::default());
+    }
+
+    #[test]
+    fn invalid_values_are_skipped_and_reported() {
+        for (labels, left, fragment) in [
+            ("e/hostname=a.example\ne/record-type=MX", 0, "only A, AAAA"),
+            (
+                "e/hostname=a.example\ne/target=192.0.2.1\ne/record-type=AAAA",
+                0,
+                "the record type AAAA",
+            ),
+            ("e/hostname=a/b,c.example", 1, "not allowed"),
+            (
+                "e/hostname=a.example\ne/target=1.2.3",
+                0,
+                "neither an address",
+            ),
+            ("e/hostname=a.example\ne/ttl=soon", 1, "expected a TTL"),
+            (
+                "e/hostname=a.example\ne/cloudflare-proxied=on",
+                1,
+                "true or false",
+            ),
+            ("portolan.publish= ", 0, "expected true, false"),
+        ] {
+            let (found, problems) = published(labels);
+            assert_eq!(
+                found.map_or(0, |found| found.records.len()),
+                left,
+                "{labels}"
+            );
+            let descriptions = problems.descriptions.join(";");
+            assert!(descriptions.contains(fragment), "{labels}: {descriptions}");
+        }
+    }
+
+    #[test]
+    fn publish_label_overrides_external_dns_labels() {
+        let names = "e/hostname=a.example\nportolan.publish=";
+        assert_eq!(published(&format!("{names}false")).0, None);
+        let found = published(&format!("{names}true")).0.unwrap();
+        assert!(found.includes_other_names && found.publishers.is_empty());
+        let found = published(&format!("{names}inside, outside")).0.unwrap();
+        assert_eq!(found.publishers, ["inside".into(), "outside".into()]);
+        assert!(found.includes_other_names);
+        assert!(
+            !published("e/hostname=a.example")
+                .0
+                .unwrap()
+                .includes_other_names
+        );
+    }
+}

@@ -1,0 +1,290 @@
+//! The facts about a container that its records do not tell.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portolan_proto::Name;
+use serde::{Deserialize, Serialize};
+
+use super::missing_name::{MissingName, label_fault};
+use crate::config::DockerConfig;
+use crate::escape::escape_for_log;
+use crate::facts::details::ContainerDetails;
+use crate::facts::ports::PortMapping;
+use crate::facts::{ContainerNamingInputs, HealthStatus, ObservedContainer, ProcessState};
+use crate::naming::labels::web;
+use crate::naming::pattern::{is_infra, is_one_off, project};
+use crate::naming::records::ContainerRecords;
+use crate::naming::screening;
+
+/// A container or a Swarm service as its engine lists it. Members send it to each other as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WorkloadSummary {
+    /// The first 12 characters of the ID.
+    pub id: String,
+    /// The name of the container.
+    pub name: String,
+    /// The Compose project or the Swarm stack.
+    pub project: Option<String>,
+    /// The state of its process and its health check.
+    pub state: ContainerState,
+    /// The first DNS names that it requests, in order of priority and with their final dots.
+    pub names: Vec<String>,
+    /// The ones of `names` that a reverse proxy serves, with its port.
+    pub sites: BTreeMap<String, WebPort>,
+    /// The port at which its names probably reach a web application.
+    pub web_port: Option<WebPort>,
+    /// The published ports, written as in a Compose file.
+    pub ports: Vec<String>,
+    /// The reason why it has no DNS name, if it has none.
+    pub missing: Option<MissingName>,
+    /// The fault in a label of a container that has other names.
+    pub warning: Option<String>,
+}
+
+/// The port of a web application.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WebPort {
+    /// The number of the port.
+    pub number: u16,
+    /// Whether it expects HTTPS.
+    pub is_https: bool,
+    /// The only address at which it is published, if it is not at all of them.
+    pub address: Option<IpAddr>,
+}
+
+/// The state of a container.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ContainerState {
+    /// It runs, but has not passed its health check yet.
+    Waiting,
+    /// It runs, but its health check fails.
+    Unhealthy,
+    /// It has exited, and the engine is about to restart it.
+    Restarting,
+    /// It does not run.
+    Stopped,
+    /// Its processes are frozen.
+    Paused,
+    /// It runs.
+    Running,
+    /// Its engine has not said, or a later release has sent another state.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+/// The number of names and of ranges of ports in a summary.
+const MAX_LISTED: usize = 16;
+
+const HTTPS_PORTS: [u16; 3] = [443, 8443, 9443];
+
+/// The ports that are preferred for a link, in this order. Port 81 is the interface of Nginx Proxy Manager.
+const WEB_PORTS: [u16; 11] = [81, 80, 8080, 3000, 8096, 8123, 32400, 9000, 443, 8443, 9443];
+
+/// The ports of common databases, brokers, games and other services that a browser cannot use. Web
+/// applications choose too many different ports for a list of those.
+const NON_WEB_PORTS: [u16; 24] = [
+    1080, 1433, 1883, 1935, 2049, 2222, 2375, 2376, 3306, 3389, 4222, 5432, 5672, 5900, 6379, 6881,
+    8554, 8883, 9092, 11211, 22000, 25565, 27017, 51413,
+];
+
+impl WorkloadSummary {
+    /// Summarizes a container. Returns `None` for one that is not expected to have a name, such as
+    /// that of a finished `docker run`.
+    pub(super) fn new(
+        observed: &ObservedContainer,
+        details: Option<&Arc<ContainerDetails>>,
+        config: &DockerConfig,
+    ) -> Option<Self> {
+        let facts = ContainerNamingInputs {
+            details: details.or(observed.details.as_ref()),
+            ..observed.facts()
+        };
+        let (request, project) = (screening::read(facts, config), project(facts.labels));
+        let is_expected = match (observed.is_alive(), request.names.is_empty()) {
+            (true, true) => !is_one_off(facts.labels) && !is_infra(&facts),
+            (true, false) => true,
+            (false, true) => false,
+            (false, false) => {
+                config.settings.keeps_stopped
+                    || !request.is_one_off && (request.explicit_count > 0 || project.is_some())
+            }
+        };
+        if !is_expected {
+            return None;
+        }
+        let state = match (observed.process, observed.health) {
+            _ if observed.is_paused => ContainerState::Paused,
+            (ProcessState::Running, HealthStatus::Starting) => ContainerState::Waiting,
+            (ProcessState::Running, HealthStatus::Unhealthy) => ContainerState::Unhealthy,
+            (ProcessState::Running, _) => ContainerState::Running,
+            (ProcessState::Restarting, _) => ContainerState::Restarting,
+            _ => ContainerState::Stopped,
+        };
+        let (sites, records) = (
+            web::sites(facts, config.label_options()),
+            ContainerRecords::new(&request),
+        );
+        let names = || request.names.iter().take(MAX_LISTED);
+        Some(Self {
+            id: observed.id.chars().take(12).collect(),
+            name: observed.name.clone(),
+            project: project.map(escape_for_log),
+            state,
+            names: names().map(Name::to_string).collect(),
+            sites: names()
+                .filter_map(|name| {
+                    let is_https = *sites.get(name)?;
+                    let number = if is_https { 443 } else { 80 };
+                    Some((
+                        name.to_string(),
+                        WebPort {
+                            number,
+                            is_https,
+                            address: None,
+                        },
+                    ))
+                })
+                .collect(),
+            web_port: web_port(&observed.ports, records.own_networks(config).is_some())
+                .filter(|_| records.follows_host()),
+            ports: describe_ports(&observed.ports),
+            warning: label_fault(observed, &request, config).map(|(fault, _)| fault),
+            missing: match request.names.is_empty() {
+                true => Some(MissingName::from_labels(observed, &request, config)),
+                false => MissingName::from_state(state, observed, config),
+            },
+        })
+    }
+}
+
+/// Chooses the port for a link. With `is_direct`, the names point to the container instead of its host.
+fn web_port(ports: &[PortMapping], is_direct: bool) -> Option<WebPort> {
+    let rank = |port: u16| {
+        let is_possible = port >= 1024 && !NON_WEB_PORTS.contains(&port);
+        WEB_PORTS
+            .iter()
+            .position(|web| *web == port)
+            .or_else(|| is_possible.then_some(port.into()))
+    };
+    let reachable = ports
+        .iter()
+        .filter(|port| port.is_tcp() && (is_direct || !port.host.ip().is_loopback()));
+    let (_, container, host) = reachable
+        .filter_map(|port| Some((rank(port.container)?, port.container, port.host)))
+        .min()?;
+    Some(WebPort {
+        number: if is_direct { container } else { host.port() },
+        is_https: HTTPS_PORTS.contains(&container),
+        address: Some(host.ip()).filter(|address| !is_direct && !address.is_unspecified()),
+    })
+}
+
+fn describe_ports(ports: &[PortMapping]) -> Vec<String> {
+    // An engine lists each port of a range, once for IPv4 and once for IPv6.
+    let distinct = BTreeSet::from_iter(ports.iter().map(|port| {
+        let address = match port.host.ip() {
+            address if address.is_unspecified() => String::new(),
+            IpAddr::V4(address) => format!("{address}:"),
+            IpAddr::V6(address) => format!("[{address}]:"),
+        };
+        let protocol = if port.is_tcp() {
+            String::new()
+        } else {
+            format!("/{}", port.protocol)
+        };
+        (
+            (protocol, address),
+            [port.host.port(), port.container].map(usize::from),
+        )
+    }));
+    let sorted = Vec::from_iter(distinct);
+    let ranges = sorted.chunk_by(|(kind, numbers), (next_kind, next)| {
+        kind == next_kind && numbers.map(|number| number + 1) == *next
+    });
+    let texts = ranges.take(MAX_LISTED).filter_map(|range| {
+        let ((protocol, address), numbers) = range.first()?;
+        let [host, container] = numbers.map(|first| match range.len() {
+            1 => first.to_string(),
+            length => format!("{first}-{}", first + length - 1),
+        });
+        Some(format!("{address}{host}:{container}{protocol}"))
+    });
+    texts.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use bollard::models::PortSummaryTypeEnum::{TCP, UDP};
+
+    use super::*;
+
+    fn tcp(host: &str, container: u16) -> PortMapping {
+        PortMapping {
+            host: host.parse().unwrap(),
+            container,
+            protocol: TCP,
+        }
+    }
+
+    #[test]
+    fn a_link_uses_the_port_that_a_browser_most_likely_can() {
+        for (ports, expected) in [
+            (
+                vec![tcp("0.0.0.0:2222", 22), tcp("0.0.0.0:3001", 3000)],
+                Some((3001, false)),
+            ),
+            (
+                vec![tcp("0.0.0.0:8000", 8000), tcp("0.0.0.0:9444", 9443)],
+                Some((9444, true)),
+            ),
+            (
+                vec![tcp("0.0.0.0:8920", 8920), tcp("[::]:8096", 8096)],
+                Some((8096, false)),
+            ),
+            (vec![tcp("0.0.0.0:8080", 5432)], None),
+            (vec![tcp("127.0.0.1:8080", 80)], None),
+            (
+                vec![PortMapping {
+                    protocol: UDP,
+                    ..tcp("0.0.0.0:443", 443)
+                }],
+                None,
+            ),
+        ] {
+            assert_eq!(
+                web_port(&ports, false).map(|port| (port.number, port.is_https)),
+                expected,
+                "{ports:?}"
+            );
+        }
+        assert_eq!(
+            web_port(&[tcp("127.0.0.1:8080", 80)], true),
+            Some(WebPort {
+                number: 80,
+                ..WebPort::default()
+            })
+        );
+    }
+
+    #[test]
+    fn ports_are_listed_once_and_up_to_a_limit() {
+        let dns = PortMapping {
+            protocol: UDP,
+            ..tcp("127.0.0.1:53", 53)
+        };
+        assert_eq!(
+            describe_ports(&[tcp("0.0.0.0:8080", 80), tcp("[::]:8080", 80), dns]),
+            ["8080:80", "127.0.0.1:53:53/udp"]
+        );
+        let range = Vec::from_iter((1..1000).map(|port| tcp(&format!("0.0.0.0:{port}"), port)));
+        assert_eq!(describe_ports(&range), ["1-999:1-999"]);
+        let scattered = Vec::from_iter(range.into_iter().step_by(2));
+        assert_eq!(describe_ports(&scattered).len(), MAX_LISTED);
+    }
+}

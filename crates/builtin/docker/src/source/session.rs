@@ -1,0 +1,349 @@
+//! One connection to an engine: subscribe to events, list the containers, then follow events.
+//!
+//! The subscription is established before the list is requested, and events are applied from then
+//! on, even while the list is pending. [`ContainerInventory`] makes sure that an older list does
+//! not undo them.
+//!
+//! [`ContainerInventory`]: crate::inventory::ContainerInventory
+
+mod inspections;
+mod lists;
+mod service_lists;
+mod services;
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt as _};
+use portolan_runtime::clock::{now, sleep_until, unix_time};
+use tokio::time::timeout;
+
+use self::inspections::{CompletedInspection, ContainerInspectQueue};
+use self::lists::{ContainerListScheduler, EngineList, RELIST_DELAY};
+use self::service_lists::ServiceListScheduler;
+use crate::engine::client::EngineClient;
+use crate::engine::endpoint::EngineEndpoint;
+use crate::engine::error::EngineError;
+use crate::engine::socket_watch::SocketWatch;
+use crate::facts::{ContainerEvent, ContainerEventAction};
+use crate::inventory::ContainerInventoryActions;
+use crate::reports::problems::{
+    INSPECTION_FAILS, PLUGIN, {self},
+};
+use crate::source::watcher::{EngineDisconnectReason, EngineWatcher};
+
+/// The time after which an unresponsive engine is reported. The wait continues, because a starting
+/// engine accepts connections before it responds.
+const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time to wait for the response to `/events` before requesting the list anyway. A proxy may
+/// hold the response back until the first event.
+const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The number of consecutive failed container list requests after which the connection is dropped.
+const MAX_LIST_FAILURES: u32 = 3;
+
+/// The number of lists with changes and no event between them at which the events count as missing.
+/// One list may just be faster than its event.
+const MAX_UNANNOUNCED_CHANGES: u32 = 2;
+
+/// Delay before a failed or unusable list is fetched again.
+const LIST_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+impl EngineWatcher {
+    /// Tracks the engine's containers over one connection until it is lost. Stops watching the
+    /// socket file once a container list has arrived.
+    pub(crate) async fn session(
+        &mut self,
+        watch: &mut Option<SocketWatch>,
+    ) -> Result<Infallible, EngineDisconnectReason> {
+        let client = EngineClient::new(&self.config.endpoint, &self.tasks)?;
+        self.await_answer(&client).await?;
+        self.version = self.drive(client.version()).await?;
+        let since = events_since(&self.config.endpoint);
+        let mut events = pin!(client.events(since, &self.config));
+        let first = self.subscribe(&client, &mut events).await?;
+
+        // Over SSH, the event stream occupies the connection that is already logged in, so a slow
+        // login cannot delay the subscription. Lists and inspections get one more each.
+        let client = client.independent();
+        self.inventory.forget_requests();
+        self.awaits_inspections = false;
+        let mut lists = ContainerListScheduler::new(&self.config);
+        let mut inspections = ContainerInspectQueue::new(client.independent());
+        let mut services = ServiceListScheduler::new(now());
+        lists.begin(&client);
+        self.inventory.begin_list(now());
+        if let Some(event) = first {
+            self.on_event(event, &mut lists, &mut inspections).await?;
+        }
+        loop {
+            let wake = [self.inventory.poll_timeout(), lists.due()]
+                .into_iter()
+                .flatten()
+                .min();
+            tokio::select! {
+                biased;
+                () = self.tasks.cancelled() => return Err(EngineDisconnectReason::Stopped),
+                () = sleep_until(wake) => {
+                    if lists.due().is_some_and(|due| due <= now()) {
+                        lists.begin(&client);
+                        self.inventory.begin_list(now());
+                    }
+                    let actions = self.inventory.handle_timeout(now());
+                    self.apply_actions(actions, &mut lists, &mut inspections).await?;
+                }
+                () = sleep_until(lists.overdue) => {
+                    lists.overdue = None;
+                    self.report_failure(&EngineError::Timeout).await?;
+                }
+                () = sleep_until(self.inherited.due().filter(|_| self.synced_at.is_some())) => {
+                    let changes = self.inherited.settle(&self.inventory, &self.config, now());
+                    self.send_checked(changes).await?;
+                }
+                changes = self.checks.changed() => self.send_checked(changes).await?,
+                host_ips = self.addresses.changed() => {
+                    let actions = self.inventory.handle_host_ips(host_ips);
+                    self.apply_actions(actions, &mut lists, &mut inspections).await?;
+                }
+                request = self.explain_requests.next() => request.answer(self).await?,
+                done = inspections.next() => self.on_inspected(done, &mut lists, &mut inspections).await?,
+                list = lists.next() => {
+                    self.on_list(list, &mut lists, &mut inspections).await?;
+                    *watch = None;
+                }
+                list = services.next(&client), if self.config.settings.swarm && self.was_synced => {
+                    let actions = self.on_services(list, &mut services).await?;
+                    self.apply_actions(actions, &mut lists, &mut inspections).await?;
+                }
+                event = events.next() => {
+                    let event = event.ok_or(EngineError::EndOfEvents)??;
+                    services.handle_event(&event, now());
+                    self.on_event(event, &mut lists, &mut inspections).await?;
+                }
+            }
+        }
+    }
+
+    /// Waits until the engine responds to a ping.
+    async fn await_answer(&mut self, client: &EngineClient) -> Result<(), EngineDisconnectReason> {
+        let mut ping = Box::pin(client.connection().ping());
+        if let Ok(answer) = self.drive(timeout(UNRESPONSIVE_TIMEOUT, &mut ping)).await? {
+            return Ok(answer?);
+        }
+        self.report_failure(&EngineError::Timeout).await?;
+        Ok(self.drive(ping).await??)
+    }
+
+    /// Waits until the subscription to the engine's events is established. Returns the first event
+    /// if that arrives earlier.
+    async fn subscribe(
+        &mut self,
+        client: &EngineClient,
+        events: &mut (impl Stream<Item = Result<ContainerEvent, EngineError>> + Unpin),
+    ) -> Result<Option<ContainerEvent>, EngineDisconnectReason> {
+        let subscribed = client.subscribed();
+        let first = async {
+            tokio::select! {
+                biased;
+                // Polling the stream is what sends the request.
+                event = events.next() => Some(event),
+                () = subscribed.notified() => None,
+                () = tokio::time::sleep(SUBSCRIBE_TIMEOUT) => None,
+            }
+        };
+        match self.drive(first).await? {
+            None => Ok(None),
+            Some(event) => Ok(Some(event.ok_or(EngineError::EndOfEvents)??)),
+        }
+    }
+
+    async fn on_event(
+        &mut self,
+        event: ContainerEvent,
+        lists: &mut ContainerListScheduler,
+        inspections: &mut ContainerInspectQueue,
+    ) -> Result<(), EngineDisconnectReason> {
+        if std::mem::take(&mut lists.unannounced_changes) > 0 {
+            self.reporter.retain(problems::EVENTS_MISSING, |_| false);
+        }
+        let action = event.action;
+        if !matches!(
+            action,
+            ContainerEventAction::Health(_) | ContainerEventAction::PodmanHealth(_)
+        ) {
+            self.config.container_changes.send_replace(());
+        }
+        let actions = self.inventory.handle_event(event, now());
+        self.apply_actions(actions, lists, inspections).await?;
+        // The metrics count the events that can add or remove a name.
+        if action != ContainerEventAction::Create {
+            self.sink.count_event(action);
+        }
+        Ok(())
+    }
+
+    async fn on_inspected(
+        &mut self,
+        (ticket, outcome, error): CompletedInspection,
+        lists: &mut ContainerListScheduler,
+        inspections: &mut ContainerInspectQueue,
+    ) -> Result<(), EngineDisconnectReason> {
+        if let Some(error) = error {
+            self.sink.count_error();
+            let config = &self.config;
+            // A list provides everything else that an inspection would.
+            if error.status() == Some(403)
+                && (config.needs_details() || config.settings.healthy_only)
+            {
+                let problem = problems::inspections_refused(&config.endpoint);
+                self.reporter.raise_with(problem, |problem| {
+                    tracing::warn!(
+                        plugin = PLUGIN, endpoint = %config.endpoint,
+                        problem = problem.kind.code, hint = problem.remedy,
+                        "containers cannot be inspected, and have only the names that a list \
+                         tells: let the proxy pass /containers/ID/json"
+                    );
+                });
+            }
+            let id = ticket.id.get(..12).unwrap_or(&ticket.id);
+            tracing::debug!(
+                plugin = "docker-cluster", endpoint = %self.config.endpoint, id, %error,
+                "cannot inspect container, retrying"
+            );
+        }
+        let actions = self.inventory.handle_inspect(&ticket, outcome, now());
+        if self.awaits_inspections && actions.inspect.is_empty() && inspections.is_idle() {
+            self.awaits_inspections = false;
+            return self.complete_sync(actions, lists, inspections).await;
+        }
+        self.apply_actions(actions, lists, inspections).await
+    }
+
+    async fn on_list(
+        &mut self,
+        list: Result<EngineList, EngineError>,
+        lists: &mut ContainerListScheduler,
+        inspections: &mut ContainerInspectQueue,
+    ) -> Result<(), EngineDisconnectReason> {
+        let list = match list {
+            Ok(list) => list,
+            Err(error) => {
+                self.note_absence(true);
+                lists.failures += 1;
+                if self.synced_at.is_none() || lists.failures >= MAX_LIST_FAILURES {
+                    return Err(EngineDisconnectReason::Lost(error));
+                }
+                self.sink.count_error();
+                lists.due = now() + LIST_RETRY_DELAY;
+                return Ok(());
+            }
+        };
+        self.config.container_changes.send_replace(());
+        self.outage.ended();
+        lists.failures = 0;
+        lists.due = now()
+            + if lists.needs_another {
+                RELIST_DELAY
+            } else {
+                self.config.reconcile
+            };
+        lists.needs_another = false;
+        if let Some(absence) = self.absence.take() {
+            self.inventory.handle_reconnect(absence, now());
+        }
+        self.inherited.handle_list(&list.containers);
+        self.inventory.lan_networks.add(list.lan_networks);
+        let served = self.inventory.container_count();
+        let mut actions = self.inventory.handle_list(list.containers, now());
+        if self.synced_at.is_some() && self.inventory.container_count() != served {
+            lists.unannounced_changes += 1;
+            if lists.unannounced_changes == MAX_UNANNOUNCED_CHANGES {
+                let problem = problems::events_missing(&self.config.endpoint);
+                self.reporter.raise(problem);
+            }
+        }
+        self.inventory.handle_list_response(now(), &mut actions);
+        self.set_holding(false).await?;
+        if actions.relist {
+            return self.apply_actions(actions, lists, inspections).await;
+        }
+        // The first sync is complete only after its inspections, such as for health, have finished.
+        self.awaits_inspections = !self.was_synced && !actions.inspect.is_empty();
+        if self.awaits_inspections {
+            return self.apply_actions(actions, lists, inspections).await;
+        }
+        self.complete_sync(actions, lists, inspections).await
+    }
+
+    /// Completes a synchronization with the engine's container list, and carries out the resulting
+    /// actions.
+    async fn complete_sync(
+        &mut self,
+        mut actions: ContainerInventoryActions,
+        lists: &mut ContainerListScheduler,
+        inspections: &mut ContainerInspectQueue,
+    ) -> Result<(), EngineDisconnectReason> {
+        if !self.was_synced && !self.awaits_services {
+            self.send_first(&mut actions).await?;
+        }
+        let is_first = self.synced_at.is_none();
+        self.synced_at.get_or_insert_with(now);
+        self.apply_actions(actions, lists, inspections).await?;
+        self.sink.set_last_sync(unix_time().as_secs_f64());
+        if is_first {
+            self.on_synced();
+        }
+        Ok(())
+    }
+
+    /// Logs that this connection has synced.
+    fn on_synced(&mut self) {
+        if std::mem::replace(&mut self.was_synced, true) {
+            self.sink.count_reconnect();
+        }
+        let plugin = "docker-cluster";
+        let endpoint = &self.config.endpoint;
+        let version = self.version.as_deref();
+        tracing::info!(plugin, %endpoint, version, "connected to Docker daemon");
+        let containers = self.inventory.container_count();
+        tracing::info!(plugin, %endpoint, "synced {containers} containers with DNS records");
+    }
+
+    /// Carries out the inventory's actions. The table is updated before anything is logged.
+    async fn apply_actions(
+        &mut self,
+        mut actions: ContainerInventoryActions,
+        lists: &mut ContainerListScheduler,
+        inspections: &mut ContainerInspectQueue,
+    ) -> Result<(), EngineDisconnectReason> {
+        self.sink.send_desired(&mut actions.desired);
+        self.send(actions.changes).await?;
+        inspections.add(actions.inspect);
+        if actions.relist {
+            lists.schedule_soon(now());
+        }
+        if !self.inventory.has_refusals() {
+            self.reporter.retain(INSPECTION_FAILS, |_| false);
+        }
+        if let Some(problem) = &self.remote_engine {
+            let problem = self.inventory.uses_host().then(|| problem.clone());
+            self.reporter.replace(problems::REMOTE_ENGINE, problem);
+        }
+        // The containers of the first sync are logged as a summary.
+        let notices = self.inventory.filter_notices(actions.notices);
+        self.sink.log_notices(notices, !self.was_synced);
+        self.sink
+            .update_gauges(self.synced_at.is_some(), &self.inventory);
+        Ok(())
+    }
+}
+
+/// Returns the `since` parameter for `/events`, needed because an engine starts its response just
+/// before the subscription is active. `None` for a remote engine, whose clock may differ.
+fn events_since(endpoint: &EngineEndpoint) -> Option<String> {
+    let time = unix_time();
+    let is_local = endpoint.socket_path().is_some();
+    is_local.then(|| format!("{}.{:09}", time.as_secs(), time.subsec_nanos()))
+}

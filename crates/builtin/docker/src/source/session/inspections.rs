@@ -1,0 +1,79 @@
+//! The queue of containers that are to be inspected.
+
+use std::collections::BTreeMap;
+
+use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+
+use crate::engine::client::EngineClient;
+use crate::engine::error::EngineError;
+use crate::facts::{ContainerId, ContainerInspectResult};
+use crate::inventory::ContainerInspectRequest;
+
+/// A queue that runs one connection's inspections with limited concurrency.
+pub(super) struct ContainerInspectQueue {
+    client: EngineClient,
+    /// The requests in flight.
+    pending: FuturesUnordered<BoxFuture<'static, CompletedInspection>>,
+    /// The queued requests, at most one per container.
+    waiting: BTreeMap<ContainerId, ContainerInspectRequest>,
+}
+
+/// A finished inspection: its request, result and error.
+pub(super) type CompletedInspection = (
+    ContainerInspectRequest,
+    ContainerInspectResult,
+    Option<EngineError>,
+);
+
+/// Maximum number of concurrent inspections.
+const MAX_INSPECTIONS: usize = 8;
+
+impl ContainerInspectQueue {
+    pub(super) fn new(client: EngineClient) -> Self {
+        Self {
+            client,
+            pending: FuturesUnordered::new(),
+            waiting: BTreeMap::new(),
+        }
+    }
+
+    /// Queues inspections and starts as many as the limit allows.
+    pub(super) fn add(&mut self, tickets: Vec<ContainerInspectRequest>) {
+        for ticket in tickets {
+            self.waiting.insert(ContainerId::clone(&ticket.id), ticket);
+        }
+        // A request that waits for its turn in the client would use up its timeout there.
+        let limit = match self.client.connection().is_sequential() {
+            true => 1,
+            false => MAX_INSPECTIONS,
+        };
+        while self.pending.len() < limit {
+            let Some((_, ticket)) = self.waiting.pop_first() else {
+                break;
+            };
+            let client = self.client.clone();
+            self.pending.push(Box::pin(async move {
+                let (outcome, error) = client.inspect(&ticket.id).await;
+                (ticket, outcome, error)
+            }));
+        }
+    }
+
+    /// Returns whether no inspection is in flight.
+    pub(super) fn is_idle(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// Waits for the next inspection to finish. Cancel safe.
+    pub(super) async fn next(&mut self) -> CompletedInspection {
+        match self.pending.next().await {
+            Some(done) => {
+                self.add(Vec::new());
+                done
+            }
+            None => std::future::pending().await,
+        }
+    }
+}

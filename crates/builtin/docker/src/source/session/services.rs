@@ -1,0 +1,75 @@
+//! Handles the result of a request for the list of Swarm services.
+
+use portolan_runtime::clock::now;
+
+use super::service_lists::{ServiceListOutcome, ServiceListScheduler};
+use crate::engine::error::EngineError;
+use crate::engine::swarm::SwarmService;
+use crate::inventory::ContainerInventoryActions;
+use crate::reports::problems::{
+    PLUGIN, SWARM_FAILS, {self},
+};
+use crate::source::watcher::{EngineDisconnectReason, EngineWatcher};
+
+impl EngineWatcher {
+    /// Applies a list of services and returns the remaining actions. An engine that is not a
+    /// manager has no services; after any other error, the known services stay.
+    pub(super) async fn on_services(
+        &mut self,
+        list: Result<Vec<SwarmService>, EngineError>,
+        lists: &mut ServiceListScheduler,
+    ) -> Result<ContainerInventoryActions, EngineDisconnectReason> {
+        let (services, error) = match list {
+            Ok(services) => (services, None),
+            Err(error) => (Vec::new(), Some(error)),
+        };
+        let outcome = ServiceListOutcome::from_error(error.as_ref());
+        let mut actions = ContainerInventoryActions::default();
+        let is_known = matches!(
+            outcome,
+            ServiceListOutcome::Listed | ServiceListOutcome::NotManager
+        );
+        if is_known {
+            actions = self.inventory.handle_services(&services, now());
+            self.explain_requests.services.send_replace(services);
+        } else {
+            self.sink.count_error();
+        }
+        let is_new = lists.handle_outcome(outcome, !actions.changes.is_empty(), now());
+        self.report(error.as_ref(), is_new);
+        if is_known && let Some(due) = self.inventory.services_due() {
+            lists.list_by(due);
+        }
+        // Do not complete the sync without the services: publishers would remove their records.
+        if !is_known {
+            self.sink.first_attempt_failed();
+        } else if std::mem::take(&mut self.awaits_services) {
+            self.send_first(&mut actions).await?;
+        }
+        Ok(actions)
+    }
+
+    /// Reports the outcome of a request for the Swarm service list. `is_new` is set if it differs
+    /// from the previous outcome.
+    fn report(&self, error: Option<&EngineError>, is_new: bool) {
+        let (plugin, endpoint) = (PLUGIN, &self.config.endpoint);
+        match error {
+            Some(error) if !error.is_not_swarm_manager() => {
+                let problem = problems::swarm_fails(endpoint, error);
+                self.reporter.raise_with(problem, |problem| {
+                    tracing::warn!(
+                        plugin, %endpoint, %error, problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "cannot list the services of the swarm, keeping what is known"
+                    );
+                });
+                return;
+            }
+            _ if !is_new => {}
+            Some(_) => tracing::info!(plugin, %endpoint,
+                "the engine is no swarm manager and knows no services, asking again each minute"),
+            None => tracing::info!(plugin, %endpoint, "following the services of the swarm"),
+        }
+        self.reporter.retain(SWARM_FAILS, |_| false);
+    }
+}

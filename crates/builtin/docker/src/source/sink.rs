@@ -1,0 +1,311 @@
+//! The outputs of a Docker source: changes to the record table, log lines and metrics.
+
+use std::sync::Arc;
+
+use portolan_metrics::gauge_value;
+use portolan_proto::Name;
+use portolan_table::{
+    DesiredRecord, DesiredRecordStore, RecordChangeBatch, RecordSource, SourceRecordsUpdate,
+};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::config::DockerConfig;
+use crate::escape::escape_for_log;
+use crate::facts::{ContainerEventAction, WorkloadKind};
+use crate::inventory::{ContainerInventory, NameChangeNotice};
+use crate::naming::names::PackedNames;
+use crate::reports::fault_report::ContainerProblemReporter;
+use crate::source::metrics::DockerMetrics;
+
+/// Maximum number of names in a log line.
+const MAX_LOGGED_NAMES: usize = 10;
+
+/// The destination of everything that one Docker engine's watcher produces: record table changes,
+/// records to publish externally, log lines and metrics.
+#[derive(Debug)]
+pub(crate) struct DockerRecordSink {
+    /// The engine's endpoint, for metrics and logs.
+    endpoint: String,
+    changes: mpsc::Sender<RecordChangeBatch>,
+    desired: Option<DesiredRecordStore>,
+    metrics: DockerMetrics,
+    state: Arc<watch::Sender<InitialSyncState>>,
+    /// Whether the engine is connected.
+    connected: watch::Sender<bool>,
+    host_users: watch::Sender<usize>,
+    /// This engine's current contribution to the gauges that all Docker engines share.
+    share: EngineGaugeContribution,
+    faults: ContainerProblemReporter,
+}
+
+/// The progress of the first sync with an engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InitialSyncState {
+    /// The first sync is in progress.
+    Starting,
+    /// The first sync is complete and visible to queries.
+    Synced,
+    /// The first attempt failed and was reported. Retries follow.
+    Failed,
+}
+
+/// One engine's contribution to gauges that are shared with other engines, also across a reload.
+#[derive(Clone, Copy, Debug, Default)]
+struct EngineGaugeContribution {
+    /// 1 if connected, otherwise 0.
+    connected: i64,
+    containers: i64,
+    names: i64,
+    /// The number of containers with invalid labels.
+    mislabeled: i64,
+    /// Whether some name points to this host.
+    uses_host: bool,
+}
+
+/// The error that the record table's channel is closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RecordTableClosed;
+
+impl DockerRecordSink {
+    pub(crate) fn new(
+        config: &DockerConfig,
+        changes: mpsc::Sender<RecordChangeBatch>,
+        metrics: DockerMetrics,
+        state: watch::Sender<InitialSyncState>,
+        connected: watch::Sender<bool>,
+    ) -> Self {
+        let endpoint = config.endpoint.to_string();
+        let state = Arc::new(state);
+        let sink = Self {
+            endpoint,
+            changes,
+            desired: config.desired.clone(),
+            host_users: config.host_users.clone(),
+            metrics,
+            state,
+            connected,
+            share: EngineGaugeContribution::default(),
+            faults: ContainerProblemReporter::default(),
+        };
+        // Create the series right away, so that they are exported from the start.
+        sink.apply_contribution(EngineGaugeContribution::default());
+        sink
+    }
+
+    /// Passes the records in `desired` to the publishers for external DNS servers, leaving the
+    /// vector empty.
+    pub(crate) fn send_desired(&self, desired: &mut Vec<(RecordSource, Vec<DesiredRecord>)>) {
+        for (source, desired) in desired.drain(..) {
+            if let Some(all) = &self.desired {
+                all.set(&source, desired);
+            }
+        }
+    }
+
+    /// Sends changes to the record table. Cancel safe: sends all of them or none.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the table's channel is closed.
+    pub(crate) async fn send(
+        &self,
+        changes: Vec<SourceRecordsUpdate>,
+    ) -> Result<(), RecordTableClosed> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        self.changes
+            .send(RecordChangeBatch {
+                changes,
+                published: None,
+            })
+            .await
+            .map_err(|_| RecordTableClosed)
+    }
+
+    /// Sends changes to the record table, and waits until they are visible to queries.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the table's channel is closed.
+    pub(crate) async fn send_and_wait(
+        &self,
+        changes: Vec<SourceRecordsUpdate>,
+    ) -> Result<(), RecordTableClosed> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let (published, is_visible) = oneshot::channel();
+        let batch = RecordChangeBatch {
+            changes,
+            published: Some(Box::new(move || published.send(()).unwrap_or_default())),
+        };
+        let sent = self.changes.send(batch).await;
+        sent.map_err(|_| RecordTableClosed)?;
+        is_visible.await.map_err(|_| RecordTableClosed)
+    }
+
+    /// Sends the last changes of the first sync, and marks the sync as complete once they and all
+    /// earlier changes are visible.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the table's channel is closed.
+    pub(crate) async fn send_first(
+        &self,
+        changes: Vec<SourceRecordsUpdate>,
+    ) -> Result<(), RecordTableClosed> {
+        let state = Arc::clone(&self.state);
+        let published = Box::new(move || {
+            state.send_replace(InitialSyncState::Synced);
+        });
+        let batch = RecordChangeBatch {
+            changes,
+            published: Some(published),
+        };
+        self.changes
+            .send(batch)
+            .await
+            .map_err(|_| RecordTableClosed)
+    }
+
+    /// Logs which containers' names are newly or no longer served. If `is_initial` is set, started
+    /// containers are logged at debug level, because a summary follows.
+    pub(crate) fn log_notices(&self, notices: Vec<NameChangeNotice>, is_initial: bool) {
+        for notice in notices {
+            match notice {
+                NameChangeNotice::Started { name, hostnames } if is_initial => tracing::debug!(
+                    plugin = "docker-cluster",
+                    endpoint = self.endpoint.as_str(),
+                    "container {} found with hostnames: [{}]",
+                    escape_for_log(&name),
+                    format_names(&hostnames)
+                ),
+                notice => self.log_notice(WorkloadKind::Container, notice),
+            }
+        }
+    }
+
+    fn log_notice(&self, kind: WorkloadKind, notice: NameChangeNotice) {
+        let endpoint = self.endpoint.as_str();
+        match notice {
+            NameChangeNotice::Started { name, hostnames } => tracing::info!(
+                plugin = "docker-cluster",
+                endpoint,
+                "{kind} {} started with hostnames: [{}]",
+                escape_for_log(&name),
+                format_names(&hostnames)
+            ),
+            NameChangeNotice::Stopped { name, hostnames } => tracing::info!(
+                plugin = "docker-cluster",
+                endpoint,
+                "{kind} {} stopped, removed hostnames: [{}]",
+                escape_for_log(&name),
+                format_names(&hostnames)
+            ),
+            NameChangeNotice::Service(notice) => self.log_notice(WorkloadKind::Service, *notice),
+        }
+    }
+
+    pub(crate) fn count_event(&self, action: ContainerEventAction) {
+        self.metrics.legacy_events.inc();
+        self.metrics
+            .events
+            .with_label_values(&[self.endpoint.as_str(), action.as_str()])
+            .inc();
+    }
+
+    pub(crate) fn count_error(&self) {
+        self.metrics.sync_errors.inc();
+    }
+
+    /// Counts a connection that replaced a lost one.
+    pub(crate) fn count_reconnect(&self) {
+        self.metrics.reconnects.inc();
+    }
+
+    /// Records the Unix time at which a container list was applied.
+    pub(crate) fn set_last_sync(&self, seconds: f64) {
+        self.metrics.last_sync.set(seconds);
+    }
+
+    /// Brings the gauges and the problems of containers up to date.
+    pub(crate) fn update_gauges(&mut self, is_connected: bool, inventory: &ContainerInventory) {
+        self.faults
+            .update(inventory.faults(), &self.endpoint, &self.metrics);
+        self.connected.send_if_modified(|before| {
+            let was_connected = std::mem::replace(before, is_connected);
+            was_connected != is_connected
+        });
+        let share = EngineGaugeContribution {
+            connected: i64::from(is_connected),
+            containers: gauge_value(inventory.container_count()),
+            names: gauge_value(inventory.name_count()),
+            mislabeled: gauge_value(inventory.mislabeled_count()),
+            uses_host: inventory.uses_host(),
+        };
+        self.apply_contribution(share);
+        self.share = share;
+    }
+
+    /// Marks the first sync as failed if it is still in progress.
+    pub(crate) fn first_attempt_failed(&self) {
+        self.state.send_if_modified(|state| {
+            let is_first = *state == InitialSyncState::Starting;
+            if is_first {
+                *state = InitialSyncState::Failed;
+            }
+            is_first
+        });
+    }
+
+    /// Adds the difference between the new and the current contribution to the gauges.
+    fn apply_contribution(&self, share: EngineGaugeContribution) {
+        let endpoint = [self.endpoint.as_str()];
+        let old = self.share;
+        let connected = self.metrics.connected.with_label_values(&endpoint);
+        connected.add(share.connected - old.connected);
+        let containers = self.metrics.containers.with_label_values(&endpoint);
+        containers.add(share.containers - old.containers);
+        self.metrics.names.add(share.names - old.names);
+        self.metrics
+            .mislabeled
+            .add(share.mislabeled - old.mislabeled);
+        if share.uses_host != old.uses_host {
+            self.host_users.send_modify(|count| {
+                *count = *count + usize::from(share.uses_host) - usize::from(old.uses_host);
+            });
+        }
+    }
+}
+
+impl Drop for DockerRecordSink {
+    fn drop(&mut self) {
+        self.apply_contribution(EngineGaugeContribution::default());
+    }
+}
+
+/// Formats the first few names for a log line, followed by the number of omitted ones.
+fn format_names(names: &PackedNames) -> String {
+    let plain = |name: Name| name.to_string().trim_end_matches('.').to_owned();
+    let first: Vec<String> = names.iter().take(MAX_LOGGED_NAMES).map(plain).collect();
+    match names.len().saturating_sub(MAX_LOGGED_NAMES) {
+        0 => first.join(" "),
+        more => format!("{} and {more} more", first.join(" ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listing_shows_ten_names() {
+        let names: Vec<Name> = (0..12)
+            .map(|n| format!("n{n}.x").parse().unwrap())
+            .collect();
+        assert_eq!(format_names(&PackedNames::new(&names[..2])), "n0.x n1.x");
+        assert!(format_names(&PackedNames::new(&names)).ends_with("n9.x and 2 more"));
+        assert_eq!(format_names(&PackedNames::new(&[])), "");
+    }
+}

@@ -1,0 +1,218 @@
+//! Remembers container names across a restart, in the file `recovery/containers`.
+//!
+//! After a power cut no process knows the names, and a router would cache the public answers for
+//! them. The stored records of an engine are held until it lists its containers. All other names that
+//! were local lately, also those of other members, only shorten the TTL of forwarded answers.
+//!
+//! The server works without the file, so a failure to read or write it raises no problem. Stored
+//! records are never offered to publishers.
+
+mod format;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use portolan_proto::Name;
+use portolan_runtime::Tasks;
+use portolan_runtime::clock::{time_of_day, uptime};
+use portolan_state::{RecoveryFile, StateDirectory};
+use portolan_table::writer::TableBuilderHandle;
+use portolan_table::{EarlierNames, RecordTable, TableLayerId, is_reverse};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use self::format::{StoredEngine, StoredNames};
+use crate::reports::problems::PLUGIN;
+use crate::source::DockerHandle;
+use crate::source::sink::InitialSyncState;
+
+/// The inputs of the task that stores and restores the names of one `docker-cluster` directive.
+pub struct NameStore {
+    /// The directory of the file.
+    pub directory: StateDirectory,
+    /// The identity of the directive's server block, which a reload may change.
+    pub block: watch::Receiver<String>,
+    /// The name of this host, which tells its records from those in a copied file.
+    pub node: String,
+    /// The directive's engines.
+    pub engines: Vec<DockerHandle>,
+    /// Whether a reload has started the directive, whose engines then inherit newer records.
+    pub is_reloaded: bool,
+    /// The layers of the directive's explicit and derived names.
+    pub layers: [TableLayerId; 2],
+    /// The table that contains these layers.
+    pub table: Arc<RecordTable>,
+    /// The writer of that table.
+    pub builder: TableBuilderHandle,
+}
+
+/// The time after the host's boot during which other hosts and containers may still be starting.
+const BOOT_TIME: Duration = Duration::from_mins(10);
+
+/// The time that an engine gets to list its containers before the stored ones are served.
+const LIST_WAIT: Duration = Duration::from_millis(250);
+
+/// The delay between a change and its write, which collects a burst of changes.
+const WRITE_DELAY: Duration = Duration::from_secs(2);
+
+/// The time between writes while names keep changing, and between checks while none does.
+const WRITE_INTERVAL: Duration = Duration::from_mins(1);
+
+/// The number of writes that may follow each other more closely after a quiet time.
+const MAX_QUICK_WRITES: u32 = 10;
+
+/// Held while the file is updated, because all directives share it.
+static UPDATING: Mutex<()> = Mutex::new(());
+
+impl NameStore {
+    /// Starts the task. The returned flag is set once queries see what was stored.
+    pub fn spawn(self, tasks: &Tasks) -> watch::Receiver<bool> {
+        let (restored, is_restored) = watch::channel(false);
+        let own_tasks = tasks.clone();
+        tasks.spawn(async move {
+            self.restore(&own_tasks).await;
+            restored.send_replace(true);
+            if self.directory.path().is_some() {
+                self.save_changes().await;
+            }
+        });
+        is_restored
+    }
+
+    async fn restore(&self, tasks: &Tasks) {
+        let deadline = Instant::now() + LIST_WAIT;
+        let (mut stored, is_complete) = self.read().await.unwrap_or_default();
+        let ([layer, _], builder) = (self.layers, self.builder.clone());
+        let names = stored.names();
+        if !names.is_empty() {
+            builder.recall(layer, EarlierNames::Known(names)).await;
+        }
+        if !is_complete && let Some(rest) = uptime().and_then(|time| BOOT_TIME.checked_sub(time)) {
+            builder.recall(layer, EarlierNames::Unknown).await;
+            tasks.spawn(async move {
+                sleep(rest).await;
+                builder.recall(layer, EarlierNames::Known(Vec::new())).await;
+            });
+        }
+        let block = self.block.borrow().clone();
+        for engine in self.engines.iter().filter(|_| !self.is_reloaded) {
+            let url = &engine.explainer.config().member;
+            if let Some(stored) = stored.take_engine(&block, url, &self.node, time_of_day()) {
+                restore_engine(engine.clone(), stored, deadline, tasks).await;
+            }
+        }
+    }
+
+    /// Returns the content of the file, and whether the last run can have stored all its names there.
+    async fn read(&self) -> Option<(StoredNames, bool)> {
+        let file = self.file();
+        let path = file.path()?;
+        self.directory.wait_for_final_user().await;
+        let read = move || {
+            let stored = file.read();
+            let is_complete = (stored.is_some() || !path.exists()) && file.is_writable();
+            (stored.unwrap_or_default(), is_complete)
+        };
+        spawn_blocking(read).await.ok()
+    }
+
+    async fn save_changes(&self) {
+        let mut changes = self.builder.change_log().count();
+        // The time at which all quick writes are available again.
+        let mut refilled_at = Instant::now();
+        loop {
+            sleep(WRITE_DELAY).await;
+            let debt = refilled_at.saturating_duration_since(Instant::now());
+            sleep(debt.saturating_sub(WRITE_INTERVAL * MAX_QUICK_WRITES)).await;
+            changes.mark_unchanged();
+            // The records of an engine that is away are stored when it is back.
+            let mut absent =
+                Vec::from_iter(self.engines.iter().map(|engine| engine.connected.clone()));
+            absent.retain(|connected| !*connected.borrow());
+            if self.save().await {
+                refilled_at = refilled_at.max(Instant::now()) + WRITE_INTERVAL;
+            }
+            let mut returns = FuturesUnordered::from_iter(absent.iter_mut().map(has_returned));
+            tokio::select! {
+                Some(true) = returns.next() => {}
+                // The log shows neither a new address of a name, nor a disk that has room again.
+                _ = timeout(WRITE_INTERVAL, changes.changed()) => {}
+            }
+        }
+    }
+
+    /// Brings the file up to date. Returns whether it differed.
+    async fn save(&self) -> bool {
+        let (time, mut engines) = (time_of_day(), Vec::new());
+        for engine in &self.engines {
+            let config = engine.explainer.config();
+            let host_ips = config.host_ips.borrow().clone();
+            // A host that shuts down may lose its engine or its address first.
+            let is_current = *engine.connected.borrow() && !host_ips.is_empty();
+            if is_current && let Some(served) = engine.explainer.rows().await {
+                let stored = StoredEngine::new(served.rows, &self.node, host_ips, time);
+                engines.push((config.member.to_string(), stored));
+            }
+        }
+        let (file, block) = (self.file(), self.block.borrow().clone());
+        let (table, layers) = (self.table.load_full(), self.layers);
+        let update = move || {
+            let names = table.names_in(&layers).filter(|name| !is_reverse(name));
+            let names = names.filter_map(|name| Name::from_wire(name).ok());
+            let _updating = UPDATING.lock();
+            let mut stored = file.read().unwrap_or_default();
+            let has_changed = stored.update(block, names, engines, time);
+            if has_changed && let Err(error) = file.write(&stored) {
+                tracing::debug!(plugin = PLUGIN, %error, "cannot store the names of containers");
+            }
+            has_changed
+        };
+        spawn_blocking(update).await.unwrap_or_default()
+    }
+
+    fn file(&self) -> RecoveryFile<StoredNames> {
+        RecoveryFile::new(&self.directory, "containers")
+    }
+}
+
+async fn has_returned(connected: &mut watch::Receiver<bool>) -> bool {
+    connected
+        .wait_for(|is_connected| *is_connected)
+        .await
+        .is_ok()
+}
+
+/// Passes the stored records to an engine's watcher, and again whenever the host's addresses change
+/// before the first list. A host that boots may not have its addresses yet.
+async fn restore_engine(
+    engine: DockerHandle,
+    stored: StoredEngine,
+    deadline: Instant,
+    tasks: &Tasks,
+) {
+    let DockerHandle {
+        mut ready,
+        explainer,
+        ..
+    } = engine;
+    let first_attempt = ready.wait_for(|state| *state != InitialSyncState::Starting);
+    drop(timeout_at(deadline, first_attempt).await);
+    let mut host_ips = explainer.config().host_ips.clone();
+    explainer.restore(stored.rows(explainer.config())).await;
+    tasks.spawn(async move {
+        loop {
+            tokio::select! {
+                biased;
+                _ = ready.wait_for(|state| *state == InitialSyncState::Synced) => return,
+                Ok(()) = host_ips.changed() => {}
+            }
+            explainer.restore(stored.rows(explainer.config())).await;
+        }
+    });
+}
