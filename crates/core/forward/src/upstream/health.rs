@@ -378,12 +378,13 @@ impl UpstreamHealth {
             return;
         };
         // A lost packet proves nothing, unless many queries go unanswered too.
-        if !cause.is_error_response() && !(streak.is_broad() && streak.lacks_a_response) {
+        let is_confirmed = streak.is_broad() && streak.lacks_a_response;
+        if !cause.is_error_response() && !is_confirmed {
             return;
         }
         match (test, self.known_name.clone()) {
             (UpstreamTest::Zone, Some(known)) => {
-                self.follow_up = Some(UpstreamTest::KnownName(known))
+                self.follow_up = Some(UpstreamTest::KnownName(known));
             }
             _ => streak.confirm(cause, now - self.last_test.unwrap_or(now)),
         }
@@ -391,7 +392,8 @@ impl UpstreamHealth {
 
     fn request_test(&mut self, now: Instant) {
         let earliest = self.last_test.map_or(now, |last| last + TEST_INTERVAL);
-        self.test_at.get_or_insert(earliest.max(now + TEST_DELAY));
+        self.test_at
+            .get_or_insert_with(|| earliest.max(now + TEST_DELAY));
     }
 
     fn count_error(&mut self, error: &ExchangeError) {

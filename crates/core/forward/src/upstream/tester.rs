@@ -5,8 +5,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use portolan_proto::{Class, Name, Rcode, Rtype};
+use portolan_runtime::clock;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 
 use super::Upstream;
 use super::error::ExchangeErrorKind;
@@ -119,7 +120,7 @@ async fn test_when_due(
         let at = *due.borrow_and_update();
         tokio::select! {
             changed = due.changed() => changed.ok()?,
-            Some(()) = async { Some(sleep_until(at?).await) } => {
+            () = clock::sleep_until(at.map(Instant::into_std)) => {
                 let upstream = upstream.upgrade()?;
                 if let Some(test) = upstream.update(|health, now| health.next_test(now, rand::random())) {
                     Box::pin(upstream.test(test)).await;

@@ -155,12 +155,16 @@ impl HealthFixture {
 }
 
 fn result(outcome: Outcome) -> Result<Message, ExchangeError> {
+    let target = UpstreamTarget::plain(([192, 0, 2, 53], 53).into());
+    outcome
+        .map(response)
+        .ok_or_else(|| target.read_error(Transport::Udp, ExchangeErrorKind::Timeout))
+}
+
+fn response(Rcode(rcode): Rcode) -> Message {
     let question = Question::new(&Name::root(), Rtype::A, Class::IN);
-    let target = UpstreamTarget::plain("192.0.2.53:53".parse().unwrap());
-    let Rcode(rcode) =
-        outcome.ok_or_else(|| target.read_error(Transport::Udp, ExchangeErrorKind::Timeout))?;
     let header = [0, 0x8180 | rcode, 1, 0, 0, 0]
         .map(u16::to_be_bytes)
         .concat();
-    Ok(Message::parse([&header, question.octets()].concat()).unwrap())
+    Message::parse([&header, question.octets()].concat()).unwrap()
 }
