@@ -11,9 +11,9 @@ use portolan_certificates::ServerTls;
 use portolan_config::{ConsoleEndpoint, ValidatedConfig};
 use portolan_corefile::position::Located;
 use portolan_forward::{AllowFrom, AllowedClients, NeighborNetworks};
+use portolan_host_network::interfaces;
 use portolan_proto::Name;
 use portolan_server::Server;
-use portolan_server::bind::interfaces;
 use portolan_state::SharedSettings;
 
 /// The console's access rules from the active configuration. Clones share their state.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_config::{Located, ServerBlock, SourcePosition, ValidatedConfig};
-use portolan_forward::HostInterfaceAddress;
+use portolan_host_network::{HostInterfaceAddress, interfaces};
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_runtime::clock::{next_tick, now, sleep_until};
 use portolan_server::bind::{BindDirective, BindTarget};
@@ -53,7 +53,7 @@ impl BindAddressWatcher {
         self.config = can_change.then(|| Arc::new(config.clone()));
         self.due = next_tick(now(), CHECK_INTERVAL);
         self.reporter.clear(problems::BIND_FAILED, "");
-        if let Ok(interfaces) = bind::interfaces() {
+        if let Ok(interfaces) = interfaces() {
             self.report(config, &interfaces);
         }
     }
@@ -68,7 +68,7 @@ impl BindAddressWatcher {
         loop {
             sleep_until(Some(self.due)).await;
             self.due = next_tick(now(), CHECK_INTERVAL);
-            let Ok(interfaces) = bind::interfaces() else {
+            let Ok(interfaces) = interfaces() else {
                 continue;
             };
             self.report(&config, &interfaces);
@@ -148,7 +148,7 @@ fn is_loopback_host(host: &str) -> bool {
 
 /// Returns the `portolan check` warnings about `bind` addresses that this host does not have.
 pub(crate) fn warnings(bind: &[Located<BindDirective>]) -> Vec<String> {
-    let interfaces = bind::interfaces().unwrap_or_default();
+    let interfaces = interfaces().unwrap_or_default();
     let problems = inspect(bind, &interfaces).into_iter();
     let missing = problems.filter(|problem| problem.kind != problems::NO_LISTENER);
     missing

@@ -8,14 +8,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ipnet::IpNet;
 use portolan_config::ValidatedConfig;
-use portolan_forward::{HostInterfaceAddress, NeighborNetworks};
-use portolan_host_network::{HostIps, LostAddressTracker};
+use portolan_forward::NeighborNetworks;
+use portolan_host_network::{HostIps, LostAddressTracker, interfaces};
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::{now, tick};
+use portolan_server::HostNetworks;
 use portolan_server::bind::BindTarget;
-use portolan_server::{HostNetworks, bind};
 use tokio::sync::watch;
 
 /// A handle to the current addresses and networks of this host. Clones share their state.
@@ -122,9 +121,8 @@ impl NetworkMonitor {
 /// `None` if they cannot be listed.
 fn update(neighbors: &NeighborNetworks, networks: &HostNetworks) -> Option<BTreeSet<IpAddr>> {
     // If the interfaces cannot be listed, keep the previous state.
-    let interfaces = bind::interfaces().ok()?;
+    let interfaces = interfaces().ok()?;
     neighbors.set(&interfaces);
-    let network = |own: &HostInterfaceAddress| IpNet::new(own.address, own.prefix).ok();
-    networks.set(interfaces.iter().filter_map(network).collect());
+    networks.set(interfaces.iter().map(|own| own.network).collect());
     Some(interfaces.iter().map(|own| own.address).collect())
 }

@@ -219,6 +219,10 @@ impl HostAddressConsumer {
         let Self { plugin, lost } = self;
         if addresses.is_empty() {
             report.raise(problems::no_host_address(plugin, lost), |problem, hint| {
+                // Without a problem, no name needs the address.
+                if problem.is_none() {
+                    return;
+                }
                 tracing::error!(
                     plugin,
                     problem,

@@ -9,6 +9,7 @@ pub mod problems;
 mod selection;
 mod system;
 
+pub use address::{HostInterfaceAddress, interfaces};
 pub use follow::{HostAddressConsumer, HostAddressContext, HostAddressReporter};
 pub use lost::LostAddressTracker;
 pub use selection::{HostIps, host_addresses, is_default_route_veth, is_own_address};

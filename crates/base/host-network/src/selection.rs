@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use portolan_proto::is_private;
 
-use crate::address::{LocalAddress, is_reachable};
+use crate::address::{HostInterfaceAddress, is_reachable};
 use crate::system::{self, HostAddressSnapshot};
 
 #[cfg(test)]
@@ -116,7 +116,7 @@ impl HostIps {
             let is_unique_local = matches!(it.address, IpAddr::V6(v6) if v6.is_unique_local());
             (is_reachable(it.address) || is_unique_local)
                 && it.is_stable
-                && !is_container_bridge(&it.interface)
+                && !it.is_container_bridge()
                 && !selected.contains(&it.address)
         });
         self.second = second.map(|it| it.address).collect();
@@ -131,7 +131,7 @@ fn select_address(
     has_none: bool,
     now: Instant,
 ) -> Option<SelectedAddress> {
-    let usable = |found: &&LocalAddress| {
+    let usable = |found: &&HostInterfaceAddress| {
         is_of_family(&found.address) && found.is_stable && is_reachable(found.address)
     };
     let mut routed = host.preferred().filter(usable);
@@ -175,19 +175,16 @@ pub fn is_own_address(address: IpAddr) -> bool {
 /// Describes the interface that has `address`, if other hosts probably cannot reach it.
 pub(crate) fn unreachable_interface(address: IpAddr) -> Option<String> {
     let host = HostAddressSnapshot::read();
-    let LocalAddress {
-        interface,
-        is_tunnel,
-        ..
-    } = host.find(address)?;
+    let found = host.find(address)?;
+    let interface = &found.interface;
     // slirp4netns gives every container this interface and this network.
     let is_rootless = interface == "tap0"
         && matches!(address, IpAddr::V4(v4) if v4.octets().starts_with(&[10, 0, 2]));
-    let kind = if is_container_bridge(interface) {
+    let kind = if found.is_container_bridge() {
         "the container bridge"
     } else if is_rootless {
         "the rootless container network"
-    } else if *is_tunnel && is_private(address) {
+    } else if found.is_tunnel && is_private(address) {
         "the VPN interface"
     } else {
         return None;
@@ -198,29 +195,22 @@ pub(crate) fn unreachable_interface(address: IpAddr) -> Option<String> {
 /// Returns whether a configured address looks like one of the LAN, but is not one of this host. A
 /// container with its own network cannot tell that for the addresses outside that network.
 pub(crate) fn is_foreign(address: IpAddr) -> bool {
-    let v4 = match address {
-        IpAddr::V4(v4) if v4.is_private() => v4,
-        _ => return false,
-    };
+    if !matches!(address, IpAddr::V4(v4) if v4.is_private()) {
+        return false;
+    }
     let host = HostAddressSnapshot::read();
     let is_contained =
         |own: &IpAddr| system::is_veth(*own) || unreachable_interface(*own).is_some();
     let sees_lan = !host.routed.is_empty() && !host.routed.iter().any(is_contained);
-    host.find(address).is_none() && (sees_lan || system::is_on_link(v4))
-}
-
-/// Docker names the bridge of a network after the first 12 digits of the network's ID, and Podman
-/// numbers its bridges. Other names, such as `br-lan`, belong to the host.
-fn is_container_bridge(interface: &str) -> bool {
-    let is_id = |id: &str| id.len() == 12 && id.bytes().all(|it| it.is_ascii_hexdigit());
-    let stem = interface.trim_end_matches(|it: char| it.is_ascii_digit());
-    matches!(interface, "docker0" | "docker_gwbridge")
-        || interface.strip_prefix("br-").is_some_and(is_id)
-        || stem != interface && matches!(stem, "podman" | "cni-podman")
+    let is_on_link = host
+        .addresses
+        .iter()
+        .any(|own| own.network.contains(&address));
+    host.find(address).is_none() && (sees_lan || is_on_link)
 }
 
 impl SelectedAddress {
-    fn from_local(found: &LocalAddress) -> Self {
+    fn from_local(found: &HostInterfaceAddress) -> Self {
         Self {
             address: found.address,
             interface: found.interface.clone(),

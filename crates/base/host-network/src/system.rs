@@ -5,18 +5,17 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::os::fd::AsRawFd as _;
 use std::{fs, io};
 
-use nix::ifaddrs::{InterfaceAddress, getifaddrs};
-use nix::net::if_::{InterfaceFlags, if_nametoindex};
+use nix::net::if_::if_nametoindex;
 use nix::sys::socket::{
-    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrStorage, recv, send, socket,
+    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, socket,
 };
 
-use crate::address::LocalAddress;
+use crate::address::{HostInterfaceAddress, interfaces, is_reachable};
 
 /// A snapshot of this host's addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostAddressSnapshot {
-    pub(crate) addresses: Vec<LocalAddress>,
+    pub(crate) addresses: Vec<HostInterfaceAddress>,
     /// The source addresses of the IPv4 and IPv6 default routes. A temporary one is replaced by a
     /// stable address on the same interface.
     pub(crate) routed: Vec<IpAddr>,
@@ -39,14 +38,8 @@ const ROUTE_PROBES: [[IpAddr; 2]; 2] = [
     ],
 ];
 
-/// The kernel's table of IPv6 addresses in this thread's network namespace.
-const IF_INET6: &str = "/proc/thread-self/net/if_inet6";
-
 /// The kernel's main table of IPv4 routes in this thread's network namespace.
 const MAIN_ROUTES: &str = "/proc/thread-self/net/route";
-
-/// The flags that mark an IPv6 address as unstable: temporary, duplicate, deprecated and tentative.
-const UNSTABLE_FLAGS: u8 = 0x01 | 0x08 | 0x20 | 0x40;
 
 /// The netlink message type that requests interface information (rtnetlink(7)).
 const RTM_GETLINK: u16 = 18;
@@ -65,25 +58,15 @@ const IFLA_INFO_KIND: u16 = 1;
 
 impl HostAddressSnapshot {
     pub(crate) fn read() -> Self {
-        // Without IPv6 there is no table.
-        let unstable = parse_unstable_addresses(&fs::read_to_string(IF_INET6).unwrap_or_default());
         let source = |probes: &[IpAddr; 2]| {
             probes
                 .iter()
                 .find_map(|probe| source_address_for(*probe).ok())
         };
         let sources: Vec<IpAddr> = ROUTE_PROBES.iter().filter_map(source).collect();
-        let addresses = match getifaddrs() {
-            Ok(all) => all
-                .filter_map(|interface| convert_interface_address(interface, &unstable))
-                .collect(),
-            // In a sandbox without netlink, only the source addresses are known.
-            Err(_) => sources
-                .iter()
-                .copied()
-                .map(LocalAddress::without_interface)
-                .collect(),
-        };
+        // In a sandbox without netlink, only the source addresses are known.
+        let unattached = |source: &IpAddr| HostInterfaceAddress::new("", (*source).into());
+        let addresses = interfaces().unwrap_or_else(|_| sources.iter().map(unattached).collect());
         let mut host = Self {
             addresses,
             routed: Vec::new(),
@@ -107,7 +90,7 @@ impl HostAddressSnapshot {
 
     /// Returns the addresses that names should point to: the routed ones, each replaced by that of
     /// the LAN if it belongs to a tunnel.
-    pub(crate) fn preferred(&self) -> impl Iterator<Item = &LocalAddress> + Clone {
+    pub(crate) fn preferred(&self) -> impl Iterator<Item = &HostInterfaceAddress> + Clone {
         let routed = self.routed.iter().filter_map(|address| self.find(*address));
         routed.map(|routed| {
             let on_uplink = |uplink: &String| {
@@ -116,7 +99,7 @@ impl HostAddressSnapshot {
                         && it.address.is_ipv4() == routed.address.is_ipv4()
                         && !it.is_tunnel
                         && it.is_stable
-                        && crate::address::is_reachable(it.address)
+                        && is_reachable(it.address)
                 })
             };
             let lan = self
@@ -129,7 +112,7 @@ impl HostAddressSnapshot {
     }
 
     /// Returns the entry for `address`, if the host has that address.
-    pub(crate) fn find(&self, address: IpAddr) -> Option<&LocalAddress> {
+    pub(crate) fn find(&self, address: IpAddr) -> Option<&HostInterfaceAddress> {
         self.addresses.iter().find(|found| found.address == address)
     }
 
@@ -140,44 +123,15 @@ impl HostAddressSnapshot {
         if own.is_stable {
             return Some(address);
         }
-        let is_neighbor = |found: &&LocalAddress| {
+        let is_neighbor = |found: &&HostInterfaceAddress| {
             found.interface == own.interface
                 && found.address.is_ipv6()
                 && found.is_stable
-                && crate::address::is_reachable(found.address)
+                && is_reachable(found.address)
         };
         let neighbor = self.addresses.iter().find(is_neighbor);
         neighbor.map(|found| found.address)
     }
-}
-
-impl LocalAddress {
-    /// Creates an entry for an address whose interface is unknown.
-    fn without_interface(address: IpAddr) -> Self {
-        Self {
-            address,
-            interface: String::new(),
-            is_tunnel: false,
-            is_stable: true,
-        }
-    }
-}
-
-/// Converts an entry of `getifaddrs`. Returns `None` if it has no IP address.
-fn convert_interface_address(
-    interface: InterfaceAddress,
-    unstable: &BTreeSet<IpAddr>,
-) -> Option<LocalAddress> {
-    let address = interface.address?;
-    let v4 = address.as_sockaddr_in().map(|v4| IpAddr::from(v4.ip()));
-    let v6 = address.as_sockaddr_in6().map(|v6| IpAddr::from(v6.ip()));
-    let address = v4.or(v6)?;
-    Some(LocalAddress {
-        address,
-        interface: interface.interface_name,
-        is_tunnel: interface.flags.contains(InterfaceFlags::IFF_POINTOPOINT),
-        is_stable: !unstable.contains(&address),
-    })
 }
 
 /// Returns whether `address` is on a veth interface of this host.
@@ -187,15 +141,6 @@ pub fn is_veth(address: IpAddr) -> bool {
         .find(address)
         .and_then(|found| interface_kind(&found.interface));
     found.as_deref() == Some("veth")
-}
-
-/// Returns whether `address` is in the IPv4 network of an interface.
-pub(crate) fn is_on_link(address: Ipv4Addr) -> bool {
-    getifaddrs().into_iter().flatten().any(|interface| {
-        let bits = |part: Option<SockaddrStorage>| Some(part?.as_sockaddr_in()?.ip().to_bits());
-        let network = bits(interface.address).zip(bits(interface.netmask));
-        network.is_some_and(|(own, mask)| (own ^ address.to_bits()) & mask == 0)
-    })
 }
 
 /// Parses the kernel's table of routes and returns the interfaces of the default routes. Each line
@@ -223,19 +168,6 @@ fn source_address_for(probe: IpAddr) -> io::Result<IpAddr> {
     let socket = UdpSocket::bind(SocketAddr::new(local, 0))?;
     socket.connect(SocketAddr::new(probe, 53))?;
     Ok(socket.local_addr()?.ip())
-}
-
-/// Parses the kernel's table of IPv6 addresses and returns the unstable ones. Each line contains
-/// the address, index, prefix length, scope and flags in hexadecimal, then the interface name.
-fn parse_unstable_addresses(inet6: &str) -> BTreeSet<IpAddr> {
-    let parse_line = |line: &str| {
-        let mut fields = line.split_whitespace();
-        let digits = fields.next().filter(|digits| digits.len() == 32)?;
-        let address = Ipv6Addr::from(u128::from_str_radix(digits, 16).ok()?);
-        let flags = u8::from_str_radix(fields.nth(3)?, 16).ok()?;
-        (flags & UNSTABLE_FLAGS != 0).then_some(IpAddr::V6(address))
-    };
-    inet6.lines().filter_map(parse_line).collect()
 }
 
 /// Returns the kernel's type of an interface, such as `veth` or `macvlan`, or `None` for a physical
@@ -289,18 +221,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unstable_addresses_are_parsed_from_the_ipv6_table() {
-        let unstable = parse_unstable_addresses(
-            "20010db8000000000000000000000099 02 40 00 01     eth0\n\
-             20010db8000000000000000000000003 02 40 00 20     eth0\n\
-             20010db8000000000000000000000001 02 40 00 80     eth0\n\
-             junk\n",
-        );
-        let expected = ["2001:db8::3", "2001:db8::99"].map(|text| text.parse().unwrap());
-        assert_eq!(unstable, BTreeSet::from(expected));
-    }
-
-    #[test]
     fn attribute_is_found_after_others_and_truncated_input_is_safe() {
         let mut all = Vec::new();
         for (kind, value) in [(3_u16, &b"eth0\0"[..]), (18, b"\x09\0\x01\0veth\0")] {
@@ -327,11 +247,9 @@ mod tests {
 
     #[test]
     fn temporary_address_is_replaced_by_a_stable_one_on_its_interface() {
-        let address = |text: &str, interface: &str, is_stable| LocalAddress {
-            address: text.parse().unwrap(),
-            interface: interface.to_owned(),
-            is_tunnel: false,
+        let address = |text: &str, interface: &str, is_stable| HostInterfaceAddress {
             is_stable,
+            ..HostInterfaceAddress::new(interface, text.parse::<IpAddr>().unwrap().into())
         };
         let host = HostAddressSnapshot {
             uplinks: Vec::new(),

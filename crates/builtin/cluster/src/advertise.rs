@@ -8,10 +8,10 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::Path;
 
+use portolan_host_network::{HostInterfaceAddress, interfaces};
 use portolan_proto::{is_documentation, is_private};
 
 use crate::config::{ClusterAddress, ClusterConfig};
-use crate::interfaces::{LocalInterface, interfaces, is_bridge};
 use crate::seeds::SeedResolver;
 
 #[cfg(test)]
@@ -46,7 +46,7 @@ struct AdvertiseInputs {
     /// The addresses that this member's names point to.
     host_ips: Vec<IpAddr>,
     /// The addresses of this machine.
-    interfaces: Vec<LocalInterface>,
+    interfaces: Vec<HostInterfaceAddress>,
     /// Whether this process runs in a container.
     container: bool,
     /// The route to the first seed that has one.
@@ -137,7 +137,7 @@ pub(crate) async fn find_replacement(
     let is_tunnel = |name: &Option<String>| {
         let mut named = interfaces
             .iter()
-            .filter(|it| Some(&it.name) == name.as_ref());
+            .filter(|it| Some(&it.interface) == name.as_ref());
         named.any(|interface| interface.is_tunnel)
     };
     let is_better = next.address != current.address && !is_tunnel(&next.interface);
@@ -147,7 +147,7 @@ pub(crate) async fn find_replacement(
 /// Returns whether a detected address has disappeared from this machine.
 pub(crate) fn is_lost(current: &AdvertisedAddress) -> bool {
     // If the interfaces cannot be read, assume that nothing has changed.
-    let has = |interfaces: Vec<LocalInterface>| {
+    let has = |interfaces: Vec<HostInterfaceAddress>| {
         let mut addresses = interfaces.iter().map(|interface| interface.address);
         addresses.any(|address| address == current.address.ip())
     };
@@ -155,10 +155,10 @@ pub(crate) fn is_lost(current: &AdvertisedAddress) -> bool {
 }
 
 /// Returns another address of the same family on the interface of `current`.
-fn successor(current: &AdvertisedAddress, interfaces: &[LocalInterface]) -> Option<IpAddr> {
+fn successor(current: &AdvertisedAddress, interfaces: &[HostInterfaceAddress]) -> Option<IpAddr> {
     let before = current.address.ip();
-    let is_replacement = |it: &&LocalInterface| {
-        Some(&it.name) == current.interface.as_ref()
+    let is_replacement = |it: &&HostInterfaceAddress| {
+        Some(&it.interface) == current.interface.as_ref()
             && it.address.is_ipv4() == before.is_ipv4()
             && !is_link_local(it.address)
     };
@@ -205,7 +205,10 @@ impl AdvertiseInputs {
                 ..bound
             }));
         }
-        let ours = |ip: &&IpAddr| self.interface(**ip).is_some_and(|i| !is_bridge(&i.name));
+        let ours = |ip: &&IpAddr| {
+            self.interface(**ip)
+                .is_some_and(|i| !i.is_container_bridge())
+        };
         let host_ip = self
             .host_ips
             .iter()
@@ -284,7 +287,7 @@ impl AdvertiseInputs {
                 format!("host_ip, because the seed {to} is outside the container's network");
             return Some((*host_ip, reason));
         }
-        let bridge = interface.is_some_and(|interface| is_bridge(&interface.name));
+        let bridge = interface.is_some_and(HostInterfaceAddress::is_container_bridge);
         (!bridge).then(|| {
             (
                 source,
@@ -303,12 +306,12 @@ impl AdvertiseInputs {
     fn looks_reachable(&self, ip: IpAddr) -> bool {
         let bridge = self
             .interface(ip)
-            .is_some_and(|interface| is_bridge(&interface.name));
+            .is_some_and(HostInterfaceAddress::is_container_bridge);
         !ip.is_loopback() && !is_link_local(ip) && !bridge
     }
 
     /// Returns the interface that has `ip`.
-    fn interface(&self, ip: IpAddr) -> Option<&LocalInterface> {
+    fn interface(&self, ip: IpAddr) -> Option<&HostInterfaceAddress> {
         self.interfaces
             .iter()
             .find(|interface| interface.address == ip)
@@ -323,7 +326,7 @@ impl AdvertiseInputs {
         Ok(AdvertisedAddress {
             address: SocketAddr::new(ip, self.bind.port()),
             reason,
-            interface: self.interface(ip).map(|interface| interface.name.clone()),
+            interface: self.interface(ip).map(|own| own.interface.clone()),
         })
     }
 }

@@ -14,6 +14,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::time::Duration;
 
 use packet::DiscoveryPacket;
+use portolan_host_network::{HostInterfaceAddress, interfaces};
 use portolan_problems::ProblemReporter;
 use portolan_replication::MemberId;
 use seen_peers::SeenPeers;
@@ -24,7 +25,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::interfaces::{LocalInterface, interfaces};
 use crate::problems;
 
 mod packet;
@@ -231,10 +231,10 @@ impl BroadcastTargets {
 }
 
 /// Returns the broadcast addresses of this machine's LANs.
-fn lans(interfaces: &[LocalInterface]) -> BTreeSet<Ipv4Addr> {
+fn lans(interfaces: &[HostInterfaceAddress]) -> BTreeSet<Ipv4Addr> {
     interfaces
         .iter()
-        .filter_map(LocalInterface::broadcast)
+        .filter_map(HostInterfaceAddress::broadcast)
         .collect()
 }
 

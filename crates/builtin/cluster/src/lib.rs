@@ -24,7 +24,6 @@ mod config;
 pub mod directive;
 mod discovery;
 mod gossip;
-mod interfaces;
 mod join_errors;
 mod joiner;
 mod local_sources;

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 
 use ipnet::IpNet;
-use nix::ifaddrs::getifaddrs;
-use nix::net::if_::{InterfaceFlags, if_nametoindex};
-use nix::sys::socket::SockaddrStorage;
+use nix::net::if_::if_nametoindex;
+use portolan_host_network::HostInterfaceAddress;
 use portolan_server::bind::is_link_local;
 
 /// The networks of this host's interfaces that have neighbors, which excludes loopback and tunnels.
@@ -25,19 +24,15 @@ const DISCARD_PORT: u16 = 9;
 const IPV6_LINK_PREFIX: u8 = 64;
 
 impl HostLinks {
-    /// Reads the interfaces in this thread's network namespace.
-    pub(crate) fn read() -> Self {
-        let no_neighbors = InterfaceFlags::IFF_LOOPBACK | InterfaceFlags::IFF_NOARP;
+    pub(crate) fn new(interfaces: &[HostInterfaceAddress]) -> Self {
         let mut links = Self::default();
-        for interface in getifaddrs().into_iter().flatten() {
-            let network = (interface.address.zip(interface.netmask))
-                .and_then(|(address, mask)| network(&address, &mask));
-            if let Some(network) = network.filter(|_| !interface.flags.intersects(no_neighbors)) {
-                links.networks.push(network);
-                if !is_link_local(network.addr()) {
-                    let index = if_nametoindex(interface.interface_name.as_str());
-                    links.interfaces.extend(index);
-                }
+        for own in interfaces.iter().filter(|own| own.has_neighbors) {
+            let prefix = own.network.prefix_len().min(IPV6_LINK_PREFIX);
+            links.networks.extend(IpNet::new(own.address, prefix));
+            if !is_link_local(own.address) {
+                links
+                    .interfaces
+                    .extend(if_nametoindex(own.interface.as_str()));
             }
         }
         links
@@ -71,13 +66,4 @@ impl HostLinks {
             _ => drop(socket.send_to(&[], SocketAddr::new(address, DISCARD_PORT))),
         }
     }
-}
-
-fn network(address: &SockaddrStorage, mask: &SockaddrStorage) -> Option<IpNet> {
-    if let Some((address, mask)) = address.as_sockaddr_in().zip(mask.as_sockaddr_in()) {
-        return IpNet::with_netmask(address.ip().into(), mask.ip().into()).ok();
-    }
-    let (address, mask) = address.as_sockaddr_in6().zip(mask.as_sockaddr_in6())?;
-    let prefix = ipnet::ipv6_mask_to_prefix(mask.ip()).ok()?;
-    IpNet::new(address.ip().into(), prefix.min(IPV6_LINK_PREFIX)).ok()
 }

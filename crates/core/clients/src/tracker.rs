@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use portolan_problems::ProblemReporter;
 use portolan_runtime::clock::{next_tick, time_of_day};
-use portolan_server::{bind, host_name};
+use portolan_server::host_name;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -266,12 +266,12 @@ fn take_if_due(deadline: &mut Option<Instant>, interval: Duration, now: Instant)
 fn read_host() -> HostNetworkState {
     let name = host_name();
     let label = name.split('.').next().unwrap_or_default();
-    let interfaces = bind::interfaces().unwrap_or_default();
+    let interfaces = portolan_host_network::interfaces().unwrap_or_default();
     HostNetworkState {
         name: ClientName::sanitized(label.as_bytes()),
         addresses: interfaces.iter().map(|it| it.address).collect(),
         gateways: routes::default_gateways(),
-        links: Arc::new(HostLinks::read()),
+        links: Arc::new(HostLinks::new(&interfaces)),
     }
 }
 

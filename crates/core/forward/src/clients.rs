@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use ipnet::IpNet;
+use portolan_host_network::HostInterfaceAddress;
 
 /// An `allow_from` property: the clients that may use the upstreams or the console.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,17 +32,6 @@ pub struct AllowedClients {
 /// share their state.
 #[derive(Clone, Debug, Default)]
 pub struct NeighborNetworks(Arc<ArcSwap<Vec<IpNet>>>);
-
-/// An IP address of one of this host's network interfaces.
-#[derive(Clone, Debug)]
-pub struct HostInterfaceAddress {
-    /// The name of the interface.
-    pub interface: String,
-    /// The IP address.
-    pub address: IpAddr,
-    /// The prefix length of the attached network.
-    pub prefix: u8,
-}
 
 impl AllowedClients {
     /// Returns the clients that an `allow_from` property admits. The default is this host and its
@@ -176,8 +166,7 @@ fn trusted_networks(addresses: &[HostInterfaceAddress]) -> Vec<IpNet> {
     let private = addresses
         .iter()
         .filter(|own| is_private.get(&*own.interface) == Some(&true));
-    let networks = private.filter_map(|own| IpNet::new(own.address, own.prefix).ok());
-    let networks: BTreeSet<IpNet> = networks.map(|network| network.trunc()).collect();
+    let networks: BTreeSet<IpNet> = private.map(|own| own.network.trunc()).collect();
     networks.into_iter().collect()
 }
 
@@ -249,14 +238,7 @@ mod tests {
 
     /// Builds the addresses of one interface.
     fn own(addresses: &[&str]) -> Vec<HostInterfaceAddress> {
-        let own = |text: &&str| {
-            let network: IpNet = text.parse().unwrap();
-            HostInterfaceAddress {
-                interface: "eth0".to_owned(),
-                address: network.addr(),
-                prefix: network.prefix_len(),
-            }
-        };
+        let own = |text: &&str| HostInterfaceAddress::new("eth0", text.parse().unwrap());
         addresses.iter().map(own).collect()
     }
 }

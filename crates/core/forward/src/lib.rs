@@ -48,7 +48,7 @@ pub use cache::{
     PeekedCacheAnswer, PrefetchConfig, ResponseCache, ServeStaleConfig, ServeStaleMode,
     setup as cache_setup,
 };
-pub use clients::{AllowFrom, AllowedClients, HostInterfaceAddress, NeighborNetworks};
+pub use clients::{AllowFrom, AllowedClients, NeighborNetworks};
 pub use config::{
     DohMethod, EncryptedTransport, ForwardConfig, HealthCheckConfig, MAX_UPSTREAMS, UpstreamConfig,
     UpstreamSelectionPolicy, UpstreamTlsConfig,

@@ -8,7 +8,8 @@ use anyhow::Context as _;
 use portolan_config::{Located, ServerBlock, ValidatedConfig};
 use portolan_corefile::key::ServerBlockScheme;
 use portolan_corefile::location::ConfigLocation;
-use portolan_forward::{AllowedClients, HostInterfaceAddress};
+use portolan_forward::AllowedClients;
+use portolan_host_network::{HostInterfaceAddress, interfaces};
 use portolan_proto::Name;
 use portolan_server::multisocket::SocketOptions;
 use portolan_server::{
@@ -36,7 +37,7 @@ impl ListenerSetup {
         let (watcher, running) = (&services.certificates, services.server.listeners());
         let mut listeners = Self::default();
         if config.blocks.iter().any(|block| !block.bind.is_empty()) {
-            listeners.interfaces = bind::interfaces()?;
+            listeners.interfaces = interfaces().map_err(bind::BindResolutionError::from)?;
         }
         let mut designated = Vec::new();
         for (addr, blocks) in blocks_by_listener(config, &listeners.interfaces)? {

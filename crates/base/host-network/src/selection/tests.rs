@@ -148,11 +148,10 @@ impl SimulatedHost {
         addresses: &[(&str, &str)],
         routed: &[&str],
     ) -> Vec<String> {
-        let address = |(text, interface): &(&str, &str)| LocalAddress {
-            address: text.parse().unwrap(),
-            interface: (*interface).to_owned(),
+        let address = |(text, interface): &(&str, &str)| HostInterfaceAddress {
             is_tunnel: interface.starts_with("tun"),
             is_stable: !self.deprecated.contains(text),
+            ..HostInterfaceAddress::new(interface, text.parse::<IpAddr>().unwrap().into())
         };
         let host = HostAddressSnapshot {
             addresses: addresses.iter().map(address).collect(),
@@ -173,6 +172,8 @@ fn start() -> Instant {
 
 #[test]
 fn only_the_bridges_of_engines_are_container_bridges() {
+    let is_container_bridge =
+        |name| HostInterfaceAddress::new(name, ipnet::IpNet::default()).is_container_bridge();
     for name in [
         "docker0",
         "docker_gwbridge",

@@ -1,5 +1,3 @@
-use ipnet::IpNet;
-
 use super::*;
 
 #[test]
@@ -146,15 +144,9 @@ struct AdvertiseCase {
 impl AdvertiseCase {
     fn facts(self) -> AdvertiseInputs {
         let ip = |text: &str| text.parse::<IpAddr>().unwrap();
-        let interface = |(name, network): &(&str, &str)| {
-            let network: IpNet = network.parse().unwrap();
-            LocalInterface {
-                name: (*name).to_owned(),
-                address: network.addr(),
-                network,
-                is_tunnel: name.starts_with("tun"),
-                can_broadcast: true,
-            }
+        let interface = |(name, network): &(&str, &str)| HostInterfaceAddress {
+            is_tunnel: name.starts_with("tun"),
+            ..HostInterfaceAddress::new(name, network.parse().unwrap())
         };
         AdvertiseInputs {
             bind: self.bind.parse().unwrap(),

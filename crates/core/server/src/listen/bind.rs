@@ -15,7 +15,7 @@ use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 
 pub use self::resolve::{
-    BindResolutionError, interface_index, interfaces, is_link_local, listeners, listeners_among,
+    BindResolutionError, interface_index, is_link_local, listeners, listeners_among,
 };
 
 /// The syntax of the `bind` directive.

@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use nix::ifaddrs::{InterfaceAddress, getifaddrs};
 use nix::net::if_::if_nametoindex;
-use nix::sys::socket::SockaddrStorage;
 use portolan_corefile::key::ServerBlockScheme;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
-use portolan_forward::HostInterfaceAddress;
+use portolan_host_network::{HostInterfaceAddress, interfaces};
 
 use super::{BindDirective, BindTarget};
 use crate::ListenAddr;
@@ -19,7 +17,7 @@ use crate::ListenAddr;
 pub enum BindResolutionError {
     /// The kernel did not list the host's interfaces.
     #[error("cannot list the interfaces of this host")]
-    Interfaces(#[source] nix::Error),
+    Interfaces(#[from] std::io::Error),
     /// The `except` property removes every address that the `bind` directives name. Holds the
     /// location of the first directive.
     #[error("{0}: no address is left to listen on")]
@@ -135,33 +133,6 @@ fn resolve(
 /// Returns the index of an interface that is given by name or by number, if it exists.
 pub fn interface_index(name: &str) -> Option<u32> {
     if_nametoindex(name).ok().or_else(|| name.parse().ok())
-}
-
-/// Returns every address of every network interface.
-pub fn interfaces() -> Result<Vec<HostInterfaceAddress>, BindResolutionError> {
-    let all = getifaddrs().map_err(BindResolutionError::Interfaces)?;
-    let own = |interface: InterfaceAddress| {
-        let address = ip(&interface.address?)?;
-        let prefix = match interface.netmask.as_ref().and_then(ip) {
-            Some(IpAddr::V4(mask)) => mask.to_bits().count_ones(),
-            Some(IpAddr::V6(mask)) => mask.to_bits().count_ones(),
-            None => u32::from(u8::MAX),
-        };
-        let longest = if address.is_ipv4() { 32 } else { 128 };
-        Some(HostInterfaceAddress {
-            interface: interface.interface_name,
-            address,
-            prefix: u8::try_from(prefix).map_or(longest, |prefix| prefix.min(longest)),
-        })
-    };
-    Ok(all.filter_map(own).collect())
-}
-
-/// Returns the IP address in a socket address, or `None` for other address families.
-fn ip(address: &SockaddrStorage) -> Option<IpAddr> {
-    let v4 = address.as_sockaddr_in().map(|v4| IpAddr::from(v4.ip()));
-    let v6 = address.as_sockaddr_in6().map(|v6| IpAddr::from(v6.ip()));
-    v4.or(v6)
 }
 
 /// Returns whether `ip` is an IPv6 link-local address.
