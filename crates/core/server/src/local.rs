@@ -134,6 +134,23 @@ impl LocalRecordLayer {
         }
     }
 
+    /// Returns whether to skip this one of a block's `layers`, because another has a better claim to a name.
+    ///
+    /// The layer of generated names takes precedence over a wildcard, and with a running container also
+    /// over held records. Any layer takes precedence over the wildcards of custom records.
+    #[inline]
+    pub fn yields(&self, layers: &[Self], entries: NameEntries<'_>) -> bool {
+        if self.custom.is_some() {
+            return !entries.has(self.layer) && layers.iter().any(|other| entries.has(other.layer));
+        }
+        let derived = layers.last().filter(|last| last.is_derived);
+        derived.is_some_and(|last| {
+            last.layer != self.layer
+                && entries.has(last.layer)
+                && (!entries.has(self.layer) || entries.is_superseded(self.layer, last.layer))
+        })
+    }
+
     /// Returns whether every client gets all records of the RRset `set`, so that no selection by
     /// network is needed.
     #[inline]
@@ -207,7 +224,7 @@ pub(crate) fn look_up<'a>(
     let mut exists = false;
     for layer in layers.iter().filter(|layer| layer.serves(qname, qtype)) {
         let entries = *entries.get_or_insert_with(&find);
-        if yields_to_exact_name(layers, layer, entries) {
+        if layer.yields(layers, entries) {
             continue;
         }
         match layer.find(snapshot, entries, qname.as_wire(), qtype) {
@@ -289,24 +306,6 @@ pub(crate) fn layer_with_other_types<'a>(
         })
 }
 
-/// Returns whether to skip the record table layer `layer`, because it has at most a wildcard for a
-/// name that another layer contains exactly. That is the layer of automatically generated names, or
-/// any layer if the wildcards are weak.
-#[inline]
-fn yields_to_exact_name(
-    layers: &[LocalRecordLayer],
-    layer: &LocalRecordLayer,
-    entries: NameEntries<'_>,
-) -> bool {
-    if layer.custom.is_some() {
-        return !entries.has(layer.layer) && layers.iter().any(|other| entries.has(other.layer));
-    }
-    let derived = layers.last().filter(|last| last.is_derived);
-    derived.is_some_and(|last| {
-        last.layer != layer.layer && entries.has(last.layer) && !entries.has(layer.layer)
-    })
-}
-
 /// Finds the layer that responds to a PTR query which fell through ([`LocalLookupResult::Next`]) but
 /// which no later stage handles, and whether the name exists as in [`LocalLookupResult::Unknown`].
 ///
@@ -378,9 +377,7 @@ pub(crate) fn chase<'a>(
         let entries = snapshot.find(target.as_wire());
         let found = layers
             .iter()
-            .filter(|layer| {
-                layer.serves(&target, qtype) && !yields_to_exact_name(layers, layer, entries)
-            })
+            .filter(|layer| layer.serves(&target, qtype) && !layer.yields(layers, entries))
             .find_map(|layer| {
                 let found = layer.find(snapshot, entries, target.as_wire(), qtype);
                 let is_passed_on = layer.forwards_other_type(&found, &target, qtype);

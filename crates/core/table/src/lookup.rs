@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use portolan_proto::{MAX_NAME, RrsetRef, Rtype, address_from_rdata};
 
+use crate::claim::RecordPriority;
 use crate::shard::{ShardEntryKind, ShardEntrySlice};
 use crate::{NameEntries, TableLayerId, TableSnapshot, WildcardDepth, wire};
 
@@ -37,6 +38,16 @@ impl NameEntries<'_> {
     pub fn has(&self, layer: TableLayerId) -> bool {
         let mut entries = self.0.entries();
         entries.any(|entry| entry.layer == layer && entry.kind == ShardEntryKind::Own)
+    }
+
+    /// Returns whether the name's records in `layer` are only held, and those in `other` are active.
+    pub fn is_superseded(&self, layer: TableLayerId, other: TableLayerId) -> bool {
+        let has = |layer, priority: RecordPriority| {
+            let mut own = self.0.of_kind(ShardEntryKind::Own);
+            own.any(|entry| entry.layer == layer && entry.priority == priority as u8)
+        };
+        (has(layer, RecordPriority::Held) || has(layer, RecordPriority::EngineAway))
+            && has(other, RecordPriority::Active)
     }
 
     /// Returns whether a table layer has the name, or names below it.

@@ -23,13 +23,17 @@ pub(crate) fn merge(
         .filter(|(_, verdict)| verdict.is_none())
         .map(|(claim, _)| *claim)
         .collect();
+    let priority = visible
+        .first()
+        .map_or(RecordPriority::Placeholder, SourcedRecord::rank);
+    let kind = (ShardEntryKind::Own, priority as u8);
     for of_kind in visible.chunk_by(|left, right| left.kind == right.kind) {
-        write_entry(entries, layer, ShardEntryKind::Own, |out| {
+        write_entry(entries, layer, kind, |out| {
             encode(of_kind, out);
         });
     }
     if let ([], [placeholder, ..]) = (&visible[..], claims) {
-        write_entry(entries, layer, ShardEntryKind::Own, |out| {
+        write_entry(entries, layer, kind, |out| {
             Rrset::write_record(
                 out,
                 Rtype::HINFO,

@@ -13,7 +13,7 @@
 //! builder reads provenance and chunks.
 //!
 //! An entry is one RRset of the owner in one layer, or the marker of an empty non-terminal: layer
-//! u16, kind u8, length u16, records in wire form. Entries are sorted by layer and kind. Within a
+//! u16, kind and priority u8, length u16, records in wire form. Entries are sorted by layer and kind. Within a
 //! layer, the owner's own RRsets come first, then those of the wildcard directly below it, so that
 //! finding the closest encloser also finds the source of synthesis (RFC 4592 §3.3.1). A name exists
 //! in a layer exactly if it has entries there, and its first entry is never a wildcard's.
@@ -38,6 +38,8 @@ pub(crate) struct ShardEntrySlice<'a>(&'a [u8]);
 pub(crate) struct ShardEntry<'a> {
     pub(crate) layer: TableLayerId,
     pub(crate) kind: ShardEntryKind,
+    /// The [`RecordPriority`](crate::claim::RecordPriority) of the owner's records, as a number.
+    pub(crate) priority: u8,
     /// The RRset, which has no records for [`ShardEntryKind::Empty`].
     pub(crate) rrset: RrsetRef<'a>,
 }
@@ -66,6 +68,9 @@ pub(crate) enum ShardRecordProvenance {
     /// The source is stored for each record separately, in a chunk at the end of the shard.
     PerRow,
 }
+
+/// The number of bits for an entry's kind. The rest of their octet contains its priority.
+const KIND_BITS: u8 = 2;
 
 impl<'a> ShardView<'a> {
     /// Wraps an encoded shard. An empty slice is a shard without names.
@@ -296,9 +301,11 @@ impl<'a> ShardEntrySlice<'a> {
             let (layer, length) = head(rest)?;
             let (entry, next) = rest.split_at_checked(length)?;
             rest = next;
+            let octet = entry.get(2).copied()?;
             Some(ShardEntry {
                 layer,
-                kind: ShardEntryKind::read(entry.get(2).copied()?),
+                kind: ShardEntryKind::read(octet & ((1 << KIND_BITS) - 1)),
+                priority: octet >> KIND_BITS,
                 rrset: RrsetRef::from_wire(entry.get(ENTRY_HEADER_LEN..)?),
             })
         })
@@ -360,11 +367,11 @@ pub(crate) fn touch(record: &[u8]) -> u8 {
 pub(crate) fn write_entry(
     entries: &mut Vec<u8>,
     layer: TableLayerId,
-    kind: ShardEntryKind,
+    (kind, priority): (ShardEntryKind, u8),
     write: impl FnOnce(&mut Vec<u8>),
 ) {
     entries.extend_from_slice(&layer.0.to_le_bytes());
-    entries.extend_from_slice(&[kind.octet(), 0, 0]);
+    entries.extend_from_slice(&[kind.octet() | priority << KIND_BITS, 0, 0]);
     let start = entries.len();
     write(entries);
     let length = u16::try_from(entries.len() - start).expect("an RRset fits a message");

@@ -147,7 +147,11 @@ impl LocalNameTracker {
         let others = aliases.filter_map(|(alias, zone)| rebase(name, alias, zone));
         for name in std::iter::once(name.clone()).chain(others) {
             let entries = now.find(name.as_wire());
-            for layer in &self.layers {
+            for layer in self
+                .layers
+                .iter()
+                .filter(|layer| !layer.yields(&self.layers, entries))
+            {
                 let is_served = layer.zones.iter().any(|zone| name.is_within(zone));
                 let sets = entries.rrsets(layer.layer);
                 let sets = sets.filter(|set| {

@@ -210,7 +210,9 @@ impl TableBuilder {
             });
         let mut run = Vec::new();
         for entry in own {
-            push(&mut run, id, ShardEntryKind::Own, entry.rrset);
+            write_entry(&mut run, id, (entry.kind, entry.priority), |out| {
+                out.extend_from_slice(entry.rrset.as_wire());
+            });
         }
         if run.is_empty() && has_below {
             push(
@@ -461,7 +463,7 @@ fn of_layer<'a, 'c>(
 
 /// Appends an RRset to a buffer of encoded entries.
 fn push(run: &mut Vec<u8>, layer: TableLayerId, slot: ShardEntryKind, rrset: RrsetRef<'_>) {
-    write_entry(run, layer, slot, |out| {
+    write_entry(run, layer, (slot, 0), |out| {
         out.extend_from_slice(rrset.as_wire());
     });
 }
