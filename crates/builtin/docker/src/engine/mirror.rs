@@ -1,0 +1,181 @@
+//! The facts about all containers and services of an engine, kept current from its events, lists and
+//! inspections. It does no I/O and reads no clock.
+//!
+//! Events keep arriving while a list is being fetched, and are applied immediately. A list is a
+//! snapshot from some moment between request and response, so it is ignored for containers that had
+//! an event in that window: such an event is either newer than the snapshot or agrees with it. The
+//! same holds for inspections.
+//!
+//! Events mention neither ports nor networks, and none announces a restart. So a container is
+//! inspected when it has started and when it has exited. If that fails, a list takes its place.
+
+mod container;
+mod events;
+mod inspections;
+mod lists;
+mod pending_check;
+mod refusals;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+use self::container::{InspectionState, MirroredContainer};
+use self::refusals::RefusedInspectionBackoff;
+use crate::facts::network::{ContainerNetworks, LanNetworks};
+use crate::facts::{ContainerFacts, ContainerId, ProcessState, WorkloadKind};
+
+/// The copy of an engine's state.
+#[derive(Debug, Default)]
+pub(crate) struct EngineMirror {
+    needs: MirrorNeeds,
+    /// The containers, including those that were removed since the last list.
+    containers: BTreeMap<ContainerId, MirroredContainer>,
+    services: BTreeMap<ContainerId, Arc<ContainerFacts>>,
+    pub(crate) lan_networks: LanNetworks,
+    /// The running containers that share the network of another one.
+    sharing: BTreeSet<ContainerId>,
+    /// The times at which containers may need an inspection.
+    deadlines: BTreeSet<(Instant, ContainerId)>,
+    refusals: RefusedInspectionBackoff,
+    /// The number of events so far.
+    generation: u64,
+    /// The generation and the time at which the pending list was requested.
+    pending_list: Option<(u64, Instant)>,
+    /// The time of the engine's last response about containers, and about services.
+    pub(crate) responded_at: BTreeMap<WorkloadKind, Instant>,
+    /// The name of the first container, and of the first service, that exceeds the limit.
+    pub(crate) first_ignored: BTreeMap<WorkloadKind, Arc<str>>,
+}
+
+/// The facts that are worth an inspection of a container that a list has shown.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct MirrorNeeds {
+    /// The variables, host names and aliases of running containers. Otherwise they are not kept.
+    pub(crate) details: bool,
+    /// The same details of stopped containers.
+    pub(crate) stopped_details: bool,
+    /// The changes of aliases.
+    pub(crate) aliases: bool,
+    /// The exact health of running containers.
+    pub(crate) health: bool,
+    /// The ports that stopped containers take when they start.
+    pub(crate) bindings: bool,
+}
+
+/// The result of an input to the mirror.
+#[derive(Debug, Default)]
+pub(crate) struct MirrorUpdate {
+    /// The containers and services whose facts have changed.
+    pub(crate) changed: BTreeSet<ContainerId>,
+    pub(crate) inspect: Vec<ContainerInspectRequest>,
+    /// Whether to fetch the container list as soon as possible.
+    pub(crate) relist: bool,
+    /// Whether a list has shown a running container that no event had announced.
+    pub(crate) has_missed_start: bool,
+}
+
+/// A request to inspect one container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ContainerInspectRequest {
+    pub(crate) id: ContainerId,
+    /// Whether it only reads the ports of a stopped container, for which no name waits.
+    pub(crate) is_background: bool,
+    generation: u64,
+}
+
+pub(crate) const MAX_CONTAINERS: usize = 65_536;
+
+/// Maximum length of a chain of containers that each share the network of the next.
+const MAX_SHARING_DEPTH: usize = 4;
+
+impl EngineMirror {
+    pub(crate) fn new(needs: MirrorNeeds) -> Self {
+        Self {
+            needs,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the facts of a container or service, if it exists.
+    pub(crate) fn get(&self, id: &str) -> Option<&Arc<ContainerFacts>> {
+        let container = self.containers.get(id).map(|container| &container.facts);
+        container
+            .filter(|facts| facts.process != ProcessState::Removed)
+            .or_else(|| self.services.get(id))
+    }
+
+    /// Forgets pending requests, because a new connection will repeat them. Events may have been
+    /// missed in the meantime.
+    pub(crate) fn forget_requests(&mut self) {
+        self.pending_list = None;
+        self.refusals = RefusedInspectionBackoff::default();
+        for container in self.containers.values_mut() {
+            (container.inspection, container.exited_at) = (InspectionState::Idle, None);
+            container.is_stale |= self.needs.aliases;
+        }
+    }
+
+    /// Applies `change` to a container and its facts, and then requests an inspection if one is needed.
+    /// An unknown container counts as removed.
+    fn edit(
+        &mut self,
+        id: &ContainerId,
+        now: Instant,
+        update: &mut MirrorUpdate,
+        change: impl FnOnce(&mut MirroredContainer, &mut ContainerFacts),
+    ) {
+        let is_new = !self.containers.contains_key(id);
+        let container = self.containers.entry(Arc::clone(id));
+        let container = container.or_insert_with(|| MirroredContainer::new(id));
+        let mut facts = ContainerFacts::clone(&container.facts);
+        change(container, &mut facts);
+        if is_new && self.containers.len() > MAX_CONTAINERS {
+            self.containers.remove(id);
+            self.first_ignored
+                .entry(WorkloadKind::Container)
+                .or_insert(facts.name);
+            return;
+        }
+        let Some(container) = self.containers.get_mut(id) else {
+            return;
+        };
+        if facts.is_running() && facts.network_host.is_some() {
+            self.sharing.insert(Arc::clone(id));
+        } else {
+            self.sharing.remove(id);
+        }
+        let before = Arc::clone(&container.facts);
+        update
+            .inspect
+            .extend(container.update(facts, self.needs, now));
+        if !Arc::ptr_eq(&before, &container.facts) {
+            update.changed.insert(Arc::clone(&before.id));
+        }
+    }
+
+    /// Copies the networks of containers to those that share them.
+    fn share_networks(&mut self, now: Instant, update: &mut MirrorUpdate) {
+        for id in self.sharing.clone() {
+            let networks = self.get(&id).and_then(|facts| self.shared_networks(facts));
+            self.edit(&id, now, update, |_, facts| facts.networks = networks);
+        }
+    }
+
+    fn shared_networks<'a>(&'a self, mut owner: &'a ContainerFacts) -> Option<ContainerNetworks> {
+        for _ in 0..=MAX_SHARING_DEPTH {
+            let Some(host) = owner.network_host.as_deref() else {
+                return owner.networks.clone();
+            };
+            let mut all = self.containers.values().map(|container| &container.facts);
+            match self
+                .get(host)
+                .or_else(|| all.find(|facts| *facts.name == *host))
+            {
+                Some(next) if next.is_running() => owner = next,
+                _ => break,
+            }
+        }
+        Some(ContainerNetworks::default())
+    }
+}
