@@ -1,0 +1,380 @@
+//! Decides which rows a container or service has, and why.
+//!
+//! [`Verdict::next`] is a pure function of the engine's facts and the previous verdict. The table, the
+//! publishers, the store and all reports use its result.
+//!
+//! ```text
+//!            runs, is healthy enough       stops, fails its check,
+//!            and has an address            or is removed
+//!  absent ---------------------> served ---------------------------> held
+//!    ^                             ^                                 |  |
+//!    |                             +---------- runs again -----------+  |
+//!    +------------------------ the hold is over ------------------------+
+//! ```
+//!
+//! A restarting container keeps its rows beyond the [`hold`], and so does a stopped one if that is
+//! configured. They are then on standby: any other container with the same names takes precedence.
+
+pub(crate) mod hold;
+pub(crate) mod location;
+pub(crate) mod rows;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use portolan_proto::Name;
+use portolan_table::HoldReason;
+
+use self::hold::{Hold, may_return};
+use self::location::{ContainerAddressProblem, HostState, Location};
+use self::rows::WorkloadRows;
+use crate::config::DockerConfig;
+use crate::facts::{ContainerFacts, ContainerId, HealthStatus, ProcessState, WorkloadKind};
+use crate::naming::records::ContainerRecords;
+use crate::naming::{LabelDiagnostics, screening};
+
+/// The decision about one container or service, with what it was made from.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Verdict {
+    pub(crate) kind: WorkloadKind,
+    pub(crate) id: ContainerId,
+    pub(crate) name: Arc<str>,
+    /// The engine's facts, or `None` if it knows no such container.
+    pub(crate) facts: Option<Arc<ContainerFacts>>,
+    /// The records that it asks for, as far as its labels were ever known.
+    pub(crate) records: Option<ContainerRecords>,
+    pub(crate) diagnostics: Option<Arc<LabelDiagnostics>>,
+    pub(crate) address_fault: Option<Box<ContainerAddressProblem>>,
+    pub(crate) reason: Reason,
+    pub(crate) served: Option<Box<Served>>,
+    /// The time until which a container that was created is expected to get its names.
+    pub(crate) expected_until: Option<Instant>,
+    /// The time at which the decision must be made again.
+    pub(crate) deadline: Option<Instant>,
+    /// Whether its hold is over, and only waits for a sign that the engine is there.
+    pub(crate) is_overdue: bool,
+}
+
+/// The reason why a container has its names or not. Its last rows may stay for any reason.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Reason {
+    Running,
+    /// It runs, but its names point to this host, which has no address.
+    NoHostAddress,
+    /// It asks for no valid name.
+    Unnamed,
+    #[default]
+    NotRunning,
+    /// `healthy_only` is set, and its health check has not passed.
+    Unhealthy,
+    /// The engine has not told its labels, its health or its address.
+    Pending,
+}
+
+/// The rows of a container that are in the table.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Served {
+    pub(crate) rows: WorkloadRows,
+    pub(crate) location: Location,
+    /// Whether the rows yield to those of any other container.
+    pub(crate) is_standby: bool,
+    pub(crate) hold: Option<Hold>,
+    /// The reason for which the table treats the rows as held, if it does.
+    pub(crate) mark: Option<HoldReason>,
+    /// Whether the rows date from before a reload or a restart.
+    pub(crate) is_inherited: bool,
+    /// The container's last known health.
+    health: HealthStatus,
+    /// The names that patterns gave it before a rename, with the times at which they end.
+    former_names: Vec<(Name, Instant)>,
+}
+
+/// The inputs of a verdict other than the container.
+pub(crate) struct VerdictContext<'a> {
+    pub(crate) config: &'a DockerConfig,
+    pub(crate) host: &'a HostState,
+    pub(crate) engine: EngineState,
+    /// Returns whether a container is about to start in the place of the given one.
+    pub(crate) has_replacement: &'a dyn Fn(&Verdict) -> bool,
+    pub(crate) now: Instant,
+}
+
+/// What is known about the engine.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct EngineState {
+    /// Whether it has ever told all that names depend on.
+    pub(crate) is_listed: bool,
+    pub(crate) is_away: bool,
+    pub(crate) responded_at: Option<Instant>,
+}
+
+/// The time for which a created container is expected to start. Compose starts it only when its
+/// dependencies are healthy.
+pub(crate) const START_TIMEOUT: Duration = Duration::from_mins(5);
+
+/// Maximum number of names that a container keeps from before its renames.
+pub(crate) const MAX_FORMER_NAMES: usize = 32;
+
+impl Verdict {
+    /// Returns the verdict that follows this one, given the container's current `facts`.
+    pub(crate) fn next(
+        &self,
+        facts: Option<&Arc<ContainerFacts>>,
+        context: &VerdictContext<'_>,
+    ) -> Self {
+        let VerdictContext {
+            config,
+            host,
+            engine,
+            now,
+            ..
+        } = *context;
+        let mut next = Self {
+            kind: self.kind,
+            id: Arc::clone(&self.id),
+            name: Arc::clone(
+                facts
+                    .map(|facts| &facts.name)
+                    .filter(|name| !name.is_empty())
+                    .unwrap_or(&self.name),
+            ),
+            facts: facts.cloned(),
+            records: self.records.clone(),
+            ..Self::default()
+        };
+        if let Some(inputs) = facts.and_then(|facts| facts.naming_inputs()) {
+            let request = screening::read(inputs, config);
+            next.records = Some(ContainerRecords::new(&request));
+            next.diagnostics = LabelDiagnostics::from_request(request);
+        }
+        let last = self.served.as_deref();
+        let location = Location::find(&next, last.map(|served| &served.location), host, config);
+        next.address_fault = location
+            .as_ref()
+            .and_then(|location| location.fault.clone());
+        next.reason = next.reason(location.as_ref(), context);
+        next.expected_until = match (next.process(), next.reason) {
+            (ProcessState::Created, _) => Some(self.expected_until.unwrap_or(now + START_TIMEOUT)),
+            (ProcessState::Running, Reason::Pending | Reason::Unhealthy) => self.expected_until,
+            _ => None,
+        };
+        // The rows of the previous watcher or run stay until the engine has said enough to replace them.
+        let is_complete = next.has_names() && !next.lacks_details(config);
+        let kept = last.filter(|last| last.is_inherited && !engine.is_listed && !is_complete);
+        let mut served = kept
+            .cloned()
+            .or_else(|| next.serve(self, location, context));
+        if let Some(served) = &mut served {
+            served.mark = hold::mark(served.hold, context);
+        }
+        next.served = served.map(Box::new);
+        next
+    }
+
+    /// Returns whether the container earns its names, rather than just keeping them.
+    pub(crate) fn has_names(&self) -> bool {
+        matches!(self.reason, Reason::Running | Reason::NoHostAddress)
+    }
+
+    /// Returns whether its labels and the patterns give it no DNS name.
+    pub(crate) fn lacks_names(&self) -> bool {
+        self.records
+            .as_ref()
+            .is_none_or(|records| records.names().len() == 0)
+    }
+
+    pub(crate) fn process(&self) -> ProcessState {
+        self.facts
+            .as_ref()
+            .map_or(ProcessState::Removed, |facts| facts.process)
+    }
+
+    pub(crate) fn is_alive(&self) -> bool {
+        self.facts.as_ref().is_some_and(|facts| facts.is_alive())
+    }
+
+    pub(crate) fn hold(&self) -> Option<Hold> {
+        self.served.as_ref()?.hold
+    }
+
+    /// Returns the records and the rows, unless they are left from before a reload or a restart.
+    pub(crate) fn own_rows(&self) -> Option<(&ContainerRecords, &Served)> {
+        self.records
+            .as_ref()
+            .zip(self.served.as_deref().filter(|served| !served.is_inherited))
+    }
+
+    pub(crate) fn without_rows(&self) -> Self {
+        Self {
+            served: None,
+            deadline: None,
+            is_overdue: false,
+            ..self.clone()
+        }
+    }
+
+    /// Returns whether this container is about to start, and is called like `held` or has one of its names.
+    pub(crate) fn replaces(&self, held: &Self, now: Instant) -> bool {
+        let mut rows = held
+            .served
+            .iter()
+            .flat_map(|served| served.rows.explicit.iter().chain(&served.rows.derived));
+        let shares_name =
+            |records: &ContainerRecords| rows.any(|row| records.names().contains(&row.owner));
+        self.expected_until.is_some_and(|until| until > now)
+            && self.id != held.id
+            && (self.name == held.name || self.records.as_ref().is_some_and(shares_name))
+    }
+
+    fn lacks_details(&self, config: &DockerConfig) -> bool {
+        config.needs_details()
+            && self
+                .facts
+                .as_ref()
+                .is_none_or(|facts| facts.details.is_none())
+    }
+
+    fn reason(&self, location: Option<&Location>, context: &VerdictContext<'_>) -> Reason {
+        let settings = &context.config.settings;
+        let running = self.facts.as_ref().filter(|facts| facts.is_running());
+        let (facts, records) = match (running, &self.records) {
+            (Some(_), None) => return Reason::Pending,
+            (Some(_), Some(records))
+                if !records.has_rows() && self.lacks_details(context.config) =>
+            {
+                return Reason::Pending;
+            }
+            (_, Some(records)) if !records.has_rows() => return Reason::Unnamed,
+            (Some(facts), Some(records)) => (facts, records),
+            (None, _) => return Reason::NotRunning,
+        };
+        match (facts.health, location) {
+            (HealthStatus::Starting | HealthStatus::Unhealthy, _) if settings.healthy_only => {
+                Reason::Unhealthy
+            }
+            (HealthStatus::Unknown, _) if settings.healthy_only => Reason::Pending,
+            (_, None) => Reason::Pending,
+            (_, Some(location))
+                if context.host.lacks_address(context.config)
+                    && records.uses_host(location.own()) =>
+            {
+                Reason::NoHostAddress
+            }
+            (_, Some(_)) => Reason::Running,
+        }
+    }
+
+    /// Decides whether the container has rows, and sets the deadline. `location` is `None` while it is
+    /// unknown where its names point.
+    fn serve(
+        &mut self,
+        before: &Self,
+        location: Option<Location>,
+        context: &VerdictContext<'_>,
+    ) -> Option<Served> {
+        let (config, now, last) = (context.config, context.now, before.served.as_deref());
+        let health = self.facts.as_ref().map(|facts| facts.health);
+        let health = health.or_else(|| Some(last?.health)).unwrap_or_default();
+        let is_kept = location
+            .as_ref()
+            .is_some_and(|location| self.is_kept(location, config));
+        let former_names = self.former_names(before, context);
+        let mut served = match (&self.records, location) {
+            _ if self.reason == Reason::Unnamed
+                || last.is_none() && !self.has_names() && !is_kept =>
+            {
+                return None;
+            }
+            (Some(records), Some(location)) => Served {
+                rows: WorkloadRows::new(records, &former_names, &location, context),
+                location,
+                former_names,
+                health,
+                ..Served::default()
+            },
+            _ => Served {
+                former_names: Vec::new(),
+                health,
+                ..last?.clone()
+            },
+        };
+        // The engine may give the address of a stopped container to another one.
+        let has_left = self.process() != ProcessState::Running
+            && (self.kind == WorkloadKind::Service || !served.location.own_addresses().is_empty());
+        let was_active = last.is_some_and(|last| !last.is_standby) && !has_left;
+        let hold = last
+            .filter(|_| !self.has_names() && (!is_kept || was_active))
+            .and_then(|last| {
+                hold::decide(
+                    last.hold,
+                    health,
+                    || (context.has_replacement)(before),
+                    context,
+                )
+            });
+        match (last, hold) {
+            (Some(last), Some(hold)) => {
+                (served.hold, served.is_standby) = (Some(hold), last.is_standby || has_left);
+                served.is_inherited = last.is_inherited;
+                self.is_overdue = hold.until <= now;
+            }
+            // It has restarted, and may not have its old address.
+            (Some(last), None) if self.has_names() && served.location.is_stale => {
+                (served.hold, served.is_standby) = (last.hold, last.is_standby);
+            }
+            _ if self.has_names() || is_kept => served.is_standby = is_kept,
+            _ => return None,
+        }
+        let ends = served.former_names.iter().map(|(_, until)| *until);
+        self.deadline = ends
+            .chain(hold.map(|hold| hold.until))
+            .filter(|at| *at > now)
+            .min();
+        Some(served)
+    }
+
+    /// Returns whether a container that does not run has its rows on standby.
+    fn is_kept(&self, location: &Location, config: &DockerConfig) -> bool {
+        match self
+            .facts
+            .as_deref()
+            .filter(|_| self.reason == Reason::NotRunning)
+        {
+            Some(facts) if facts.process == ProcessState::Restarting => {
+                may_return(facts.health, config)
+            }
+            Some(_) => config.settings.keeps_stopped && location.own.is_none(),
+            None => false,
+        }
+    }
+
+    /// Returns the names from patterns that the container has lost by a rename within the linger time.
+    fn former_names(&self, before: &Self, context: &VerdictContext<'_>) -> Vec<(Name, Instant)> {
+        let (Some(last), Some(records)) = (&before.served, &self.records) else {
+            return Vec::new();
+        };
+        let renamed = before.records.iter().filter(|_| before.name != self.name);
+        let until = context.now + context.config.linger();
+        let lost = renamed
+            .flat_map(ContainerRecords::derived)
+            .map(|name| (name, until));
+        let is_former = |(name, until): &(Name, Instant)| {
+            *until > context.now && !records.names().contains(name)
+        };
+        lost.chain(last.former_names.iter().cloned())
+            .filter(is_former)
+            .take(MAX_FORMER_NAMES)
+            .collect()
+    }
+}
+
+impl Served {
+    /// Returns the state of rows from the store, which have yet to be added.
+    pub(crate) fn stored(now: Instant) -> Self {
+        Self {
+            hold: Some(Hold::stored(now)),
+            is_inherited: true,
+            ..Self::default()
+        }
+    }
+}

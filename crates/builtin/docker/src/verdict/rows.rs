@@ -1,0 +1,178 @@
+//! Builds the rows of a container or service, for the table and for the publishers.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use portolan_proto::{Name, Rdata};
+use portolan_table::{DesiredRecord, RecordRow, RecordSource, SourceRecordsUpdate};
+use serde::{Deserialize, Serialize};
+
+use super::location::{HostState, Location, Placement};
+use super::{Verdict, VerdictContext};
+use crate::config::DockerConfig;
+use crate::naming::records::ContainerRecords;
+
+/// The rows of a container, without the marks for standby and holds.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct WorkloadRows {
+    pub(crate) explicit: Vec<RecordRow>,
+    pub(crate) derived: Vec<RecordRow>,
+    /// The records for external DNS servers.
+    pub(crate) desired: Vec<DesiredRecord>,
+}
+
+/// The rows of each container or service in each layer.
+pub(crate) type RowsBySource = BTreeMap<(RowKind, RecordSource), Vec<RecordRow>>;
+
+/// The layer of a row, in terms that stay the same across a restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RowKind {
+    Explicit,
+    Derived,
+}
+
+/// The addresses that the names of one container point to.
+struct Targets<'a> {
+    records: &'a ContainerRecords,
+    host: &'a HostState,
+    usual: &'a [IpAddr],
+    placement: Placement,
+}
+
+impl WorkloadRows {
+    pub(super) fn new(
+        records: &ContainerRecords,
+        former_names: &[(Name, Instant)],
+        location: &Location,
+        context: &VerdictContext<'_>,
+    ) -> Self {
+        let (config, host) = (context.config, context.host);
+        let own = Some(location.own()).filter(|own| !own.is_empty());
+        let public = records.public(config);
+        let all = records.with_derived(former_names.iter().map(|(name, _)| name.clone()));
+        let targets = Targets {
+            records: &all,
+            host,
+            usual: public.as_deref().or(own).unwrap_or(&host.addresses),
+            placement: host.placement(location),
+        };
+        let mut rows = Self {
+            explicit: targets.place(|addresses| all.rows(config, addresses), served_name),
+            derived: targets.place(|addresses| all.derived_rows(config, addresses), served_name),
+            desired: Vec::new(),
+        };
+        if config.desired.is_some() {
+            let build = |addresses: &[IpAddr]| {
+                let mut desired = records.desired_records(addresses);
+                if config.desires_all_names {
+                    desired.extend(records.unlabelled_desired_records(addresses));
+                }
+                desired
+            };
+            rows.desired = targets.place(build, |record| &record.name);
+            if records.is_wan(config) {
+                let data = records.data(targets.usual);
+                for record in rows.desired.iter_mut().filter(|record| record.data == data) {
+                    record.mark_other_family_unknown();
+                }
+            }
+        }
+        rows.explicit.shrink_to_fit();
+        rows.derived.shrink_to_fit();
+        rows
+    }
+}
+
+impl Verdict {
+    /// Returns the owner of the container's rows.
+    pub(crate) fn source(&self, config: &DockerConfig) -> RecordSource {
+        self.kind.source(
+            Arc::clone(&config.member),
+            Arc::clone(&self.id),
+            Arc::clone(&self.name),
+        )
+    }
+
+    /// Returns the rows as the table gets them, for each layer in which the container has any.
+    pub(crate) fn updates(&self, config: &DockerConfig) -> Vec<(RowKind, SourceRecordsUpdate)> {
+        let Some(served) = &self.served else {
+            return Vec::new();
+        };
+        // A container of `docker compose run` has the names of its service, but does not serve them.
+        let is_standby = served.is_standby
+            || self
+                .records
+                .as_ref()
+                .is_some_and(ContainerRecords::is_one_off);
+        let mark = |row: &RecordRow| {
+            let row = if is_standby {
+                row.clone().standby()
+            } else {
+                row.clone()
+            };
+            served.mark.into_iter().fold(row, RecordRow::held)
+        };
+        let layers = [
+            (RowKind::Explicit, Some(config.layer), &served.rows.explicit),
+            (
+                RowKind::Derived,
+                config.derived.as_ref().map(|derived| derived.layer),
+                &served.rows.derived,
+            ),
+        ];
+        let updates = layers.into_iter().filter_map(|(kind, layer, rows)| {
+            let layer = layer.filter(|_| !rows.is_empty())?;
+            Some((
+                kind,
+                SourceRecordsUpdate {
+                    layer,
+                    source: self.source(config),
+                    rows: rows.iter().map(mark).collect(),
+                },
+            ))
+        });
+        updates.collect()
+    }
+}
+
+impl Targets<'_> {
+    /// Builds records for the usual addresses, and applies the placement to those whose `name` no
+    /// reverse proxy serves.
+    fn place<T>(&self, build: impl Fn(&[IpAddr]) -> Vec<T>, name: fn(&T) -> &Name) -> Vec<T> {
+        let is_proxied = |record: &T| self.records.is_proxied(name(record));
+        let mut usual = build(self.usual);
+        let addresses = match &self.placement {
+            Placement::Usual => return usual,
+            Placement::Unpublished => {
+                let is_claimed =
+                    |name: &Name| self.host.claims.values().any(|names| names.contains(name));
+                usual.retain(|record| !is_claimed(name(record)) || is_proxied(record));
+                return usual;
+            }
+            Placement::At(addresses) | Placement::Own(addresses) => addresses.clone(),
+            Placement::Ipv4Only => self.usual.iter().copied().filter(IpAddr::is_ipv4).collect(),
+        };
+        let is_moved = |record: &T| {
+            let is_derived = || {
+                self.records
+                    .derived()
+                    .any(|derived| derived == *name(record))
+            };
+            !is_proxied(record) && (!matches!(self.placement, Placement::Own(_)) || is_derived())
+        };
+        usual.retain(|record| !is_moved(record));
+        usual.extend(build(&addresses).into_iter().filter(is_moved));
+        usual
+    }
+}
+
+/// Returns the owner of a row, or the target of a PTR row.
+fn served_name(row: &RecordRow) -> &Name {
+    match &row.rdata {
+        Rdata::Ptr(name) => name,
+        _ => &row.owner,
+    }
+}
