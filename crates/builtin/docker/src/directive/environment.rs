@@ -42,6 +42,16 @@ pub(super) fn apply(
             ),
         }
     }
+    if let Some(value) = scope.variable("NAMES_OF") {
+        (
+            docker.traefik_labels,
+            docker.nginx_proxy,
+            docker.caddy_labels,
+        ) = (false, false, Vec::new());
+        for error in words(&value).filter_map(|tool| super::names::add_tool(tool, docker).err()) {
+            scope.error_in(position, format!("invalid NAMES_OF env var: {error}"));
+        }
+    }
     let zones = &mut docker.allowed_zones;
     EnvOverrides { scope, position }.apply("LABEL_ALLOWED_ZONES", zones, setting::zones);
     apply_host_name(scope, position, docker);

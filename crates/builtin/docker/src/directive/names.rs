@@ -54,18 +54,8 @@ pub(super) fn read_property(
         }
         "names_of" => {
             for token in words.expect_rest()? {
-                match token.text.as_str() {
-                    "traefik" => docker.traefik_labels = true,
-                    "nginx-proxy" => docker.nginx_proxy = true,
-                    text => {
-                        let prefix = caddy_prefix(text).ok_or_else(|| {
-                            let message =
-                                format!("invalid names_of: {text}{}", tool_suggestion(text));
-                            words.error_at(token, message)
-                        })?;
-                        docker.caddy_labels.push(prefix.to_owned());
-                    }
-                }
+                add_tool(&token.text, docker)
+                    .map_err(|tool| words.error_at(token, format!("invalid names_of: {tool}")))?;
             }
         }
         _ => {
@@ -81,6 +71,17 @@ pub(super) fn read_property(
                 docker.only.push(selector);
             }
         }
+    }
+    Ok(())
+}
+
+/// Enables the names of one tool. The error is `text` with a suggestion.
+pub(super) fn add_tool(text: &str, docker: &mut DockerSettings) -> Result<(), String> {
+    match (text, caddy_prefix(text)) {
+        ("traefik", _) => docker.traefik_labels = true,
+        ("nginx-proxy", _) => docker.nginx_proxy = true,
+        (_, Some(prefix)) => docker.caddy_labels.push(prefix.to_owned()),
+        (_, None) => return Err(format!("{text}{}", tool_suggestion(text))),
     }
     Ok(())
 }

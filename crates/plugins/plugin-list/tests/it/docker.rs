@@ -315,6 +315,11 @@ fn a_bad_variable_is_named() {
             "x",
             "invalid DNS_UNKNOWN_ACTION env var: x (valid: drop, nxdomain",
         ),
+        (
+            "NAMES_OF",
+            "caddy traef",
+            "invalid NAMES_OF env var: traef (did you mean",
+        ),
         ("CLUSTER_PORT", "x", "invalid CLUSTER_PORT env var: x"),
         (
             "CLUSTER_PORT",
