@@ -26,6 +26,7 @@ mod machine;
 mod maintenance;
 mod memory;
 mod minimal_config;
+mod mirror;
 mod names;
 mod network;
 mod no_engine;

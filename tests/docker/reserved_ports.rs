@@ -9,6 +9,7 @@ use portolan_testkit::wait::{eventually, pause};
 
 use super::engine::IMAGE;
 use super::machine::{SimulatedHost, SimulatedLan};
+use crate::cli::fixture::run_with_input;
 use crate::support::{portolan, portolan_after_boot};
 
 /// A time that is longer than the interval at which a port is retried.
@@ -75,6 +76,35 @@ fn a_server_that_boots_before_the_engine_leaves_port_8081_closed() -> anyhow::Re
     server.wait_for_line("version_port_taken")?;
     ensure!(!server.lines().concat().contains("endpoint listening"));
     Ok(())
+}
+
+#[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
+fn a_server_that_starts_first_leaves_its_port_to_the_container_that_had_it() -> anyhow::Result<()> {
+    let (site, state) = (SimulatedLan::start(1)?, tempfile::tempdir()?);
+    let (machine, engine) = (&site.machines[0], site.machines[0].engine());
+    let start = || {
+        start(
+            machine,
+            portolan().env("STATE_DIRECTORY", &state.path().to_string_lossy()),
+        )
+    };
+    create(machine, "torrent", "8080:80")?;
+    engine.docker(&["start", "torrent"])?;
+    let server = start()?;
+    ensure!(eventually(|| state.path().join("recovery/ports").exists()));
+    drop(server);
+    engine.docker(&["stop", "torrent"])?;
+    let server = start()?;
+    server.wait_for_line("version endpoint listening")?;
+    let status = machine
+        .enter(|| run_with_input(&["status"], &[], ""))?
+        .stdout;
+    ensure!(
+        status.contains("\"torrent\"") && status.contains("CONSOLE_PORT"),
+        "{status}"
+    );
+    engine.docker(&["start", "torrent"]).map(drop)
 }
 
 fn start(machine: &SimulatedHost, command: ProcessBuilder) -> anyhow::Result<TestProcess> {

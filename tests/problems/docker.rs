@@ -267,6 +267,20 @@ fn services_are_a_problem_while_they_are_mislabeled_unlisted_or_too_many() -> an
 }
 
 #[test]
+fn a_proxy_that_hides_the_networks_is_mentioned_if_names_depend_on_them() -> anyhow::Result<()> {
+    let mut engine = EngineFixture::start()?;
+    engine
+        .0
+        .control()
+        .restrict_paths(|path| !path.ends_with("/networks"));
+    let site = engine.serve_with("names {container}.example.org", "", &[])?;
+    await_raised(&site, "networks_refused", "/networks")?;
+    engine.0.control().restrict_paths(|_| true);
+    engine.0.restart()?;
+    await_cleared(&site, "networks_refused")
+}
+
+#[test]
 fn inspections_are_a_problem_while_they_are_refused_or_fail() -> anyhow::Result<()> {
     let engine = EngineFixture::start()?;
     let control = engine.0.control();

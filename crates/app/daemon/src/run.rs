@@ -1,6 +1,7 @@
 //! `portolan serve`: start, reload, stop.
 
 mod admin_ports;
+mod container_ports;
 mod digests;
 mod inspect;
 mod listeners;
@@ -216,7 +217,8 @@ impl Supervisor {
             routes: crate::admin::routes(&services, metrics, &readiness, &reload_sender),
             access_policy: services.access.policy(&services.server),
         };
-        let admin = AdminServer::bind(admin_services, &[])?;
+        let mut admin = AdminServer::bind(admin_services, &[])?;
+        let container_ports = ContainerPorts::restore(&services.state_directory, &mut admin);
         let counters = ReloadCounters::register(metrics.registry())?;
         let mut supervisor = Self {
             problems: ProblemReporter::new(),
@@ -237,7 +239,7 @@ impl Supervisor {
             bindings: BindAddressWatcher::new(),
             admin,
             admin_plan: AdminPlan::default(),
-            container_ports: ContainerPorts::new(),
+            container_ports,
             listener_log: LoggedListeners::default(),
             readiness,
             log,

@@ -14,7 +14,7 @@ use arc_swap::{ArcSwap, Guard};
 use portolan_custom_records::CustomRecordSource;
 use portolan_forward::Resolver;
 use portolan_problems::ProblemReporter;
-use portolan_runtime::clock::wall_time;
+use portolan_runtime::clock::{now, wall_time};
 use portolan_server::RuntimeServerBlock;
 use portolan_table::TableLayerId;
 use tokio::sync::Notify;
@@ -112,8 +112,10 @@ impl ActiveConfigSnapshot {
     /// Returns the remaining time for which the records of the stopped container `id` are served.
     pub(crate) async fn lingers(&self, id: &Arc<str>) -> Option<Duration> {
         for engine in self.engines() {
-            let left = timeout(ENGINE_REPLY_TIMEOUT, engine.explainer.lingers(id)).await;
-            if let Ok(Some(left)) = left {
+            if let Ok(Some(snapshot)) =
+                timeout(ENGINE_REPLY_TIMEOUT, engine.watcher.snapshot()).await
+                && let Some(left) = snapshot.lingers(id, now())
+            {
                 return Some(left);
             }
         }
@@ -169,7 +171,14 @@ impl ActiveConfigSnapshot {
     /// Returns the key of the Docker label that gives a container a DNS name, or `None` if no
     /// Docker engine is configured.
     pub fn label(&self) -> Option<String> {
-        self.engines().next()?.explainer.label().map(str::to_owned)
+        self.engines()
+            .next()?
+            .watcher
+            .config
+            .settings
+            .labels
+            .first()
+            .cloned()
     }
 
     /// Iterates over the Docker engines of all sources.
@@ -188,7 +197,7 @@ impl ActiveConfigSnapshot {
 }
 
 /// Returns the Docker engines of a source; empty for other kinds of source.
-fn engines(inspector: &RecordSourceInspector) -> &[ContainerEngineHandle] {
+pub(crate) fn engines(inspector: &RecordSourceInspector) -> &[ContainerEngineHandle] {
     match inspector {
         RecordSourceInspector::Engines(engines) => engines,
         _ => &[],

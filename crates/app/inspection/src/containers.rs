@@ -1,23 +1,24 @@
 //! The list of the containers of all hosts.
 //!
-//! Names and addresses come from this server's record table, so they are what it answers. The engines
-//! add the rest if they reply in time.
+//! Names and addresses come from this server's record table, so they are what it answers. The mirrors
+//! of the engines add the rest.
 
 mod item;
 
 use std::collections::BTreeMap;
 
-use portolan_docker::WorkloadSummary;
-use portolan_proto::Name;
+use portolan_docker::{EngineSnapshot, WorkloadSummary};
+use portolan_proto::{Name, Rtype};
 use portolan_table::{
-    HiddenRecordReason, RecordSource, TableRecordListing, TableSnapshot, is_reverse,
+    HiddenRecordReason, LayerLookupResult, RecordSource, TableRecordListing, TableSnapshot,
+    is_reverse,
 };
 use serde::{Deserialize, Serialize};
-use tokio::task::JoinSet;
 
 use self::item::ContainerFacts;
 pub use self::item::{ContainerItem, ContainerList};
-use crate::active::ActiveConfigSnapshot;
+use crate::active::inspector::ContainerEngineHandle;
+use crate::active::{ActiveConfigSnapshot, engines};
 use crate::records::hidden::TableRecordsOfName;
 use crate::records::owner::owner;
 use crate::records::record_item;
@@ -38,22 +39,25 @@ pub struct EngineContainers {
 type ContainerKey = (String, String, String);
 
 impl ServerView {
-    /// Asks all engines of this server at the same time.
+    /// Summarizes the containers of all engines of this server.
     pub async fn ask_engines(&self) -> Vec<EngineContainers> {
-        let (mut requests, config) = (JoinSet::new(), self.active_config.load().clone());
-        for engine in config.engines() {
-            let (host, explainer) = (
-                engine_host(&config, &engine.name, &self.host()),
-                engine.explainer.clone(),
-            );
-            requests.spawn(async move {
-                EngineContainers {
-                    host,
-                    containers: explainer.summaries().await,
-                }
-            });
+        let (mut all, config) = (Vec::new(), self.active_config.load().clone());
+        for source in &config.sources {
+            let block = config
+                .blocks
+                .iter()
+                .find(|block| block.has_layer(source.layer));
+            for ContainerEngineHandle { watcher, .. } in engines(&source.inspector) {
+                let zone = block.map_or_else(Name::root, |block| block.zone.clone());
+                let snapshot = watcher.snapshot().await.filter(EngineSnapshot::is_current);
+                let summarize = move || snapshot.map(|snapshot| snapshot.summaries(&zone));
+                all.push(EngineContainers {
+                    host: engine_host(&config, &watcher.config.member, &self.host()),
+                    containers: scan::run(summarize).await.ok().flatten(),
+                });
+            }
         }
-        requests.join_all().await
+        all
     }
 
     /// Joins the replies of `engines` with the records, which are read meanwhile. Without
@@ -74,9 +78,17 @@ impl ServerView {
         let (records, engines) = tokio::join!(records, engines);
         // The records are missing only while the server stops.
         let (mut all, host) = (records.unwrap_or_default(), self.host());
+        let (config, table) = (
+            self.active_config.load().clone(),
+            self.server.table().load_full(),
+        );
         let items = scan::run(move || {
             for engine in engines {
-                for summary in engine.containers.into_iter().flatten() {
+                for mut summary in engine.containers.into_iter().flatten() {
+                    summary.proxy_names.retain(|name| {
+                        name.parse()
+                            .is_ok_and(|name| !is_local(&name, &table, &config))
+                    });
                     let key = (
                         engine.host.clone(),
                         summary.name.clone(),
@@ -116,6 +128,23 @@ fn engine_host(config: &ActiveConfigSnapshot, url: &str, own_host: &str) -> Stri
         Some((scheme, address)) if scheme != "unix" || is_forwarded() => address.to_owned(),
         _ => own_host.to_owned(),
     }
+}
+
+/// Returns whether a server block has an address for `name`, as it does from the wildcard of a proxy.
+fn is_local(name: &Name, table: &TableSnapshot, config: &ActiveConfigSnapshot) -> bool {
+    config.blocks.iter().any(|block| {
+        let mut found = block
+            .layers
+            .iter()
+            .map(|layer| table.lookup(layer.layer, name.as_wire(), Rtype::A));
+        block.zones.enclosing(name).is_some()
+            || found.any(|found| {
+                !matches!(
+                    found,
+                    LayerLookupResult::Unknown | LayerLookupResult::EmptyNonTerminal
+                )
+            })
+    })
 }
 
 fn read_records(

@@ -276,7 +276,7 @@ impl AdminServer {
         // Required endpoints get their ports before optional ones.
         missing.sort_by_key(|listen| plan.get(listen).is_some_and(PlannedListener::is_optional));
         for listen in missing {
-            let bound = match self.waiting.contains_key(&listen) && self.is_reserved(listen) {
+            let bound = match self.is_reserved(listen) {
                 true => Err(ErrorKind::AddrInUse.into()),
                 false => self.listen(listen, &plan, &mut sharing),
             };
@@ -361,7 +361,7 @@ impl AdminServer {
     }
 
     /// Sets the addresses that belong to other programs even while they are free. An endpoint that
-    /// waits for one of them keeps waiting, also after a reload.
+    /// is not open yet waits for them.
     pub fn set_reserved(&mut self, addresses: Vec<SocketAddr>) {
         self.reserved = addresses;
     }

@@ -11,12 +11,15 @@ use tokio::sync::watch;
 
 use crate::directive::DockerSettings;
 use crate::engine::endpoint::EngineEndpoint;
+use crate::engine::mirror::MirrorNeeds;
 use crate::naming::labels::LabelParseOptions;
 use crate::naming::pattern::NamePatternConfig;
 use crate::source::failing_check::FailingContainerCheck;
 
 /// The default interval at which the container list is fetched to correct for missed events.
 pub const DEFAULT_RECONCILE: Duration = Duration::from_mins(1);
+
+const MAX_LINGER: Duration = Duration::from_hours(24 * 365);
 
 /// The inputs of the task that follows one engine: the directive's settings and run-time handles.
 #[derive(Clone, Debug)]
@@ -48,8 +51,6 @@ pub struct DockerConfig {
     pub prober: Option<HealthProber>,
     /// The channel that receives the list of failing health checks.
     pub failing: watch::Sender<Vec<FailingContainerCheck>>,
-    /// The channel that is notified when containers may have started, stopped or been renamed.
-    pub container_changes: watch::Sender<()>,
     /// The interval at which the container list is fetched to correct for missed events.
     pub reconcile: Duration,
     /// The store for the records that `publish` should write to external DNS servers, or `None` if
@@ -85,7 +86,6 @@ impl DockerConfig {
             public: watch::channel(PublicAddresses::default()).1,
             prober: None,
             failing: watch::Sender::default(),
-            container_changes: watch::Sender::default(),
             reconcile: DEFAULT_RECONCILE,
             desired: None,
             desires_all_names: false,
@@ -126,16 +126,36 @@ impl DockerConfig {
                 .is_some_and(NamePatternConfig::needs_details)
     }
 
-    /// Returns whether names are derived from a container's network aliases.
-    pub(crate) fn has_aliases(&self) -> bool {
-        self.derived
-            .as_ref()
-            .is_some_and(NamePatternConfig::has_aliases)
+    /// Returns the facts for which the mirror must inspect containers.
+    pub(crate) fn mirror_needs(&self) -> MirrorNeeds {
+        MirrorNeeds {
+            details: self.needs_details(),
+            stopped_details: self.needs_details() && self.settings.keeps_stopped,
+            aliases: self
+                .derived
+                .as_ref()
+                .is_some_and(NamePatternConfig::has_aliases),
+            health: self.settings.healthy_only,
+            bindings: self.shares_ports(),
+        }
     }
 
-    /// Returns whether network connect and disconnect events must be followed.
-    pub(crate) fn follows_networks(&self) -> bool {
-        self.settings.own_networks.is_some() || self.has_aliases()
+    /// Returns whether the engine may be on this host. Plain HTTP is how a socket proxy is reached.
+    pub fn is_local(&self) -> bool {
+        matches!(
+            self.endpoint,
+            EngineEndpoint::Unix(_) | EngineEndpoint::Tcp(_)
+        )
+    }
+
+    /// Returns whether the engine's containers publish their ports on this host.
+    pub fn shares_ports(&self) -> bool {
+        self.is_local() && !self.endpoint.is_on_another_host()
+    }
+
+    /// Returns the time for which a container keeps its names after it has stopped.
+    pub(crate) fn linger(&self) -> Duration {
+        self.settings.linger.min(MAX_LINGER)
     }
 
     /// Returns whether published ports may decide the address of names, because the configuration

@@ -1,4 +1,4 @@
-//! The connection to a Docker Engine, and the conversion of its responses.
+//! The connection to a Docker Engine, the conversion of its responses, and the [`mirror`] of its state.
 
 pub(crate) mod client;
 pub(crate) mod connection;
@@ -8,7 +8,9 @@ pub(crate) mod events;
 pub(crate) mod inspection;
 pub(crate) mod lenient;
 pub(crate) mod list;
+pub(crate) mod mirror;
 pub(crate) mod relay;
+pub(crate) mod requests;
 pub(crate) mod socket_watch;
 pub(crate) mod ssh;
 pub(crate) mod swarm;

@@ -1,12 +1,14 @@
-//! The engine-independent model of containers and their events.
+//! What an engine knows about a container or a service, in terms that hold for all engines.
 
 pub(crate) mod details;
+pub(crate) mod event;
 pub(crate) mod network;
 pub(crate) mod ports;
 pub(crate) mod variables;
 
 use std::collections::HashMap;
 use std::fmt;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use portolan_table::RecordSource;
@@ -23,26 +25,14 @@ pub(crate) type ContainerId = Arc<str>;
 pub(crate) type Labels = HashMap<String, String>;
 
 /// The kind of Docker object whose labels provide names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WorkloadKind {
     /// A container.
+    #[default]
     Container,
     /// A Swarm service.
     Service,
-}
-
-/// An engine event about a container.
-#[derive(Clone, Debug)]
-pub(crate) struct ContainerEvent {
-    pub(crate) id: Arc<str>,
-    pub(crate) action: ContainerEventAction,
-    /// The container's name after the event.
-    pub(crate) name: Option<String>,
-    /// The container's labels. Some engines omit them.
-    pub(crate) labels: Labels,
-    /// The time in Unix nanoseconds on the engine's clock, or zero if unknown.
-    pub(crate) time: i64,
 }
 
 /// The properties of a container from which its names are computed.
@@ -56,44 +46,8 @@ pub(crate) struct ContainerNamingInputs<'a> {
     pub(crate) details: Option<&'a Arc<ContainerDetails>>,
 }
 
-/// The type of a container event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ContainerEventAction {
-    /// The container was created, and has not been started yet.
-    Create,
-    /// The container started.
-    Start,
-    /// The container was restarted. A `Start` event precedes this one.
-    Restart,
-    /// The container's process exited.
-    Die,
-    /// The container was stopped. A `Die` event precedes this one.
-    Stop,
-    /// The container was removed.
-    Destroy,
-    Pause,
-    Unpause,
-    Rename,
-    /// The result of the container's health check changed.
-    Health(HealthStatus),
-    /// Podman is running the health check. The status may be the one from before the check.
-    PodmanHealth(HealthStatus),
-    /// The container was sent a signal, which may or may not end it.
-    Kill,
-    /// The container joined or left a network.
-    Network,
-    /// Podman's form of [`ContainerEventAction::Network`].
-    PodmanNetwork,
-    /// A macvlan or ipvlan network was created. The ID is that of the network.
-    LanNetwork,
-    /// A Swarm service or node changed. The event is not about a container.
-    Swarm,
-    /// An event that does not affect names.
-    Other,
-}
-
 /// The state of a container's process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ProcessState {
     /// The container has never been started.
     Created,
@@ -106,13 +60,15 @@ pub(crate) enum ProcessState {
     /// The container exists but is not running.
     Stopped,
     /// The container does not exist any more.
+    #[default]
     Removed,
 }
 
 /// The health status of a container.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum HealthStatus {
     /// The engine has not reported a status.
+    #[default]
     Unknown,
     /// The container has no health check.
     Unchecked,
@@ -124,29 +80,45 @@ pub(crate) enum HealthStatus {
     Unhealthy,
 }
 
-/// The state of a container as reported by a list or an inspection.
-#[derive(Clone, Debug)]
-pub(crate) struct ObservedContainer {
-    pub(crate) id: Arc<str>,
+/// The state of a container or a Swarm service.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ContainerFacts {
+    pub(crate) id: ContainerId,
     /// The container's name, without the leading slash.
-    pub(crate) name: String,
-    pub(crate) labels: Labels,
+    pub(crate) name: Arc<str>,
+    /// The labels, or `None` if only events without them have arrived.
+    pub(crate) labels: Option<Arc<Labels>>,
     /// The image reference as the user wrote it.
     pub(crate) image: String,
-    /// The inspection details, or `None` for a list entry.
+    /// The details from an inspection.
     pub(crate) details: Option<Arc<ContainerDetails>>,
-    /// The container's networks, or `None` if a list shows that it shares those of another
-    /// container.
+    /// The networks of a running container, if they are known and current.
     pub(crate) networks: Option<ContainerNetworks>,
-    /// The published ports that a list shows for a running container.
+    /// The ID or the name of the container whose networks it shares.
+    pub(crate) network_host: Option<String>,
+    /// The published ports of a running container.
     pub(crate) ports: Vec<PortMapping>,
-    /// Whether a list shows it as paused.
+    /// The TCP ports of the host that it takes when it runs, if they are known.
+    pub(crate) bindings: Option<Vec<SocketAddr>>,
     pub(crate) is_paused: bool,
+    /// The state of the process. A service runs while one of its tasks does.
     pub(crate) process: ProcessState,
-    /// The health status, which may be `Unknown` in a list.
     pub(crate) health: HealthStatus,
-    /// The end of the latest health check, in Unix nanoseconds on the engine's clock.
+    /// The end of the latest health check that an inspection shows, in Unix nanoseconds on the
+    /// engine's clock.
     pub(crate) checked_at: Option<i64>,
+    pub(crate) is_inspection_failing: bool,
+    pub(crate) service: Option<Box<ServiceFacts>>,
+}
+
+/// The facts that only a Swarm service has.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ServiceFacts {
+    /// Whether the service is reachable only on the nodes of its tasks, because it publishes a port
+    /// with `mode=host` or uses the host network.
+    pub(crate) is_bound_to_nodes: bool,
+    /// For each running task, the address of its node and its networks other than ingress.
+    pub(crate) tasks: Vec<(Option<IpAddr>, ContainerNetworks)>,
 }
 
 /// The result of inspecting a container.
@@ -156,7 +128,7 @@ pub(crate) struct ObservedContainer {
     reason = "nearly every inspection finds its container"
 )]
 pub(crate) enum ContainerInspectResult {
-    Found(ObservedContainer),
+    Found(ContainerFacts),
     /// There is no such container.
     Gone,
     /// The engine, or a proxy in front of it, returned 403.
@@ -164,6 +136,13 @@ pub(crate) enum ContainerInspectResult {
     /// The request failed for another reason.
     Failed,
 }
+
+/// The number of octets that are kept of a label. It exceeds the limit of each reader, which
+/// therefore still reports a label that is too long.
+const MAX_LABEL_LEN: usize = 65 << 10;
+
+/// The number of octets that are kept of all labels of a container.
+const MAX_LABELS_LEN: usize = 1 << 20;
 
 impl WorkloadKind {
     /// Returns the record source that identifies a container or service of this kind on the cluster
@@ -185,87 +164,90 @@ impl fmt::Display for WorkloadKind {
     }
 }
 
-impl ContainerEventAction {
-    /// Parses a Docker or Podman action. Podman reports a health check's result separately, passed
-    /// here as `health`.
-    pub(crate) fn parse(text: &str, health: Option<&str>) -> Self {
-        if let Some(rest) = text.strip_prefix("health_status") {
-            return match rest.strip_prefix(':') {
-                Some(status) => Self::Health(HealthStatus::parse(status.trim())),
-                None => Self::PodmanHealth(HealthStatus::parse(health.unwrap_or_default().trim())),
-            };
-        }
-        match text {
-            "create" => Self::Create,
-            "start" => Self::Start,
-            "restart" => Self::Restart,
-            "die" | "died" => Self::Die,
-            "stop" => Self::Stop,
-            "destroy" | "remove" => Self::Destroy,
-            "pause" => Self::Pause,
-            "unpause" => Self::Unpause,
-            "rename" => Self::Rename,
-            "kill" => Self::Kill,
-            _ => Self::Other,
+impl ContainerFacts {
+    pub(crate) fn removed(id: &ContainerId) -> Self {
+        Self {
+            id: Arc::clone(id),
+            ..Self::default()
         }
     }
 
-    /// Returns the action's name, from a small fixed set.
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::Start => "start",
-            Self::Restart => "restart",
-            Self::Die => "die",
-            Self::Stop => "stop",
-            Self::Destroy => "destroy",
-            Self::Pause => "pause",
-            Self::Unpause => "unpause",
-            Self::Rename => "rename",
-            Self::Health(_) | Self::PodmanHealth(_) => "health_status",
-            Self::Kill => "kill",
-            Self::Network | Self::PodmanNetwork | Self::LanNetwork => "network",
-            Self::Swarm => "swarm",
-            Self::Create | Self::Other => "other",
+    pub(crate) fn kind(&self) -> WorkloadKind {
+        match self.service {
+            Some(_) => WorkloadKind::Service,
+            None => WorkloadKind::Container,
         }
     }
-}
 
-impl ContainerEvent {
-    /// Returns the properties from which the container's DNS names are computed, or `None` if the
-    /// engine omitted the labels and sent only event attributes.
-    pub(crate) fn facts(&self) -> Option<ContainerNamingInputs<'_>> {
-        let is_label = |key: &String| !EVENT_ATTRIBUTES.contains(&key.as_str());
-        self.labels.keys().any(is_label).then(|| self.known_facts())
-    }
-
-    /// Returns the container's name and image, and its labels if the engine has sent them.
-    pub(crate) fn known_facts(&self) -> ContainerNamingInputs<'_> {
-        ContainerNamingInputs {
-            labels: &self.labels,
-            name: self.name.as_deref().unwrap_or_default(),
-            image: self.labels.get("image").map_or("", String::as_str),
-            details: None,
-        }
-    }
-}
-
-impl ObservedContainer {
-    /// Returns the inputs for computing the container's names.
-    pub(crate) fn facts(&self) -> ContainerNamingInputs<'_> {
-        ContainerNamingInputs {
-            labels: &self.labels,
+    /// Returns the inputs for computing the container's names, if its labels are known.
+    pub(crate) fn naming_inputs(&self) -> Option<ContainerNamingInputs<'_>> {
+        Some(ContainerNamingInputs {
+            labels: self.labels.as_ref()?,
             name: &self.name,
             image: &self.image,
             details: self.details.as_ref(),
-        }
+        })
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.process == ProcessState::Running
     }
 
     /// Returns whether the container is running or restarting.
     pub(crate) fn is_alive(&self) -> bool {
-        matches!(
-            self.process,
-            ProcessState::Running | ProcessState::Restarting
-        )
+        self.is_running() || self.process == ProcessState::Restarting
+    }
+
+    /// Returns whether something is unknown that both a list and an inspection show.
+    pub(crate) fn lacks_listed_facts(&self) -> bool {
+        self.process != ProcessState::Removed && self.labels.is_none()
+            || self.is_running() && self.networks.is_none() && self.network_host.is_none()
+    }
+
+    /// Returns the addresses that belong to this container alone.
+    pub(crate) fn addresses(&self) -> Vec<IpAddr> {
+        let own = self
+            .networks
+            .as_ref()
+            .filter(|_| self.network_host.is_none());
+        own.map(ContainerNetworks::all_addresses)
+            .unwrap_or_default()
+    }
+
+    /// Marks the container as running, and discards its previous health status.
+    pub(crate) fn start(&mut self) {
+        self.process = ProcessState::Running;
+        if self.health != HealthStatus::Unchecked {
+            self.health = HealthStatus::Unknown;
+        }
+    }
+
+    /// Takes over what a list or an inspection has `seen`. Unless that `is_current`, it takes only what
+    /// never changes.
+    pub(crate) fn merge(&mut self, seen: Self, is_current: bool) {
+        (self.labels, self.network_host) = (seen.labels, seen.network_host);
+        self.bindings = seen.bindings.or_else(|| self.bindings.take());
+        // A list has only the ID of an image whose tag has moved to another one.
+        if self.image.is_empty() || self.image.starts_with("sha256:") {
+            self.image = seen.image;
+        }
+        if seen.details.is_some() && (is_current || self.details.is_none()) {
+            self.details = seen.details;
+        }
+        if !seen.name.is_empty() && (is_current || self.name.is_empty()) {
+            self.name = seen.name;
+        }
+        if !is_current {
+            return;
+        }
+        if seen.process == ProcessState::Running && !self.is_running() {
+            self.start();
+        }
+        (self.process, self.is_paused, self.ports) = (seen.process, seen.is_paused, seen.ports);
+        self.networks = seen.networks.or_else(|| self.networks.take());
+        if seen.health != HealthStatus::Unknown {
+            self.health = seen.health;
+        }
     }
 }
 
@@ -307,18 +289,32 @@ impl HealthStatus {
     }
 }
 
-/// The attributes that Docker and Podman mix with a container's labels in events.
-const EVENT_ATTRIBUTES: [&str; 9] = [
-    "name",
-    "image",
-    "oldName",
-    "exitCode",
-    "execDuration",
-    "signal",
-    "containerExitCode",
-    "podId",
-    "health_status",
-];
+/// Truncates overlong labels, and drops the longest ones that exceed the limit for a container.
+pub(crate) fn bounded_labels(mut labels: Labels) -> Arc<Labels> {
+    for value in labels
+        .values_mut()
+        .filter(|value| value.len() > MAX_LABEL_LEN)
+    {
+        value.truncate(value.floor_char_boundary(MAX_LABEL_LEN));
+        value.shrink_to_fit();
+    }
+    let length = |key: &String, value: &String| key.len() + value.len();
+    if labels
+        .iter()
+        .map(|(key, value)| length(key, value))
+        .sum::<usize>()
+        > MAX_LABELS_LEN
+    {
+        let (mut sorted, mut total) = (Vec::from_iter(labels), 0);
+        sorted.sort_by_cached_key(|(key, value)| (length(key, value), key.clone()));
+        let kept = sorted.into_iter().take_while(|(key, value)| {
+            total += length(key, value);
+            total <= MAX_LABELS_LEN
+        });
+        labels = kept.collect();
+    }
+    Arc::new(labels)
+}
 
 /// Strips the leading slash that engines put before a container's name.
 pub(crate) fn strip_leading_slash(name: &str) -> String {
@@ -330,37 +326,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn actions_of_docker_and_podman_are_read() {
-        for (text, expected) in [
-            ("start", ContainerEventAction::Start),
-            ("die", ContainerEventAction::Die),
-            ("died", ContainerEventAction::Die),
-            ("remove", ContainerEventAction::Destroy),
-            (
-                "health_status: healthy",
-                ContainerEventAction::Health(HealthStatus::Healthy),
-            ),
-            (
-                "health_status: starting",
-                ContainerEventAction::Health(HealthStatus::Starting),
-            ),
-            (
-                "health_status",
-                ContainerEventAction::PodmanHealth(HealthStatus::Unhealthy),
-            ),
-            (
-                "health_status: odd",
-                ContainerEventAction::Health(HealthStatus::Unknown),
-            ),
-            ("exec_create: sh", ContainerEventAction::Other),
-            ("", ContainerEventAction::Other),
-        ] {
-            assert_eq!(
-                ContainerEventAction::parse(text, Some("unhealthy")),
-                expected,
-                "{text}"
-            );
-        }
+    fn the_shortest_labels_are_kept_within_the_limits() {
+        let long = (0..100).map(|number| (format!("long{number}"), "é".repeat(MAX_LABEL_LEN)));
+        let labels = bounded_labels(
+            long.chain([("name".to_owned(), "a.lan".to_owned())])
+                .collect(),
+        );
+        assert_eq!((&*labels["name"], labels.len()), ("a.lan", 16));
+        assert_eq!(labels["long0"].len(), MAX_LABEL_LEN);
     }
 
     #[test]

@@ -1,239 +1,339 @@
-//! Tracks the containers of one engine and derives their changes to the record table.
+//! Keeps a [`Verdict`] for each container and service of one engine, and works out what differs when
+//! one changes.
 //!
 //! This is a pure state machine: events, lists, inspections and time go in, changes and requests
-//! come out. It does no I/O and reads no clock. This file holds the state; [`events`], [`lists`],
-//! [`inspections`] and [`timers`] each handle one kind of input.
-//!
-//! Two facts about a container are kept apart: whether it *should* be served (it is running or
-//! restarting, is healthy enough and has names) and whether it *is* (its rows are in the table).
-//! [`ContainerInventory::reconcile`] reconciles the second with the first, with one delay: rows
-//! outlive their container by the [`linger`] time, or until one of the [`replacements`] starts.
-//! Meanwhile they are [held](portolan_table::RecordRow::held).
-//!
-//! ```text
-//!            start                       stop, die, destroy,
-//!           (healthy)                    gone from the list
-//!  absent ------------> served --------------------------> lingering
-//!    ^                    ^                                    |  |
-//!    |                    +------------ start (healthy) -------+  |
-//!    +----------------------- linger is over ---------------------+
-//! ```
-//!
-//! A restarting container keeps its rows, and so does a stopped one if that is configured. After
-//! the linger time the rows are on standby: any other container with the same names takes
-//! precedence. No event announces a restart, so a `die` event is followed by an inspection.
-//!
-//! Events keep arriving while a list is being fetched, and are applied immediately. A list is a
-//! snapshot from some moment between request and response, so it is ignored for containers that had
-//! an event in that window: such an event is either newer than the snapshot or agrees with it. The
-//! same holds for inspections. A `die` event arrives before the engine's state reflects it: see
-//! [`RecentContainerExits`].
-//!
-//! If names point to a container's own address, another container may be assigned that address
-//! while they linger. They are then removed immediately ([`ReleasedAddresses`]).
+//! come out. It does no I/O and reads no clock.
+
+pub(crate) mod actions;
+mod clashes;
+pub(crate) mod faults;
+mod judging;
+#[cfg(test)]
+mod tests;
+mod unused_networks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use portolan_proto::Name;
-use portolan_table::HoldReason;
+use portolan_table::RecordSource;
 
+use self::actions::ContainerInventoryActions;
 use self::clashes::NameClashDetector;
-use self::container::{ContainerInspectState, TrackedContainer};
-use self::limits::MAX_CONTAINERS;
-use self::mislabeled::MislabeledContainers;
-use self::placement::SecondAddresses;
-use self::recent_exits::RecentContainerExits;
-use self::refusals::RefusedInspectionBackoff;
-use self::released_addresses::ReleasedAddresses;
-use self::replacements::PendingReplacements;
-use self::services::ServiceInventory;
 use self::unused_networks::UnusedNetworks;
 use crate::config::DockerConfig;
 use crate::engine::endpoint::EngineEndpoint;
-use crate::facts::ContainerId;
-use crate::facts::details::ContainerDetails;
-use crate::facts::network::LanNetworks;
-use crate::naming::labels;
-use crate::naming::names::PackedNames;
+use crate::engine::mirror::{ContainerInspectRequest, EngineMirror, MirrorUpdate};
+use crate::facts::event::ContainerEvent;
+use crate::facts::{ContainerFacts, ContainerId, ContainerInspectResult, WorkloadKind};
+use crate::naming::labels::HealthCheckLabel;
+use crate::snapshot::EngineSnapshot;
 use crate::source::probe_policy::HealthProbePolicy;
+use crate::verdict::hold::{EngineAbsence, Hold};
+use crate::verdict::location::HostState;
+use crate::verdict::rows::{RowKind, RowsBySource};
+use crate::verdict::{Served, Verdict};
 
-mod actions;
-mod addresses;
-mod clashes;
-mod container;
-mod emitter;
-mod events;
-mod faults;
-mod inspections;
-mod limits;
-mod linger;
-mod lists;
-mod mislabeled;
-mod naming;
-mod pending_check;
-mod placement;
-mod recent_exits;
-mod refusals;
-mod released_addresses;
-mod replacements;
-mod services;
-mod serving;
-mod timers;
-mod unused_networks;
-
-pub(crate) use actions::{ContainerInspectRequest, ContainerInventoryActions, NameChangeNotice};
-pub(crate) use faults::{ContainerAddressProblem, ContainerProblem, LabelDiagnostics};
-pub(crate) use linger::EngineAbsence;
-
-/// The state machine that tracks the containers and services of one engine.
+/// The mirror of one engine, and the verdicts that follow from it.
 #[derive(Debug)]
 pub(crate) struct ContainerInventory {
     config: Arc<DockerConfig>,
-    host_ips: Vec<IpAddr>,
-    second: SecondAddresses,
-    pub(crate) lan_networks: LanNetworks,
-    /// The containers that are running or whose rows are in the table. Boxed because the nodes of
-    /// the map are half empty.
-    containers: BTreeMap<ContainerId, Box<TrackedContainer>>,
-    services: ServiceInventory,
-    /// The times at which containers must be re-evaluated.
+    service_config: DockerConfig,
+    pub(crate) mirror: EngineMirror,
+    host: HostState,
+    /// The verdicts of all that the mirror has, and of the containers whose rows outlive them.
+    verdicts: BTreeMap<ContainerId, Arc<Verdict>>,
+    /// The kinds of which the engine has told all that names depend on.
+    listed: BTreeSet<WorkloadKind>,
+    is_away: bool,
     deadlines: BTreeSet<(Instant, ContainerId)>,
-    /// The time of the engine's last response to a list request or an inspection.
-    responded_at: Option<Instant>,
-    /// The containers whose linger time is over, and whose names stay until the engine responds.
-    overdue: BTreeSet<ContainerId>,
-    /// The containers that had an event since the pending list was requested, or `None` if no list
-    /// is pending.
-    touched: Option<BTreeSet<ContainerId>>,
-    /// Containers that have just ended.
-    ended: RecentContainerExits,
-    pub(crate) replacements: PendingReplacements,
-    /// Containers that had a problem when their records were last reconciled with their state.
+    /// The containers that have a problem.
     faulty: BTreeSet<ContainerId>,
-    /// Containers that are served with the addresses of this host.
-    host_users: BTreeSet<ContainerId>,
-    /// The name of the first container since the last container list that was ignored because
-    /// `MAX_CONTAINERS` was reached.
-    first_ignored: Option<Arc<str>>,
-    /// Containers that have bad labels.
-    mislabeled: MislabeledContainers,
-    /// Detects pattern-derived DNS names that services of two Compose projects share.
+    /// The containers that have exited, and whose names still point to their own addresses.
+    released: BTreeSet<ContainerId>,
+    pub(crate) totals: InventoryTotals,
     clashes: NameClashDetector,
-    /// Configured target networks that no container is connected to.
     unused_networks: UnusedNetworks,
-    /// Addresses that names still point to although their containers have released them.
-    released_addresses: ReleasedAddresses,
-    /// The retry schedule for refused inspections.
-    refusals: RefusedInspectionBackoff,
-    /// A counter that increases with every update and supplies the generation numbers of
-    /// containers.
-    generation: u64,
-    /// The total number of names of served containers.
-    name_count: usize,
-    served_count: usize,
+}
+
+/// The sums over all verdicts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct InventoryTotals {
+    /// The containers that are served.
+    pub(crate) containers: usize,
+    /// The names of served containers and services.
+    pub(crate) names: usize,
+    /// The running containers and services with invalid labels.
+    pub(crate) mislabeled: usize,
+    /// The containers and services that are served with the addresses of this host.
+    pub(crate) host_users: usize,
 }
 
 impl ContainerInventory {
     pub(crate) fn new(config: Arc<DockerConfig>) -> Self {
-        let host_ips = config.host_ips.borrow().clone();
-        let unused_networks = UnusedNetworks::new(config.settings.own_networks.as_deref());
+        let host = HostState {
+            addresses: config.host_ips.borrow().clone(),
+            second: config.second_ips.borrow().clone(),
+            ..HostState::default()
+        };
         Self {
-            services: ServiceInventory::new(&config),
-            second: SecondAddresses::new(&config),
-            lan_networks: LanNetworks::default(),
+            service_config: config.for_services(),
+            mirror: EngineMirror::new(config.mirror_needs()),
+            unused_networks: UnusedNetworks::new(config.settings.own_networks.as_deref()),
             config,
-            host_ips,
-            containers: BTreeMap::new(),
+            host,
+            verdicts: BTreeMap::new(),
+            listed: BTreeSet::new(),
+            is_away: false,
             deadlines: BTreeSet::new(),
-            responded_at: None,
-            overdue: BTreeSet::new(),
-            touched: None,
-            ended: RecentContainerExits::default(),
-            replacements: PendingReplacements::default(),
             faulty: BTreeSet::new(),
-            host_users: BTreeSet::new(),
-            first_ignored: None,
-            mislabeled: MislabeledContainers::default(),
+            released: BTreeSet::new(),
+            totals: InventoryTotals::default(),
             clashes: NameClashDetector::default(),
-            unused_networks,
-            released_addresses: ReleasedAddresses::default(),
-            refusals: RefusedInspectionBackoff::default(),
-            generation: 0,
-            name_count: 0,
-            served_count: 0,
         }
     }
 
-    /// Returns the number of served containers.
-    pub(crate) fn container_count(&self) -> usize {
-        self.served_count
+    /// Takes over the rows of the watcher that this one replaces.
+    pub(crate) fn inherit(
+        &mut self,
+        previous: &EngineSnapshot,
+        now: Instant,
+    ) -> ContainerInventoryActions {
+        let mut actions = ContainerInventoryActions::default();
+        for verdict in &previous.verdicts {
+            let mut verdict = Verdict::clone(verdict);
+            if let Some(served) = &mut verdict.served {
+                (served.is_inherited, served.rows.desired) = (true, Vec::new());
+                self.judge_after(&verdict, now, &mut actions);
+            }
+        }
+        actions
     }
 
-    /// Returns the number of served names, summed over containers and services.
-    pub(crate) fn name_count(&self) -> usize {
-        self.name_count + self.services.name_count()
+    /// Serves rows from the store in the place of earlier ones, for the containers that have no others.
+    pub(crate) fn restore(
+        &mut self,
+        stored: RowsBySource,
+        now: Instant,
+    ) -> ContainerInventoryActions {
+        let is_stored = |verdict: &Verdict| verdict.hold().is_some_and(Hold::is_stored);
+        let earlier = self
+            .verdicts
+            .iter()
+            .filter(|(_, verdict)| is_stored(verdict));
+        let mut restored = BTreeMap::from_iter(
+            earlier.map(|(id, verdict)| (Arc::clone(id), verdict.without_rows())),
+        );
+        for ((layer, source), rows) in stored {
+            let (kind, id, name) = match source {
+                RecordSource::Container { id, name, .. } => (WorkloadKind::Container, id, name),
+                RecordSource::Service { id, name, .. } => (WorkloadKind::Service, id, name),
+                _ => continue,
+            };
+            if rows.is_empty()
+                || self
+                    .verdicts
+                    .get(&id)
+                    .is_some_and(|known| known.served.is_some() && !is_stored(known))
+            {
+                continue;
+            }
+            let verdict = restored.entry(Arc::clone(&id)).or_insert_with(|| Verdict {
+                kind,
+                id,
+                name,
+                ..Verdict::default()
+            });
+            let served = verdict
+                .served
+                .get_or_insert_with(|| Box::new(Served::stored(now)));
+            match layer {
+                RowKind::Explicit => served.rows.explicit.extend(rows),
+                RowKind::Derived => served.rows.derived.extend(rows),
+            }
+        }
+        let mut actions = ContainerInventoryActions::default();
+        for verdict in restored.values() {
+            self.judge_after(verdict, now, &mut actions);
+        }
+        actions
     }
 
-    /// Returns the number of running containers and services with invalid labels.
-    pub(crate) fn mislabeled_count(&self) -> usize {
-        self.mislabeled.count() + self.services.mislabeled_count()
+    pub(crate) fn handle_event(
+        &mut self,
+        event: ContainerEvent,
+        now: Instant,
+    ) -> ContainerInventoryActions {
+        let update = self.mirror.handle_event(event, now);
+        self.apply(update, now)
     }
 
-    /// Returns whether a container or service is served with the addresses of this host.
-    pub(crate) fn uses_host(&self) -> bool {
-        !self.host_users.is_empty() || self.services.uses_host()
+    pub(crate) fn handle_inspect(
+        &mut self,
+        request: &ContainerInspectRequest,
+        outcome: ContainerInspectResult,
+        now: Instant,
+    ) -> ContainerInventoryActions {
+        let has_responded = matches!(
+            outcome,
+            ContainerInspectResult::Found(_) | ContainerInspectResult::Gone
+        );
+        let mut update = self.mirror.handle_inspect(request, outcome, now);
+        if has_responded
+            && self
+                .verdicts
+                .get(&request.id)
+                .is_some_and(|verdict| verdict.is_overdue)
+        {
+            update.changed.insert(Arc::clone(&request.id));
+        }
+        let actions = self.apply(update, now);
+        // The first list may contain more containers.
+        if self.listed.contains(&WorkloadKind::Container) {
+            self.unused_networks.review();
+        }
+        actions
+    }
+
+    /// Applies the list of all containers, which ends an absence of the engine.
+    pub(crate) fn handle_list(
+        &mut self,
+        list: Vec<ContainerFacts>,
+        now: Instant,
+    ) -> ContainerInventoryActions {
+        let mut update = self.mirror.handle_list(list, now);
+        let was_away = std::mem::take(&mut self.is_away);
+        update
+            .changed
+            .extend(self.ids_where(|verdict| was_away || verdict.is_overdue));
+        let actions = self.apply(update, now);
+        self.unused_networks.review();
+        actions
+    }
+
+    /// Applies the list of all Swarm services.
+    pub(crate) fn handle_services(
+        &mut self,
+        list: Vec<ContainerFacts>,
+        now: Instant,
+    ) -> ContainerInventoryActions {
+        let mut update = self.mirror.handle_services(list, now);
+        let is_first = self.listed.insert(WorkloadKind::Service);
+        let is_due = |verdict: &Verdict| {
+            verdict.kind == WorkloadKind::Service && (is_first || verdict.is_overdue)
+        };
+        update.changed.extend(self.ids_where(is_due));
+        self.apply(update, now)
+    }
+
+    /// Ends the first sync of containers, and with it the wait of inherited rows.
+    pub(crate) fn complete_first_sync(
+        &mut self,
+        now: Instant,
+        actions: &mut ContainerInventoryActions,
+    ) {
+        self.listed.insert(WorkloadKind::Container);
+        actions.has_changed = true;
+        for id in self.ids_where(|verdict| {
+            verdict
+                .served
+                .as_ref()
+                .is_some_and(|served| served.is_inherited)
+        }) {
+            self.judge(&id, now, actions);
+        }
+    }
+
+    /// Holds all rows until the next list.
+    pub(crate) fn handle_absence(&mut self, now: Instant) -> ContainerInventoryActions {
+        let was_away = std::mem::replace(&mut self.is_away, true);
+        self.judge_where(|_| !was_away, now)
+    }
+
+    /// Postpones the end of each hold, because the engine is about to deliver its list again.
+    pub(crate) fn handle_reconnect(&mut self, absence: EngineAbsence, now: Instant) {
+        for verdict in self
+            .verdicts
+            .values_mut()
+            .filter(|verdict| verdict.hold().is_some())
+        {
+            for hold in Arc::make_mut(verdict)
+                .served
+                .iter_mut()
+                .flat_map(|served| &mut served.hold)
+            {
+                hold.postpone(absence, &self.config, now);
+            }
+        }
+    }
+
+    /// Applies new addresses of the host. A second address that a container is bound to stays, because
+    /// it may only have moved to another host, and the first address would be wrong anyway.
+    pub(crate) fn handle_host_ips(
+        &mut self,
+        host_ips: Vec<IpAddr>,
+        now: Instant,
+    ) -> ContainerInventoryActions {
+        let served = self
+            .verdicts
+            .values()
+            .filter_map(|verdict| verdict.served.as_ref());
+        let bound = BTreeSet::from_iter(
+            served
+                .flat_map(|served| &served.location.ports)
+                .flat_map(|ports| ports.addresses()),
+        );
+        let current = self.config.second_ips.borrow().clone();
+        self.host
+            .second
+            .retain(|address| bound.contains(address) && !current.contains(address));
+        self.host.second.extend(current);
+        self.host.addresses = host_ips;
+        self.judge_where(|_| true, now)
+    }
+
+    /// Returns the time at which [`ContainerInventory::handle_timeout`] must be called next.
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        let next = self.deadlines.first().map(|(at, _)| *at);
+        [next, self.clashes.due(), self.mirror.poll_timeout()]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    pub(crate) fn handle_timeout(&mut self, now: Instant) -> ContainerInventoryActions {
+        let mut update = self.mirror.handle_timeout(now);
+        let due = self.deadlines.iter().take_while(|(at, _)| *at <= now);
+        update.changed.extend(due.map(|(_, id)| Arc::clone(id)));
+        let actions = self.apply(update, now);
+        if let Some(derived) = &self.config.derived {
+            self.clashes.find(now, derived, self.verdicts.values());
+        }
+        actions
+    }
+
+    /// Returns the current verdicts, for readers in other tasks.
+    pub(crate) fn snapshot(&self) -> EngineSnapshot {
+        EngineSnapshot {
+            config: Arc::clone(&self.config),
+            verdicts: self.verdicts.values().cloned().collect(),
+            lan_networks: self.host.lan_networks.clone(),
+            is_listed: self.listed.contains(&WorkloadKind::Container),
+            is_away: self.is_away,
+            is_missing: false,
+        }
+    }
+
+    pub(crate) fn has_rows(&self) -> bool {
+        self.verdicts
+            .values()
+            .any(|verdict| verdict.served.is_some())
     }
 
     /// Returns whether no address of this host has been detected, which is reported on its own.
     pub(crate) fn lacks_host_address(&self) -> bool {
-        self.host_ips.is_empty() && !self.config.settings.host_is_public()
-    }
-
-    /// Drops the notices that should not be logged. A DNS name is reported as stopped only if no
-    /// container of this engine still has it, so a replaced container produces no stop notice.
-    pub(crate) fn filter_notices(
-        &self,
-        mut notices: Vec<NameChangeNotice>,
-    ) -> Vec<NameChangeNotice> {
-        let stopped = notices.iter().filter_map(|notice| match notice {
-            NameChangeNotice::Stopped { hostnames, .. } => Some(hostnames),
-            _ => None,
-        });
-        let mut gone: BTreeSet<Name> = stopped.flat_map(PackedNames::iter).collect();
-        if gone.is_empty() {
-            return notices;
-        }
-        let served = self.containers.values().filter(|it| it.served.is_some());
-        for records in served.filter_map(|container| container.records.as_ref()) {
-            for name in records.names().wires() {
-                gone.remove(name);
-            }
-        }
-        notices.retain_mut(|notice| {
-            let NameChangeNotice::Stopped { hostnames, .. } = notice else {
-                return true;
-            };
-            let left: Vec<Name> = hostnames.iter().filter(|it| gone.contains(it)).collect();
-            *hostnames = PackedNames::new(&left);
-            !left.is_empty()
-        });
-        notices
-    }
-
-    /// Forgets pending requests to the engine, because a new connection will repeat them.
-    /// Containers may have joined networks in the meantime.
-    pub(crate) fn forget_requests(&mut self) {
-        self.touched = None;
-        self.ended = RecentContainerExits::default();
-        self.refusals = RefusedInspectionBackoff::default();
-        let has_aliases = self.config.has_aliases();
-        for container in self.containers.values_mut() {
-            container.inspection = ContainerInspectState::Idle;
-            container.are_details_stale |= has_aliases;
-        }
+        self.host.lacks_address(&self.config)
     }
 
     /// Returns the health check that a container or service requests, and the policy for which
@@ -241,75 +341,43 @@ impl ContainerInventory {
     pub(crate) fn requested_check(
         &self,
         id: &str,
-    ) -> Option<(&labels::HealthCheckLabel, HealthProbePolicy<'_>)> {
-        let container = self.containers.get(id);
-        let records = container.and_then(|it| it.records.as_ref());
-        let check = records.or_else(|| self.services.records(id))?.check()?;
-        let own = container.and_then(|it| it.addresses.as_deref());
-        let reach = HealthProbePolicy {
-            host_ips: &self.host_ips,
-            public: self
-                .config
-                .settings
+    ) -> Option<(&HealthCheckLabel, HealthProbePolicy<'_>)> {
+        let (verdict, settings) = (self.verdicts.get(id)?, &self.config.settings);
+        let served = verdict
+            .served
+            .as_ref()
+            .filter(|_| verdict.kind == WorkloadKind::Container);
+        let policy = HealthProbePolicy {
+            host_ips: &self.host.addresses,
+            public: settings
                 .host_is_public()
                 .then(|| *self.config.public.borrow()),
-            container: own.unwrap_or_default(),
+            container: served
+                .map(|served| served.location.own())
+                .unwrap_or_default(),
             is_local: matches!(self.config.endpoint, EngineEndpoint::Unix(_)),
-            allows_any_host: self.config.settings.checks_anywhere,
+            allows_any_host: settings.checks_anywhere,
         };
-        Some((check, reach))
+        Some((verdict.records.as_ref()?.check()?, policy))
     }
 
-    /// Returns the time until which a stopped container or service keeps its DNS records, or `None`
-    /// if no withdrawal is scheduled.
-    pub(crate) fn lingers_until(&self, id: &str) -> Option<Instant> {
-        match self.containers.get(id) {
-            Some(container) => {
-                let served = container.served.as_ref()?;
-                served
-                    .until
-                    .filter(|_| served.hold != Some(HoldReason::Replacement))
-            }
-            None => self.services.lingers_until(id),
-        }
+    fn judge_where(
+        &mut self,
+        is_affected: impl Fn(&Verdict) -> bool,
+        now: Instant,
+    ) -> ContainerInventoryActions {
+        let changed = self.ids_where(is_affected).into_iter().collect();
+        self.apply(
+            MirrorUpdate {
+                changed,
+                ..MirrorUpdate::default()
+            },
+            now,
+        )
     }
 
-    /// Returns the details of the containers whose names depend on an inspection.
-    pub(crate) fn details(&self) -> BTreeMap<ContainerId, Arc<ContainerDetails>> {
-        let containers = self.containers.iter();
-        containers
-            .filter_map(|(id, container)| Some((Arc::clone(id), container.details.clone()?)))
-            .collect()
-    }
-
-    /// Records that an event mentioned the container, so that older lists and inspections are
-    /// ignored for it.
-    fn touch(&mut self, id: &ContainerId) {
-        if let Some(touched) = &mut self.touched
-            && touched.len() < MAX_CONTAINERS
-        {
-            touched.insert(Arc::clone(id));
-        }
-        if let Some(container) = self.containers.get_mut(id) {
-            self.generation += 1;
-            container.generation = self.generation;
-        }
-    }
-
-    /// Returns the container `id`, inserting it if necessary. Returns `None` if `MAX_CONTAINERS` is
-    /// reached.
-    fn entry(&mut self, id: &ContainerId, name: &str) -> Option<&mut TrackedContainer> {
-        if !self.containers.contains_key(id) {
-            if self.containers.len() >= MAX_CONTAINERS {
-                self.first_ignored.get_or_insert_with(|| Arc::from(name));
-                return None;
-            }
-            let container = TrackedContainer::new(name, self.needs_ports());
-            self.containers.insert(Arc::clone(id), Box::new(container));
-        }
-        self.containers.get_mut(id).map(Box::as_mut)
+    fn ids_where(&self, is_wanted: impl Fn(&Verdict) -> bool) -> Vec<ContainerId> {
+        let wanted = self.verdicts.values().filter(|verdict| is_wanted(verdict));
+        wanted.map(|verdict| Arc::clone(&verdict.id)).collect()
     }
 }
-
-#[cfg(test)]
-mod tests;

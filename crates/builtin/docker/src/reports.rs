@@ -1,6 +1,10 @@
-//! The words for the state of containers, in `explain`, `containers` and `status`.
+//! The words for verdicts and faults, in `explain`, `containers` and `status`.
 
-pub(crate) mod explain;
+pub(crate) mod container_match;
 pub(crate) mod fault_report;
+mod matches;
+pub(crate) mod missing_name;
+mod near_miss;
 pub(crate) mod outage;
 pub(crate) mod problems;
+pub(crate) mod summary;

@@ -1,71 +1,98 @@
-//! The task that follows one engine.
+//! The task that follows one engine, and sends the changes of its verdicts to the table and the publishers.
 
-pub(crate) mod checks;
-pub(crate) mod container_addresses;
+mod checks;
 pub(crate) mod container_warning;
 pub(crate) mod failing_check;
 pub(crate) mod host_name;
-pub(crate) mod inherited;
 pub(crate) mod metrics;
-pub(crate) mod own_container;
 pub(crate) mod probe_policy;
-pub(crate) mod session;
+mod session;
 pub(crate) mod sink;
 pub(crate) mod store;
-pub(crate) mod watcher;
+mod watcher;
 
 use std::sync::Arc;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use portolan_runtime::Tasks;
 use portolan_table::RecordChangeBatch;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
+use self::metrics::DockerMetrics;
+use self::sink::{DockerRecordSink, InitialSyncState};
+use self::watcher::{EngineWatcher, WatcherRequest};
 use crate::config::DockerConfig;
-use crate::reports::explain::DockerExplainer;
-use crate::source::inherited::InheritedRows;
-use crate::source::metrics::DockerMetrics;
-use crate::source::sink::{DockerRecordSink, InitialSyncState};
-use crate::source::watcher::EngineWatcher;
+use crate::snapshot::EngineSnapshot;
 
-/// The task that keeps DNS records in sync with the containers of one Docker engine.
-#[derive(Debug)]
-pub struct DockerTask;
-
-/// A handle for observing a running `DockerTask`.
+/// A handle to the task that keeps DNS records in sync with the containers of one engine.
 #[derive(Clone, Debug)]
 pub struct DockerHandle {
+    /// The configuration of the task.
+    pub config: Arc<DockerConfig>,
     /// The progress of the first sync.
     pub ready: watch::Receiver<InitialSyncState>,
     /// Whether the engine is connected and the served records are in sync with it.
     pub connected: watch::Receiver<bool>,
-    /// Explains why the engine's containers do or do not have a name.
-    pub explainer: DockerExplainer,
+    /// The signal that a snapshot may differ from the last one. It comes at least once a minute.
+    changes: watch::Receiver<()>,
+    requests: mpsc::Sender<WatcherRequest>,
 }
 
-impl DockerTask {
-    /// Follows the engine of `config` until `tasks` are cancelled or the receiver of `changes` is
-    /// dropped. The rows then stay in the table. The `inherited` rows are served until the first sync.
+const MAX_PENDING_REQUESTS: usize = 16;
+
+impl DockerHandle {
+    /// Follows the engine of `config` until `tasks` are cancelled or the receiver of `batches` is
+    /// dropped. The rows then stay in the table. Those of the `previous` task are served until the first sync.
     ///
     /// [`InitialSyncState::Synced`] is reached once the `published` callback of the first list's
     /// batch has run.
     pub fn spawn(
         config: DockerConfig,
-        inherited: InheritedRows,
-        changes: mpsc::Sender<RecordChangeBatch>,
+        previous: Option<EngineSnapshot>,
+        batches: mpsc::Sender<RecordChangeBatch>,
         metrics: DockerMetrics,
         tasks: &Tasks,
-    ) -> DockerHandle {
+    ) -> Self {
         let (state, ready) = watch::channel(InitialSyncState::Starting);
         let (is_connected, connected) = watch::channel(false);
+        let (requests, received) = mpsc::channel(MAX_PENDING_REQUESTS);
         let config = Arc::new(config);
-        let sink = DockerRecordSink::new(&config, changes, metrics, state, is_connected);
-        let (explainer, requests) = DockerExplainer::new(&config, tasks);
-        let watcher = EngineWatcher::new(config, inherited, sink, requests, tasks.clone());
-        tasks.spawn_to_end(watcher.run());
-        DockerHandle {
+        let sink = DockerRecordSink::new(&config, batches, metrics, state, is_connected);
+        let watcher = EngineWatcher::new(Arc::clone(&config), sink, received, tasks.clone());
+        let changes = watcher.changes.subscribe();
+        tasks.spawn_to_end(watcher.run(previous));
+        Self {
+            config,
             ready,
             connected,
-            explainer,
+            changes,
+            requests,
         }
+    }
+
+    /// Returns what is known about the engine's containers, or `None` if the task has ended.
+    pub async fn snapshot(&self) -> Option<EngineSnapshot> {
+        self.call(WatcherRequest::Snapshot).await
+    }
+
+    /// Waits until the snapshot of one of the `engines` may have changed. Cancel safe.
+    pub async fn any_changed(engines: &mut [Self]) {
+        let mut changes =
+            FuturesUnordered::from_iter(engines.iter_mut().map(|engine| engine.changes.changed()));
+        while changes.next().await.is_none_or(|changed| changed.is_err()) {
+            if changes.is_empty() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    async fn call<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> WatcherRequest,
+    ) -> Option<T> {
+        let (sender, reply) = oneshot::channel();
+        self.requests.send(request(sender)).await.ok()?;
+        reply.await.ok()
     }
 }

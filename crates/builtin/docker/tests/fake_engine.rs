@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_docker::{
-    DockerConfig, DockerHandle, DockerMetrics, DockerTask, EngineEndpoint, InheritedRows,
-    InitialSyncState, NamePatternConfig,
+    DockerConfig, DockerHandle, DockerMetrics, EngineEndpoint, InitialSyncState, NamePatternConfig,
 };
 use portolan_runtime::Tasks;
 use portolan_table::{RecordChangeBatch, RecordRow, RecordSource, TableLayerId};
@@ -180,7 +179,7 @@ async fn a_stream_cut_in_the_middle_of_a_line_is_replaced() {
 
 #[tokio::test]
 async fn failed_inspections_are_tried_again() {
-    let fixture = DockerFixture::start(|_| {}, |control| control.omit_labels()).await;
+    let fixture = DockerFixture::start(|config| config.settings.healthy_only = true, |_| {}).await;
     fixture.synced().await;
     fixture.control.fail_inspections(3);
     fixture.control.run(container("c1", "web.example"));
@@ -535,50 +534,10 @@ async fn only_harmless_requests_are_made() {
     for request in requests {
         let path = request.target.split('?').next().unwrap();
         let path = path.strip_prefix("/v1.53").unwrap_or(path);
-        let is_known = matches!(path, "/_ping" | "/version" | "/events")
+        let is_known = matches!(path, "/_ping" | "/version" | "/events" | "/networks")
             || path == "/containers/json"
             || (path.starts_with("/containers/c") && path.ends_with("/json"));
         assert!(request.method == "GET" && is_known, "{request:?}");
-    }
-}
-
-#[tokio::test]
-async fn names_that_come_with_the_list_cost_no_request() {
-    for patterns in [
-        None,
-        Some(NamePatternPlaceholder::Service),
-        Some(NamePatternPlaceholder::Container),
-    ] {
-        let has_patterns = patterns.is_some();
-        let fixture = DockerFixture::start(
-            |config| config.derived = patterns.map(derived),
-            |control| control.put(service("c1").with("coredns.host.name", "a.example")),
-        )
-        .await;
-        fixture.synced().await;
-        fixture.docker.subscribed(1).await;
-        fixture.control.run(service("c2"));
-        fixture.control.run(container("c3", "c.example"));
-        let is_named = |table: &RowsBySource| names(table).contains(&"c.example. c3".to_owned());
-        fixture.wait(is_named).await;
-        fixture.control.rename("c3", "other");
-        fixture.control.pause("c3");
-        fixture.control.unpause("c3");
-        fixture.control.run(container("c4", "d.example"));
-        let is_last = |table: &RowsBySource| names(table).contains(&"d.example. c4".to_owned());
-        fixture.wait(is_last).await;
-        let names = fixture.names().join(" ");
-        assert_eq!(names.contains(".lan. c2"), has_patterns, "{names}");
-        // A container without name labels is inspected, since the event may have omitted them.
-        // With patterns it needs no label, but its network may decide its address.
-        let further = if has_patterns {
-            "/networks"
-        } else {
-            "/containers/c2/json"
-        };
-        let expected = ["/_ping", "/version", "/events", "/containers/json"].into_iter();
-        let expected: Vec<&str> = expected.chain([further]).collect();
-        assert_eq!(fixture.request_paths(), expected, "{names}");
     }
 }
 
@@ -829,7 +788,7 @@ impl DockerFixture {
         let families = DockerMetrics::register(&registry).unwrap();
         let tasks = Tasks::default();
         let (changes, batches) = mpsc::channel(16);
-        let handle = DockerTask::spawn(config, InheritedRows::default(), changes, families, &tasks);
+        let handle = DockerHandle::spawn(config, None, changes, families, &tasks);
         let (sender, table) = watch::channel((0, RowsBySource::new()));
         tasks.spawn_to_end(collect(batches, sender));
         tokio::task::yield_now().await;

@@ -190,11 +190,6 @@ impl ClientDirectory {
         self.0.wake.notify_one();
     }
 
-    /// Waits until a new address has sent a query. Only one task may wait.
-    pub async fn wait_for_new_address(&self) {
-        self.0.new_address.notified().await;
-    }
-
     /// Returns the `name` lines of the `clients` directive.
     pub fn configured_names(&self) -> Vec<ClientNameRule> {
         self.0.tracker().settings.names.clone()

@@ -75,12 +75,11 @@ const ACTIVE_TIME: Duration = MIN_NAME_TTL;
 const MAX_QUERY_GAP: Duration = Duration::from_mins(5);
 
 impl ClientTable {
-    /// Records a query. Returns whether the address is new.
-    pub(crate) fn record_query(&mut self, origin: ClientOrigin, now: Instant) -> bool {
+    /// Records a query.
+    pub(crate) fn record_query(&mut self, origin: ClientOrigin, now: Instant) {
         // A MAC address without a client subnet does not belong to the forwarder's address.
         let is_forwarder = self.configured.is_forwarder(origin.address);
         let mac = origin.mac.filter(|_| !is_forwarder);
-        let is_new = !self.addresses.contains_key(&origin.address);
         let entry = self.addresses.entry(origin.address);
         let tracked = entry.or_insert_with(|| TrackedAddress::new(now));
         if !is_active(tracked.last_query, now) {
@@ -100,7 +99,6 @@ impl ClientTable {
         if let Some(mac) = mac {
             tracked.set_mac(mac, now);
         }
-        is_new
     }
 
     /// Takes the MAC addresses from the neighbor table, and adds the other addresses of known and

@@ -27,8 +27,6 @@ pub(crate) struct ClientDirectoryState {
     held: HeldQuerySender,
     /// Requests an update before the next periodic one.
     pub(crate) wake: Notify,
-    /// Signals that an address has been added to the table.
-    pub(crate) new_address: Notify,
     /// The lock is also held while a snapshot is stored, so that an older one cannot replace it.
     tracker: Mutex<ClientTracker>,
 }
@@ -66,9 +64,6 @@ impl ClientDirectoryState {
                 drop(update.released);
                 for (address, query) in update.lookups {
                     lookups.spawn_on(async move { (address, query.send().await) }, &queries);
-                }
-                if update.has_new_address {
-                    self.new_address.notify_one();
                 }
                 update.delay
             };
@@ -122,7 +117,6 @@ impl Default for ClientDirectoryState {
             snapshot: ArcSwap::default(),
             activity: ClientActivity::new(sender),
             wake: Notify::new(),
-            new_address: Notify::new(),
             tracker: Mutex::new(ClientTracker::new(reports, held_queries)),
         }
     }

@@ -63,7 +63,6 @@ pub(crate) struct TrackerUpdate {
     pub(crate) snapshot: ClientSnapshot,
     /// The queries to send to upstreams.
     pub(crate) lookups: Vec<(IpAddr, UpstreamReverseQuery)>,
-    pub(crate) has_new_address: bool,
     /// The held queries that may continue.
     pub(crate) released: Vec<HeldQuery>,
     /// The time until the next update, unless something happens before.
@@ -120,14 +119,12 @@ impl ClientTracker {
 
     /// Reads all inputs and names the clients.
     pub(crate) fn update(&mut self, activity: &ClientActivity, now: Instant) -> TrackerUpdate {
-        let mut update = TrackerUpdate {
-            has_new_address: self.record_reports(now),
-            ..TrackerUpdate::default()
-        };
+        let mut update = TrackerUpdate::default();
+        self.record_reports(now);
         let held = self.held.receive();
         for &address in &held {
             let origin = ClientOrigin { address, mac: None };
-            update.has_new_address |= self.table.record_query(origin, now);
+            self.table.record_query(origin, now);
         }
         let is_full = take_if_due(&mut self.next_full_update, FULL_UPDATE_INTERVAL, now);
         if is_full {
@@ -190,12 +187,12 @@ impl ClientTracker {
         update
     }
 
-    /// Records the queries that workers have reported. Returns whether one has a new address.
-    pub(crate) fn record_reports(&mut self, now: Instant) -> bool {
-        let reports = std::iter::from_fn(|| self.reports.try_recv().ok()).take(MAX_WAITING_REPORTS);
-        reports.fold(false, |has_new, origin| {
-            self.table.record_query(origin, now) | has_new
-        })
+    /// Records the queries that workers have reported.
+    pub(crate) fn record_reports(&mut self, now: Instant) {
+        for origin in std::iter::from_fn(|| self.reports.try_recv().ok()).take(MAX_WAITING_REPORTS)
+        {
+            self.table.record_query(origin, now);
+        }
     }
 
     fn check_gateways(&self, activity: &ClientActivity) {

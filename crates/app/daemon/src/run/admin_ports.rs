@@ -3,12 +3,14 @@
 
 use std::time::Duration;
 
-use portolan_admin::{AdminEndpoint, EndpointKind, PreparedEndpoints};
+use portolan_admin::{AdminEndpoint, AdminServer, EndpointKind, PreparedEndpoints};
 use portolan_config::{ValidatedConfig, VersionEndpoint};
-use portolan_docker::{ReservedPorts, follow_reserved_ports};
+use portolan_runtime::clock::now;
+use portolan_state::StateDirectory;
 use tokio::sync::watch;
 use tokio_util::sync::DropGuard;
 
+use super::container_ports::ReservedPorts;
 use super::{Supervisor, problems};
 use crate::location::ListenerConfigLocations;
 
@@ -24,9 +26,8 @@ pub(super) struct AdminPlan {
 
 /// The ports that the containers on this host publish.
 pub(super) struct ContainerPorts {
-    /// The ports, or `None` until the engines have listed their containers.
-    reserved: Option<ReservedPorts>,
-    updates: watch::Receiver<Option<ReservedPorts>>,
+    reserved: ReservedPorts,
+    updates: watch::Receiver<ReservedPorts>,
     /// Stops the task that sends the updates.
     task: Option<DropGuard>,
 }
@@ -55,18 +56,22 @@ impl AdminPlan {
 }
 
 impl ContainerPorts {
-    pub(super) fn new() -> Self {
+    /// Reads the stored ports, and keeps `admin` from opening them.
+    pub(super) fn restore(directory: &StateDirectory, admin: &mut AdminServer) -> Self {
+        let reserved = ReservedPorts::read(directory, now());
+        admin.set_reserved(reserved.in_use(now()));
         Self {
-            reserved: None,
-            updates: watch::channel(None).1,
+            updates: watch::channel(ReservedPorts::default()).1,
+            reserved,
             task: None,
         }
     }
 
     /// Returns the endpoints of `plan` that may be opened.
     pub(super) fn allowed(&self, plan: &AdminPlan) -> Vec<AdminEndpoint> {
-        let is_free =
-            |version: &&AdminEndpoint| self.reserved.is_some() && self.publisher(version).is_none();
+        let is_free = |version: &&AdminEndpoint| {
+            self.reserved.is_known && self.reserved.publisher(version).is_none()
+        };
         let version = plan.default_version.as_ref().filter(is_free);
         plan.requested.iter().chain(version).cloned().collect()
     }
@@ -77,29 +82,32 @@ impl ContainerPorts {
             std::future::pending::<()>().await;
         }
     }
-
-    /// Returns the name of a container that publishes the port of `endpoint`.
-    fn publisher(&self, endpoint: &AdminEndpoint) -> Option<&str> {
-        let mut ports = self.reserved.iter().flatten();
-        ports.find_map(|(address, container)| endpoint.overlaps(*address).then_some(&**container))
-    }
 }
 
 impl Supervisor {
-    /// Starts to follow the ports of containers, if an endpoint of the active configuration depends on them.
+    /// Starts to follow the containers that publish a port of the active configuration.
     pub(super) fn follow_container_ports(&mut self) {
-        if !self.admin.is_waiting() && self.admin_plan.default_version.is_none() {
-            self.container_ports = ContainerPorts::new();
-            return;
-        }
         let active = self.services.active_config.load();
-        let engines = active
-            .sources
+        let engines = active.engines().map(|engine| engine.watcher.clone());
+        let engines = engines
+            .filter(|engine| engine.config.shares_ports())
+            .collect();
+        let plan = &self.admin_plan;
+        let endpoints = plan
+            .requested
             .iter()
-            .flat_map(|source| source.inspector.container_addresses());
-        let ((sender, updates), tasks) = (watch::channel(None), self.services.tasks.child());
-        let earlier = self.container_ports.reserved.clone().unwrap_or_default();
-        tasks.spawn(follow_reserved_ports(engines.collect(), earlier, sender));
+            .chain(&plan.default_version)
+            .cloned()
+            .collect();
+        let ((sender, updates), tasks) = (
+            watch::channel(ReservedPorts::default()),
+            self.services.tasks.child(),
+        );
+        let (earlier, directory) = (
+            self.container_ports.reserved.clone(),
+            self.services.state_directory.clone(),
+        );
+        tasks.spawn(earlier.follow(engines, endpoints, directory, sender));
         self.container_ports.updates = updates;
         self.container_ports.task = Some(tasks.cancel_on_drop());
     }
@@ -109,13 +117,12 @@ impl Supervisor {
         let ports = &mut self.container_ports;
         let before = ports
             .reserved
-            .is_some()
+            .is_known
             .then(|| ports.allowed(&self.admin_plan));
         ports.reserved.clone_from(&ports.updates.borrow());
-        let addresses = ports.reserved.iter().flat_map(ReservedPorts::keys);
-        self.admin.set_reserved(addresses.copied().collect());
+        self.admin.set_reserved(ports.reserved.in_use(now()));
         let endpoints = ports.allowed(&self.admin_plan);
-        if self.admin_plan.default_version.is_none() || before.as_ref() == Some(&endpoints) {
+        if before.as_ref() == Some(&endpoints) {
             return;
         }
         match self.admin.prepare(&endpoints) {
@@ -130,7 +137,7 @@ impl Supervisor {
 
     /// Opens the waiting endpoints whose ports are free, and known to belong to no container.
     pub(super) fn retry_admin_ports(&mut self) {
-        if self.container_ports.reserved.is_none() {
+        if !self.container_ports.reserved.is_known {
             return;
         }
         for address in self.admin.retry() {
@@ -146,7 +153,14 @@ impl Supervisor {
         for error in admin.waiting_errors() {
             let address = error.addr().unwrap_or_default().to_owned();
             let error = self.admin_plan.locations.admin_error(error);
-            let problem = problems::admin_port_unavailable(&address, &error);
+            let mut endpoints = self
+                .admin_plan
+                .requested
+                .iter()
+                .filter(|endpoint| endpoint.addr == address);
+            let container =
+                endpoints.find_map(|endpoint| self.container_ports.reserved.publisher(endpoint));
+            let problem = problems::admin_port_unavailable(&address, &error, container);
             self.problems.raise_with(problem, |problem| {
                 let (error, problem) = (error.to_string().replace('\n', "; "), problem.kind.code);
                 tracing::error!(
@@ -170,7 +184,7 @@ impl Supervisor {
             addresses.push(addr);
         }
         if let Some(version) = &self.admin_plan.default_version
-            && let Some(container) = self.container_ports.publisher(version)
+            && let Some(container) = self.container_ports.reserved.publisher(version)
         {
             self.problems
                 .raise(problems::version_port_published(&version.addr, container));

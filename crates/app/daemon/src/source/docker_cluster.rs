@@ -238,10 +238,10 @@ impl DockerSourceConfig {
                     desires_all_names: publish_input.is_some(),
                     ..docker::DockerConfig::new(context.layer, name, endpoint, Vec::new())
                 };
-                let (load, engine, watcher) = engine::start(config, &self.families, context).await;
+                let (load, engine) = engine::start(config, &self.families, context).await;
                 loads.push(load);
+                store.engines.push(engine.watcher.clone());
                 engines.push(engine);
-                store.engines.push(watcher);
             }
         }
         Ok(RecordSourceHandles {

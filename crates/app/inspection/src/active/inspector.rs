@@ -26,8 +26,7 @@ pub struct RecordSourceInfo {
     pub inspector: RecordSourceInspector,
 }
 
-/// A handle for looking up details about a source's names. Nothing is cached: files are read and
-/// engines are queried on demand.
+/// A handle for looking up details about a source's names. Files are read on demand.
 #[derive(Clone, Default)]
 pub enum RecordSourceInspector {
     /// The source provides no details.
@@ -50,14 +49,8 @@ pub enum RecordSourceInspector {
 /// The handle to one watched container engine.
 #[derive(Clone)]
 pub struct ContainerEngineHandle {
-    /// The engine's URL.
-    pub(crate) name: Arc<str>,
-    /// Explains why a container does or does not provide a name.
-    pub(crate) explainer: docker::DockerExplainer,
-    /// Lists the addresses of the containers, if the engine is on this host.
-    addresses: Option<docker::ContainerAddressReader>,
-    /// The failing health checks of the engine's containers.
-    failing: watch::Receiver<Vec<docker::FailingContainerCheck>>,
+    /// The task that follows the engine.
+    pub watcher: docker::DockerHandle,
     /// The time since which the engine has been unreachable, or `None` while it is connected.
     pub unreachable_since: watch::Receiver<Option<SystemTime>>,
 }
@@ -76,18 +69,23 @@ impl RecordSourceInspector {
         match self {
             Self::Engines(engines) => engines
                 .iter()
-                .flat_map(|it| it.failing.borrow().clone())
+                .flat_map(|it| it.watcher.config.failing.borrow().clone())
                 .collect(),
             _ => Vec::new(),
         }
     }
 
-    /// Returns the explainer of the source's engine with the URL `name`, if it has that engine.
-    pub fn engine(&self, name: &str) -> Option<&docker::DockerExplainer> {
+    /// Returns the watcher of the source's engine with the URL `name`, if it has that engine.
+    pub fn engine(&self, name: &str) -> Option<&docker::DockerHandle> {
         let Self::Engines(engines) = self else {
             return None;
         };
-        Some(&engines.iter().find(|it| *it.name == *name)?.explainer)
+        Some(
+            &engines
+                .iter()
+                .find(|it| *it.watcher.config.member == *name)?
+                .watcher,
+        )
     }
 
     /// Returns whether the names of the engine with the URL `name` point to another host than those of
@@ -96,20 +94,9 @@ impl RecordSourceInspector {
         let (Self::Engines(engines), Some(engine)) = (self, self.engine(name)) else {
             return false;
         };
-        engines.first().is_some_and(|first| {
-            first.explainer.config().settings.host != engine.config().settings.host
-        })
-    }
-
-    /// Returns the readers of container addresses for the source's engines on this host.
-    pub fn container_addresses(&self) -> Vec<docker::ContainerAddressReader> {
-        match self {
-            Self::Engines(engines) => engines
-                .iter()
-                .filter_map(|it| it.addresses.clone())
-                .collect(),
-            _ => Vec::new(),
-        }
+        engines
+            .first()
+            .is_some_and(|first| first.watcher.config.settings.host != engine.config.settings.host)
     }
 
     /// Returns the Kubernetes handle, if this is a Kubernetes source.
@@ -132,22 +119,11 @@ impl RecordSourceInspector {
 
 impl ContainerEngineHandle {
     /// Creates the handle, and spawns a task that tracks the engine's connection state.
-    pub fn new(
-        name: Arc<str>,
-        explainer: docker::DockerExplainer,
-        addresses: Option<docker::ContainerAddressReader>,
-        failing: watch::Receiver<Vec<docker::FailingContainerCheck>>,
-        connected: watch::Receiver<bool>,
-        tasks: &Tasks,
-    ) -> Self {
+    pub fn new(watcher: docker::DockerHandle, tasks: &Tasks) -> Self {
         let (sender, unreachable_since) = watch::channel(Some(wall_time()));
-        let follow = track_connection(connected, sender);
-        tasks.spawn(follow);
+        tasks.spawn(track_connection(watcher.connected.clone(), sender));
         Self {
-            name,
-            explainer,
-            addresses,
-            failing,
+            watcher,
             unreachable_since,
         }
     }

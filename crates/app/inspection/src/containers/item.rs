@@ -120,6 +120,7 @@ impl ContainerFacts {
         let mut summary = self.summary.unwrap_or_default();
         if !is_authorized {
             (summary.ports, summary.web_port, summary.warning) = (Vec::new(), None, None);
+            summary.proxy_names.clear();
         }
         let mut names = Vec::from_iter(self.names);
         // The main name should lead a browser to this very container.
@@ -154,6 +155,16 @@ impl ContainerFacts {
         let (reason, label) = missing
             .map(|missing| (missing.reason, missing.label))
             .unzip();
+        let unserved = Vec::from_iter(summary.proxy_names.iter().map(without_dot)).join(", ");
+        let proxy_hint = (!unserved.is_empty()).then(|| {
+            format!("Its proxy's labels name {unserved}, which is not served. Set NAMES_OF, or \"names_of\" in docker-cluster, to traefik or caddy.")
+        });
+        let warning = summary
+            .warning
+            .take()
+            .into_iter()
+            .chain(proxy_hint)
+            .reduce(|fault, hint| format!("{fault} {hint}"));
         let values = names.iter().take(1).flat_map(|(_, served)| &served.values);
         let addresses = Vec::from_iter(values.map(|(_, value)| without_dot(value)));
         ContainerItem {
@@ -168,7 +179,7 @@ impl ContainerFacts {
             addresses,
             project: summary.project,
             ports: summary.ports,
-            reason: reason.or(summary.warning),
+            reason: reason.or(warning),
             label: label.flatten(),
         }
     }

@@ -33,7 +33,7 @@ impl StatusCollector {
         let mut items: Vec<RecordSourceItem> = Vec::new();
         for engine in layout.engines() {
             let unreachable_since = *engine.unreachable_since.borrow();
-            let name = engine.name.to_string();
+            let name = engine.watcher.config.member.to_string();
             if items.iter().any(|item| item.name == name) {
                 continue;
             }
@@ -46,7 +46,7 @@ impl StatusCollector {
                 }
                 .to_owned(),
                 names: names
-                    .remove(&(DOCKER, Arc::clone(&engine.name)))
+                    .remove(&(DOCKER, Arc::clone(&engine.watcher.config.member)))
                     .unwrap_or(0),
                 since: unreachable_since.map(format_timestamp),
                 problem: unreachable_since.map(|_| "does not answer".to_owned()),

@@ -6,13 +6,11 @@
 
 use std::collections::HashMap;
 use std::future::ready;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bollard::Docker;
 use bollard::errors::Error as BollardError;
-use bollard::models::ContainerInspectResponse;
 use bollard::query_parameters::{EventsOptions, ListContainersOptions};
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
@@ -20,14 +18,13 @@ use portolan_runtime::Tasks;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::config::DockerConfig;
 use crate::engine::connection::EngineConnection;
 use crate::engine::endpoint::EngineEndpoint;
 use crate::engine::error::EngineError;
-use crate::engine::swarm::SwarmService;
 use crate::engine::{events, inspection, lenient, list, relay, swarm};
+use crate::facts::event::ContainerEvent;
 use crate::facts::network::LanNetworks;
-use crate::facts::{ContainerEvent, ContainerInspectResult, ObservedContainer, ports, variables};
+use crate::facts::{ContainerFacts, ContainerInspectResult, variables};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -39,16 +36,12 @@ const NETWORKS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout of `/version`. It is short because the version is only informational.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The state of a container that is about to be restarted. Podman has no such state and rejects it
-/// in a filter.
-const RESTARTING: &str = "restarting";
-
 /// The path that lists the Swarm tasks that should be running: `filters` is
 /// `{"desired-state":["running"]}`.
 const TASKS: &str = "/tasks?filters=%7B%22desired-state%22%3A%5B%22running%22%5D%7D";
 
-/// The container events to subscribe to, under their Docker and Podman names.
-const EVENTS: [&str; 12] = [
+/// The events of containers and networks, under their Docker and Podman names.
+const EVENTS: [&str; 14] = [
     "create",
     "start",
     "restart",
@@ -61,11 +54,9 @@ const EVENTS: [&str; 12] = [
     "unpause",
     "rename",
     "health_status",
+    "connect",
+    "disconnect",
 ];
-
-/// Maximum length of a chain of containers that is followed when each shares the network of the
-/// next.
-const MAX_SHARING_DEPTH: usize = 4;
 
 /// An API client for one connection to a Docker Engine.
 #[derive(Clone)]
@@ -111,12 +102,12 @@ impl EngineClient {
         version.ok()?.version
     }
 
-    /// Subscribes to the events that `config` needs, starting at the time `since` if given. The
+    /// Subscribes to events, starting at the time `since` if given. The
     /// subscription is established once [`EngineClient::subscribed`] is notified.
     pub(crate) fn events(
         &self,
         since: Option<String>,
-        config: &DockerConfig,
+        with_swarm: bool,
     ) -> impl Stream<Item = Result<ContainerEvent, EngineError>> + use<> {
         // To bollard, a stream that fails just ends. The cause is kept here, and follows the events.
         let failure = Arc::new(Mutex::new(None));
@@ -134,7 +125,7 @@ impl EngineClient {
         let messages = docker.events(Some(EventsOptions {
             since,
             until: None,
-            filters: Some(event_filters(config)),
+            filters: Some(event_filters(with_swarm)),
         }));
         let failure = stream::iter([failure]).filter_map(|it| ready(it.lock().take().map(Err)));
         messages
@@ -148,80 +139,56 @@ impl EngineClient {
         Arc::clone(&self.subscribed)
     }
 
-    /// Lists the created, running, paused and restarting containers, and also the stopped ones if
-    /// `with_stopped` is set.
-    pub(crate) async fn list(
-        &self,
-        with_stopped: bool,
-    ) -> Result<Vec<ObservedContainer>, EngineError> {
-        let mut states = vec!["running", "paused", RESTARTING, "created"];
-        if with_stopped {
-            states.push("exited");
-        }
-        let in_states = |states: &[&str]| ListContainersOptions {
-            filters: Some(HashMap::from([filter("status", states)])),
-            ..ListContainersOptions::default()
-        };
-        match self.list_with(in_states(&states)).await {
-            Err(EngineError::Refused { message, .. }) if message.contains(RESTARTING) => {
-                states.retain(|state| *state != RESTARTING);
-                self.list_with(in_states(&states)).await
-            }
-            list => list,
-        }
-    }
-
     /// Lists all containers, including stopped ones.
-    pub(crate) async fn list_all(&self) -> Result<Vec<ObservedContainer>, EngineError> {
+    pub(crate) async fn list(&self) -> Result<Vec<ContainerFacts>, EngineError> {
         let all = ListContainersOptions {
             all: true,
             ..ListContainersOptions::default()
         };
-        self.list_with(all).await
-    }
-
-    async fn list_with(
-        &self,
-        options: ListContainersOptions,
-    ) -> Result<Vec<ObservedContainer>, EngineError> {
         let docker = self.docker();
-        let request = docker.list_containers(Some(options));
-        let summaries = complete(LIST_TIMEOUT, request, lenient::list).await?;
+        let summaries = complete(
+            LIST_TIMEOUT,
+            docker.list_containers(Some(all)),
+            lenient::list,
+        )
+        .await?;
         let mut list = list::convert(summaries);
-        for observed in &mut list {
-            self.correct_ports(observed);
+        for facts in &mut list {
+            self.correct_ports(facts);
         }
         Ok(list)
     }
 
     /// Adds IPv6 for Podman, which reports only 0.0.0.0 for a port that it forwards in both families.
-    fn correct_ports(&self, observed: &mut ObservedContainer) {
-        if let Some(networks) = &mut observed.networks
+    fn correct_ports(&self, facts: &mut ContainerFacts) {
+        if let Some(networks) = &mut facts.networks
             && self.connection.is_podman()
         {
             networks.extend_ipv4_wildcard();
         }
     }
 
-    /// Returns the IDs of the macvlan and ipvlan networks, or none if the request fails. Many socket
-    /// proxies refuse it.
-    pub(crate) async fn lan_networks(&self) -> Vec<String> {
+    /// Returns the IDs of the macvlan and ipvlan networks, and their names, which Podman before 2025
+    /// reports as IDs.
+    pub(crate) async fn lan_networks(&self) -> Result<Vec<String>, EngineError> {
         let docker = self.docker_on(self.connection.with_own_prefix(), Ok);
-        let networks = complete(NETWORKS_TIMEOUT, docker.list_networks(None), lenient::list).await;
-        let networks = networks.into_iter().flatten();
-        networks
-            .filter(|network| {
-                network
-                    .driver
-                    .as_deref()
-                    .is_some_and(LanNetworks::is_driver)
-            })
-            .filter_map(|network| network.id)
-            .collect()
+        let mut networks =
+            complete(NETWORKS_TIMEOUT, docker.list_networks(None), lenient::list).await?;
+        networks.retain(|network| {
+            network
+                .driver
+                .as_deref()
+                .is_some_and(LanNetworks::is_driver)
+        });
+        Ok(networks
+            .into_iter()
+            .flat_map(|network| [network.id, network.name])
+            .flatten()
+            .collect())
     }
 
     /// Lists the Swarm services with their tasks.
-    pub(crate) async fn services(&self) -> Result<Vec<SwarmService>, EngineError> {
+    pub(crate) async fn services(&self) -> Result<Vec<ContainerFacts>, EngineError> {
         let docker = self.docker();
         let services = complete(LIST_TIMEOUT, docker.list_services(None), lenient::list).await?;
         // bollard's model of a task lacks the names of its networks.
@@ -233,71 +200,27 @@ impl EngineClient {
 
     /// Inspects a container. Also returns the error if the request was refused or failed.
     pub(crate) async fn inspect(&self, id: &str) -> (ContainerInspectResult, Option<EngineError>) {
-        let found = timeout(INSPECT_TIMEOUT, self.inspect_with_shared_networks(id)).await;
-        match found.unwrap_or(Err(EngineError::Timeout)) {
-            Ok(observed) => (ContainerInspectResult::Found(observed), None),
+        let docker = self.docker_on(self.connection.clone(), |body| {
+            variables::remove_others(&body)
+        });
+        match complete(
+            INSPECT_TIMEOUT,
+            docker.inspect_container(id, None),
+            lenient::object,
+        )
+        .await
+        {
+            Ok(response) => {
+                let mut facts = inspection::convert(id, response);
+                self.correct_ports(&mut facts);
+                (ContainerInspectResult::Found(facts), None)
+            }
             Err(error) if error.status() == Some(404) => (ContainerInspectResult::Gone, None),
             Err(error) if error.status() == Some(403) => {
                 (ContainerInspectResult::Refused, Some(error))
             }
             Err(error) => (ContainerInspectResult::Failed, Some(error)),
         }
-    }
-
-    /// Returns the TCP ports of the host that a container takes when it runs. A list shows them only
-    /// while it does.
-    pub(crate) async fn port_bindings(&self, id: &str) -> Result<Vec<SocketAddr>, EngineError> {
-        Ok(ports::tcp_bindings(
-            self.fetch_inspection(id)
-                .await?
-                .host_config
-                .unwrap_or_default(),
-        ))
-    }
-
-    /// Inspects a container. If it shares the network of another container, takes the networks from
-    /// that one.
-    async fn inspect_with_shared_networks(
-        &self,
-        id: &str,
-    ) -> Result<ObservedContainer, EngineError> {
-        let (mut observed, mut host) = self.inspect_one(id).await?;
-        for _ in 0..MAX_SHARING_DEPTH {
-            let Some(name) = host.take() else {
-                break;
-            };
-            let (id, networks) = match self.inspect_one(&name).await {
-                Ok((other, next)) => {
-                    host = next;
-                    (other.id, other.networks)
-                }
-                // This 404 is about the other container, not the one being inspected.
-                Err(error) if error.status() == Some(404) => (name.into(), None),
-                Err(error) => return Err(error),
-            };
-            observed.networks = Some(networks.unwrap_or_default().shared_by(id));
-        }
-        self.correct_ports(&mut observed);
-        Ok(observed)
-    }
-
-    /// Inspects a container. Also returns the container whose network it shares, if any.
-    async fn inspect_one(
-        &self,
-        id: &str,
-    ) -> Result<(ObservedContainer, Option<String>), EngineError> {
-        Ok(inspection::convert(id, self.fetch_inspection(id).await?))
-    }
-
-    async fn fetch_inspection(&self, id: &str) -> Result<ContainerInspectResponse, EngineError> {
-        let adapt = |body: Vec<u8>| variables::remove_others(&body);
-        let docker = self.docker_on(self.connection.clone(), adapt);
-        complete(
-            INSPECT_TIMEOUT,
-            docker.inspect_container(id, None),
-            lenient::object,
-        )
-        .await
     }
 
     fn docker(&self) -> Docker {
@@ -335,16 +258,9 @@ async fn complete<T>(
     }
 }
 
-/// Returns the filters that select the events that `config` needs.
-fn event_filters(config: &DockerConfig) -> HashMap<String, Vec<String>> {
-    let (mut types, mut events) = (vec!["container"], EVENTS.to_vec());
-    if config.follows_networks() {
-        types.push("network");
-        events.extend(["connect", "disconnect"]);
-    } else if config.follows_lan_networks() {
-        types.push("network");
-    }
-    if config.settings.swarm {
+fn event_filters(with_swarm: bool) -> HashMap<String, Vec<String>> {
+    let (mut types, mut events) = (vec!["container", "network"], EVENTS.to_vec());
+    if with_swarm {
         types.extend(["service", "node"]);
         events.push("update");
     }
@@ -358,7 +274,6 @@ fn filter(name: &str, values: &[&str]) -> (String, Vec<String>) {
 
 #[cfg(test)]
 mod tests {
-    use portolan_table::TableLayerId;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 
@@ -398,22 +313,15 @@ mod tests {
             );
             let tasks = Tasks::default();
             let client = client_of(header, &format!("[{container}]"), &tasks).await;
-            let listed = client.list_all().await.unwrap().remove(0);
+            let listed = client.list().await.unwrap().remove(0);
             let client = client_of(header, &container, &tasks).await;
-            let inspected = client.inspect_with_shared_networks("c1").await.unwrap();
+            let (ContainerInspectResult::Found(inspected), _) = client.inspect("c1").await else {
+                panic!("{container}")
+            };
             for observed in [listed, inspected] {
                 let ports = observed.networks.unwrap().ports(&LanNetworks::default());
                 assert_eq!(ports, expected, "{header}: {container}");
             }
         }
-    }
-
-    #[test]
-    fn by_default_only_events_of_containers_are_requested() {
-        let endpoint = EngineEndpoint::Unix("unused".into());
-        let config = DockerConfig::new(TableLayerId(1), Arc::from("m"), endpoint, Vec::new());
-        let filters = event_filters(&config);
-        assert_eq!(filters["type"], ["container"]);
-        assert_eq!(filters["event"], EVENTS);
     }
 }

@@ -10,8 +10,9 @@ use serde::Deserialize;
 
 use crate::engine::error::EngineError;
 use crate::engine::lenient;
+use crate::facts::event::{ContainerEvent, ContainerEventAction};
 use crate::facts::network::LanNetworks;
-use crate::facts::{ContainerEvent, ContainerEventAction, Labels, strip_leading_slash};
+use crate::facts::{Labels, strip_leading_slash};
 
 /// Maximum size of an event in octets. An event contains all labels of its container.
 const MAX_EVENT_SIZE: usize = 16 << 20;
@@ -186,7 +187,7 @@ mod tests {
             (&*event.id, event.action),
             ("c1", ContainerEventAction::Network)
         );
-        assert!(event.name.is_none() && event.facts().is_none());
+        assert!(event.name.is_none() && event.labels.is_empty());
         let line = r#"{"Type":"network","Action":"connect","Actor":{"ID":"c1",
             "Attributes":{"containerExitCode":"0","image":"","name":"web","podId":""}}}"#;
         let event = parse_line(line.as_bytes()).unwrap().unwrap();

@@ -4,25 +4,28 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use bollard::models::{
-    ContainerConfig, ContainerInspectResponse, ContainerState, Health, HealthStatusEnum,
+    ContainerConfig, ContainerInspectResponse, ContainerState, ContainerStateStatusEnum, Health,
+    HealthStatusEnum,
 };
 
 use crate::facts::details::ContainerDetails;
 use crate::facts::network::{ContainerNetworks, network_host};
-use crate::facts::ports::PublishedPorts;
+use crate::facts::ports::{self, PublishedPorts};
 use crate::facts::variables::NginxProxyVariables;
-use crate::facts::{HealthStatus, ObservedContainer, ProcessState, strip_leading_slash};
+use crate::facts::{
+    ContainerFacts, HealthStatus, ProcessState, bounded_labels, strip_leading_slash,
+};
 use crate::naming::pattern::project;
 
-/// Converts bollard's model of the inspection of the container `id`. Also returns the container
-/// whose network it shares, if any.
-pub(crate) fn convert(
-    id: &str,
-    container: ContainerInspectResponse,
-) -> (ObservedContainer, Option<String>) {
+/// Converts bollard's model of the inspection of the container `id`.
+pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> ContainerFacts {
     let id = container.id.as_deref().unwrap_or(id);
-    let mode = container.host_config.and_then(|config| config.network_mode);
-    let network_host = network_host(mode.as_deref()).map(str::to_owned);
+    let host_config = container.host_config.unwrap_or_default();
+    let mode = host_config.network_mode.as_deref();
+    let network_host = network_host(mode).map(str::to_owned);
+    // Published ports have no effect in the host's network.
+    let configured =
+        ports::from_inspection(host_config.port_bindings.filter(|_| mode != Some("host")));
     let state = container.state.unwrap_or_default();
     let config = container.config.unwrap_or_default();
     let hostname = match network_host {
@@ -36,31 +39,30 @@ pub(crate) fn convert(
     let variables = NginxProxyVariables::from_environment(config.env.iter().flatten());
     let details = ContainerDetails::new(id, variables, hostname, aliases.cloned());
     let labels = config.labels.unwrap_or_default();
+    let ports = ports::from_inspection(settings.ports);
     let networks = ContainerNetworks::new(settings.networks)
-        .with_ports(PublishedPorts::from_inspection(settings.ports.as_ref()))
+        .with_ports(PublishedPorts::new(&ports))
         .with_project(project(&labels));
-    let observed = ObservedContainer {
+    ContainerFacts {
         id: Arc::from(id),
-        name: container
-            .name
-            .as_deref()
-            .map(strip_leading_slash)
-            .unwrap_or_default(),
+        name: strip_leading_slash(&container.name.unwrap_or_default()).into(),
         image: config.image.unwrap_or_default(),
         details: Some(Arc::new(details)),
-        networks: Some(networks),
-        labels,
+        networks: network_host.is_none().then_some(networks),
+        network_host,
+        labels: Some(bounded_labels(labels)),
         process: process_state(&state),
-        ports: Vec::new(),
-        is_paused: false,
+        ports,
+        bindings: Some(ports::tcp_bindings(&configured)),
+        is_paused: state.status == Some(ContainerStateStatusEnum::PAUSED),
         checked_at: state.health.as_ref().and_then(last_check_end),
         health: match state.health.map(|health| health.status) {
             None | Some(Some(HealthStatusEnum::EMPTY)) => HealthStatus::Unchecked,
             Some(Some(status)) => HealthStatus::parse(status.as_ref()),
             Some(None) => HealthStatus::Unknown,
         },
-    };
-    (observed, network_host)
+        ..ContainerFacts::default()
+    }
 }
 
 /// Returns the container's host name joined with its domain.
@@ -104,7 +106,7 @@ mod tests {
     use super::*;
     use crate::engine::lenient;
 
-    fn parse(id: &str, json: &str) -> (ObservedContainer, Option<String>) {
+    fn parse(id: &str, json: &str) -> ContainerFacts {
         convert(id, lenient::object(json).unwrap())
     }
 
@@ -129,7 +131,7 @@ mod tests {
             (r#""Running": false"#, ProcessState::Stopped),
         ] {
             let answer = format!(r#"{{"State": {{{state}}}}}"#);
-            let (observed, _) = parse("c1", &answer);
+            let observed = parse("c1", &answer);
             assert_eq!(observed.process, expected, "{state}");
         }
     }
@@ -145,7 +147,7 @@ mod tests {
             let answer = format!(
                 r#"{{"State": {{"Health": {{"Log": [{{"End": ""}}, {{"End": "{end}"}}]}}}}}}"#
             );
-            let (observed, _) = parse("c1", &answer);
+            let observed = parse("c1", &answer);
             assert_eq!(observed.checked_at, expected, "{end}");
         }
     }
@@ -168,9 +170,12 @@ mod tests {
                 r#"{{"Name": "/web", "Config": {{"Labels": {{"a": "b"}}}}, "HostConfig": [7],
                     "State": {{"Status": "running", "Health": {health}, "Pid": "x"}}}}"#
             );
-            let (observed, _) = parse("c1", &answer);
+            let observed = parse("c1", &answer);
             assert_eq!(observed.health, expected, "{health}");
-            assert_eq!((&*observed.name, observed.labels.len()), ("web", 1));
+            assert_eq!(
+                (&*observed.name, observed.labels.unwrap().len()),
+                ("web", 1)
+            );
         }
     }
 
@@ -200,11 +205,11 @@ mod tests {
                     "NetworkSettings": {{"Networks": {{
                         "a": {{"Aliases": ["db", "0123456789ab"]}}, "b": {{"Aliases": null}}, "c": null}}}}}}"#
             );
-            let (observed, host) = parse("0123456789abcd", &answer);
+            let observed = parse("0123456789abcd", &answer);
             let details = observed.details.unwrap();
             assert_eq!(details.hostname.as_deref(), expected, "{config}");
             assert_eq!(details.aliases, ["db"]);
-            assert_eq!(host.is_some(), mode == "container:c2");
+            assert_eq!(observed.network_host.is_some(), mode == "container:c2");
         }
     }
 }

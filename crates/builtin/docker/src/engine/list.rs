@@ -5,19 +5,21 @@ use std::sync::Arc;
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
 
 use crate::facts::network::{ContainerNetworks, network_host};
-use crate::facts::ports::{PublishedPorts, port_mappings};
-use crate::facts::{HealthStatus, ObservedContainer, ProcessState, strip_leading_slash};
+use crate::facts::ports::{self, PublishedPorts};
+use crate::facts::{
+    ContainerFacts, HealthStatus, ProcessState, bounded_labels, strip_leading_slash,
+};
 use crate::naming::pattern::project;
 
 /// Converts bollard's model of a container list. Entries without an ID are skipped.
-pub(crate) fn convert(summaries: Vec<ContainerSummary>) -> Vec<ObservedContainer> {
+pub(crate) fn convert(summaries: Vec<ContainerSummary>) -> Vec<ContainerFacts> {
     let mut list: Vec<_> = summaries.into_iter().filter_map(convert_entry).collect();
     // The list has taken over the allocation of the summaries, which are several times as large.
     list.shrink_to_fit();
     list
 }
 
-fn convert_entry(summary: ContainerSummary) -> Option<ObservedContainer> {
+fn convert_entry(summary: ContainerSummary) -> Option<ContainerFacts> {
     let id = summary.id.filter(|id| !id.is_empty())?;
     let names = summary.names.unwrap_or_default();
     // A container that others link to has more than one name; its own is
@@ -29,34 +31,35 @@ fn convert_entry(summary: ContainerSummary) -> Option<ObservedContainer> {
         .and_then(|it| ProcessState::parse(it.as_ref()));
     let labels = summary.labels.unwrap_or_default();
     let mode = summary.host_config.and_then(|config| config.network_mode);
-    let own_networks = summary
-        .network_settings
-        .filter(|_| network_host(mode.as_deref()).is_none());
-    Some(ObservedContainer {
+    let network_host = network_host(mode.as_deref()).map(str::to_owned);
+    let ports = ports::from_list(summary.ports.as_deref().unwrap_or_default());
+    let own_networks = summary.network_settings.filter(|_| network_host.is_none());
+    Some(ContainerFacts {
         id: Arc::from(id),
         name: name
             .map(|name| strip_leading_slash(name))
-            .unwrap_or_default(),
+            .unwrap_or_default()
+            .into(),
         image: summary.image.unwrap_or_default(),
-        details: None,
-        checked_at: None,
         is_paused: summary.state == Some(ContainerSummaryStateEnum::PAUSED),
-        ports: port_mappings(summary.ports.as_deref().unwrap_or_default()),
         networks: own_networks.map(|settings| {
             ContainerNetworks::new(settings.networks)
-                .with_ports(PublishedPorts::from_list(summary.ports))
+                .with_ports(PublishedPorts::new(&ports))
                 .with_project(project(&labels))
         }),
-        labels,
-        // An entry without a known state counts as running, since the list is filtered by state.
-        process: process.unwrap_or(ProcessState::Running),
+        network_host,
+        bindings: (!ports.is_empty()).then(|| ports::tcp_bindings(&ports)),
+        ports,
+        labels: Some(bounded_labels(labels)),
+        process: process.unwrap_or(ProcessState::Stopped),
         health: HealthStatus::from_status_text(summary.status.as_deref().unwrap_or_default()),
+        ..ContainerFacts::default()
     })
 }
 
 /// Converts a container list that is given as JSON.
 #[cfg(test)]
-pub(crate) fn parse(json: &str) -> Vec<ObservedContainer> {
+pub(crate) fn parse(json: &str) -> Vec<ContainerFacts> {
     convert(crate::engine::lenient::list(json).unwrap())
 }
 
@@ -76,11 +79,11 @@ mod tests {
             {"Id": "", "State": "running"},
             {}
         ]"#;
-        let summarize = |it: ObservedContainer| {
+        let summarize = |it: ContainerFacts| {
             (
                 it.id.to_string(),
-                it.name,
-                it.labels.len(),
+                it.name.to_string(),
+                it.labels.unwrap().len(),
                 it.process,
                 it.health,
             )
@@ -97,7 +100,7 @@ mod tests {
             ),
             ("c3", "ice", 0, ProcessState::Running, HealthStatus::Unknown),
             ("c5", "old", 0, ProcessState::Stopped, HealthStatus::Unknown),
-            ("c4", "", 0, ProcessState::Running, HealthStatus::Unknown),
+            ("c4", "", 0, ProcessState::Stopped, HealthStatus::Unknown),
         ];
         let expected = expected.map(|(id, name, labels, process, health)| {
             (id.to_owned(), name.to_owned(), labels, process, health)
@@ -108,6 +111,6 @@ mod tests {
     #[test]
     fn linked_container_uses_its_own_name() {
         let list = r#"[{"Id": "c1", "Names": ["/other/alias", "/web"]}]"#;
-        assert_eq!(parse(list)[0].name, "web");
+        assert_eq!(&*parse(list)[0].name, "web");
     }
 }

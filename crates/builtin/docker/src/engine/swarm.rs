@@ -13,29 +13,8 @@ use serde::Deserialize;
 use serde::de::Error as _;
 
 use crate::facts::network::ContainerNetworks;
-use crate::facts::{HealthStatus, ObservedContainer, ProcessState};
+use crate::facts::{ContainerFacts, HealthStatus, ProcessState, ServiceFacts, bounded_labels};
 use crate::naming::pattern::project;
-
-/// A Swarm service with its running tasks.
-#[derive(Debug)]
-pub(crate) struct SwarmService {
-    /// The service's ID, name and labels. It counts as running while one of its tasks runs.
-    pub(crate) observed: ObservedContainer,
-    /// Whether the service is reachable only on the nodes of its tasks, because it publishes a port
-    /// with `mode=host` or uses the host network.
-    pub(crate) is_bound_to_nodes: bool,
-    /// The tasks that run.
-    pub(crate) tasks: Vec<SwarmTask>,
-}
-
-/// A running task of a Swarm service.
-#[derive(Debug)]
-pub(crate) struct SwarmTask {
-    /// The address of the task's node, if the manager knows one.
-    pub(crate) node: Option<IpAddr>,
-    /// The task's networks, excluding the ingress network.
-    pub(crate) networks: ContainerNetworks,
-}
 
 /// The relevant fields of a Swarm task. bollard's model expects the task's networks in the format of
 /// `/networks`, and so loses their names.
@@ -89,12 +68,12 @@ pub(crate) fn join(
     services: Vec<Service>,
     tasks: &[u8],
     nodes: Vec<Node>,
-) -> Result<Vec<SwarmService>, serde_json::Error> {
+) -> Result<Vec<ContainerFacts>, serde_json::Error> {
     let required = |id: Option<String>| id.ok_or_else(|| serde_json::Error::missing_field("ID"));
     let mut found = BTreeMap::new();
     for mut service in services {
         let id = required(service.id.take())?;
-        found.insert(id.clone(), SwarmService::new(id, service));
+        found.insert(id.clone(), convert(id, service));
     }
     let mut addresses = BTreeMap::new();
     for node in nodes {
@@ -109,53 +88,50 @@ pub(crate) fn join(
             && let Some(service) = found.get_mut(&task.service)
             && let Some(node) = addresses.get(&task.node)
         {
-            service.add_task(task, *node);
+            add_task(service, task, *node);
         }
     }
     Ok(found.into_values().collect())
 }
 
-impl SwarmService {
-    /// Creates a service without tasks.
-    fn new(id: String, service: Service) -> Self {
-        let ports = service.endpoint.and_then(|it| it.ports).unwrap_or_default();
-        let spec = service.spec.unwrap_or_default();
-        Self {
-            observed: ObservedContainer {
-                id: id.into(),
-                name: spec.name.unwrap_or_default(),
-                labels: spec.labels.unwrap_or_default(),
-                image: String::new(),
-                details: None,
-                ports: Vec::new(),
-                is_paused: false,
-                checked_at: None,
-                networks: None,
-                process: ProcessState::Stopped,
-                // Swarm calls a task running only once it is healthy.
-                health: HealthStatus::Unchecked,
-            },
-            is_bound_to_nodes: ports
-                .iter()
-                .any(|it| it.publish_mode == Some(EndpointPortConfigPublishModeEnum::HOST)),
+/// Converts a service, without its tasks.
+fn convert(id: String, service: Service) -> ContainerFacts {
+    let ports = service
+        .endpoint
+        .and_then(|endpoint| endpoint.ports)
+        .unwrap_or_default();
+    let spec = service.spec.unwrap_or_default();
+    let is_bound_to_nodes = ports
+        .iter()
+        .any(|port| port.publish_mode == Some(EndpointPortConfigPublishModeEnum::HOST));
+    ContainerFacts {
+        id: id.into(),
+        name: spec.name.unwrap_or_default().into(),
+        labels: Some(bounded_labels(spec.labels.unwrap_or_default())),
+        process: ProcessState::Stopped,
+        // Swarm calls a task running only once it is healthy.
+        health: HealthStatus::Unchecked,
+        service: Some(Box::new(ServiceFacts {
+            is_bound_to_nodes,
             tasks: Vec::new(),
-        }
+        })),
+        ..ContainerFacts::default()
     }
+}
 
-    /// Adds a running task whose node has the address `node`.
-    fn add_task(&mut self, task: TaskJson, node: Option<IpAddr>) {
-        let mut networks =
-            ContainerNetworks::default().with_project(project(&self.observed.labels));
-        for TaskNetworkJson { network, addresses } in task.networks_attachments.unwrap_or_default()
-        {
-            self.is_bound_to_nodes |= network.spec.name == "host";
-            if !network.spec.ingress {
-                networks.attach(network.spec.name, &addresses.unwrap_or_default());
-            }
+/// Adds a running task whose node has the address `node`.
+fn add_task(facts: &mut ContainerFacts, task: TaskJson, node: Option<IpAddr>) {
+    let service = facts.service.get_or_insert_default();
+    let mut networks =
+        ContainerNetworks::default().with_project(facts.labels.as_deref().and_then(project));
+    for TaskNetworkJson { network, addresses } in task.networks_attachments.unwrap_or_default() {
+        service.is_bound_to_nodes |= network.spec.name == "host";
+        if !network.spec.ingress {
+            networks.attach(network.spec.name, &addresses.unwrap_or_default());
         }
-        self.observed.process = ProcessState::Running;
-        self.tasks.push(SwarmTask { node, networks });
     }
+    facts.process = ProcessState::Running;
+    service.tasks.push((node, networks));
 }
 
 /// Returns a node's address. If a manager reports `0.0.0.0` or a loopback address for itself, uses
@@ -178,7 +154,7 @@ mod tests {
         services: &str,
         tasks: &[u8],
         nodes: &str,
-    ) -> Result<Vec<SwarmService>, serde_json::Error> {
+    ) -> Result<Vec<ContainerFacts>, serde_json::Error> {
         join(lenient::list(services)?, tasks, lenient::list(nodes)?)
     }
 
@@ -198,9 +174,12 @@ mod tests {
         let services =
             parse_services(r#"[{"ID":"s","Spec":{"Labels":null}}]"#, tasks, nodes).unwrap();
         let nodes: Vec<_> = services[0]
+            .service
+            .as_ref()
+            .unwrap()
             .tasks
             .iter()
-            .map(|it| it.node.unwrap().to_string())
+            .map(|(node, _)| node.unwrap().to_string())
             .collect();
         assert_eq!(nodes, ["192.0.2.1", "2001:db8::2"]);
     }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use bollard::models::EndpointSettings;
 
@@ -16,8 +15,6 @@ pub(crate) struct ContainerNetworks {
     ports: PublishedPorts,
     /// The container's Compose project, which prefixes the names of its networks.
     project: Option<String>,
-    /// The container that owns these networks, if they are shared.
-    host: Option<Arc<str>>,
 }
 
 /// A container's place in one network.
@@ -32,7 +29,7 @@ struct NetworkAttachment {
 }
 
 /// The IDs of an engine's networks in which a container has an address of its own in the LAN.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LanNetworks(BTreeSet<String>);
 
 const MAX_LAN_NETWORKS: usize = 4_096;
@@ -43,7 +40,7 @@ impl LanNetworks {
         matches!(driver, "macvlan" | "ipvlan")
     }
 
-    /// Adds networks. None has to be removed, because IDs are not reused.
+    /// Adds networks. They are never removed, because IDs are not reused.
     pub(crate) fn add(&mut self, ids: impl IntoIterator<Item = String>) {
         for id in ids {
             if self.0.len() < MAX_LAN_NETWORKS {
@@ -133,14 +130,6 @@ impl ContainerNetworks {
         networks.find_map(|(name, attachment)| Some((name.clone(), *attachment.addresses.first()?)))
     }
 
-    /// Marks the networks as shared from the container `host`.
-    pub(crate) fn shared_by(self, host: Arc<str>) -> Self {
-        Self {
-            host: Some(host),
-            ..self
-        }
-    }
-
     /// Adds a network with addresses in Swarm's format, such as `10.0.1.5/24`.
     pub(crate) fn attach(&mut self, network: String, addresses: &[String]) {
         let first = |is_v6: bool| {
@@ -149,11 +138,6 @@ impl ContainerNetworks {
         };
         let attachment = NetworkAttachment::new([first(false), first(true)], 0);
         self.networks.insert(network, attachment);
-    }
-
-    /// Returns the container that owns these networks, if they are shared.
-    pub(crate) fn host(&self) -> Option<&Arc<str>> {
-        self.host.as_ref()
     }
 
     /// Returns whether the container is in no network.

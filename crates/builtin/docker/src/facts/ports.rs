@@ -1,9 +1,10 @@
 //! The addresses of the host at which a container's ports are published.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use bollard::models::{HostConfig, PortMap, PortSummary, PortSummaryTypeEnum};
+use bollard::models::{PortMap, PortSummary, PortSummaryTypeEnum};
 
 /// The addresses at which other hosts reach a container's ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,24 +24,8 @@ pub(crate) enum PublishedPorts {
 const ALL_ADDRESSES: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 
 impl PublishedPorts {
-    /// Converts the ports in an entry of the container list.
-    pub(crate) fn from_list(ports: Option<Vec<PortSummary>>) -> Self {
-        let published = ports.iter().flatten().filter(|it| it.public_port.is_some());
-        Self::new(published.map(|port| port.ip.as_deref()))
-    }
-
-    /// Converts the ports in an inspection.
-    pub(crate) fn from_inspection(ports: Option<&PortMap>) -> Self {
-        let bindings = ports
-            .into_iter()
-            .flat_map(PortMap::values)
-            .flatten()
-            .flatten();
-        Self::new(bindings.map(|binding| binding.host_ip.as_deref()))
-    }
-
-    fn new<'a>(texts: impl Iterator<Item = Option<&'a str>>) -> Self {
-        let mut addresses: Vec<IpAddr> = texts.map(host_address).collect();
+    pub(crate) fn new(ports: &[PortMapping]) -> Self {
+        let mut addresses = Vec::from_iter(ports.iter().map(|port| port.host.ip()));
         addresses.sort_unstable();
         addresses.dedup();
         if addresses.is_empty() {
@@ -62,7 +47,7 @@ impl PublishedPorts {
 }
 
 /// A port of the host that leads to a port of a container.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PortMapping {
     pub(crate) host: SocketAddr,
     pub(crate) container: u16,
@@ -76,38 +61,46 @@ impl PortMapping {
 }
 
 /// Returns the published ones among the ports in an entry of the container list.
-pub(crate) fn port_mappings(ports: &[PortSummary]) -> Vec<PortMapping> {
+pub(crate) fn from_list(ports: &[PortSummary]) -> Vec<PortMapping> {
     let mapping = |port: &PortSummary| {
         Some(PortMapping {
             host: SocketAddr::new(host_address(port.ip.as_deref()), port.public_port?),
             container: port.private_port,
-            protocol: port.typ?,
+            protocol: port.typ.unwrap_or(PortSummaryTypeEnum::TCP),
         })
     };
-    ports.iter().filter_map(mapping).collect()
+    // Engines list them in a random order.
+    BTreeSet::from_iter(ports.iter().filter_map(mapping))
+        .into_iter()
+        .collect()
 }
 
-/// Returns the TCP ports of the host that a container is configured to publish. They have no effect
-/// in the host's network, and of a range the engine takes any port that is free.
-pub(crate) fn tcp_bindings(config: HostConfig) -> Vec<SocketAddr> {
-    let ports = config
-        .port_bindings
-        .filter(|_| config.network_mode.as_deref() != Some("host"));
-    ports
-        .into_iter()
-        .flatten()
-        .filter(|(port, _)| {
-            port.split_once('/')
-                .is_none_or(|(_, protocol)| protocol == "tcp")
-        })
-        .flat_map(|(_, bindings)| bindings.unwrap_or_default())
-        .filter_map(|binding| {
-            Some(SocketAddr::new(
-                host_address(binding.host_ip.as_deref()),
-                binding.host_port?.parse().ok()?,
-            ))
-        })
-        .collect()
+/// Converts the ports in an inspection. A host port is zero if the engine chooses it at the start.
+pub(crate) fn from_inspection(ports: Option<PortMap>) -> Vec<PortMapping> {
+    let mut mappings = BTreeSet::new();
+    for (port, bindings) in ports.into_iter().flatten() {
+        let (container, protocol) = port.split_once('/').unwrap_or((&port, "tcp"));
+        mappings.extend(bindings.into_iter().flatten().filter_map(|binding| {
+            let port = binding.host_port.and_then(|port| port.parse().ok());
+            Some(PortMapping {
+                host: SocketAddr::new(
+                    host_address(binding.host_ip.as_deref()),
+                    port.unwrap_or_default(),
+                ),
+                container: container.parse().ok()?,
+                protocol: protocol.parse().ok()?,
+            })
+        }));
+    }
+    mappings.into_iter().collect()
+}
+
+/// Returns the TCP ports of the host among `ports`.
+pub(crate) fn tcp_bindings(ports: &[PortMapping]) -> Vec<SocketAddr> {
+    let fixed = ports
+        .iter()
+        .filter(|port| port.is_tcp() && port.host.port() != 0);
+    fixed.map(|port| port.host).collect()
 }
 
 /// Parses the host address of a port, which may be left empty for all addresses.
@@ -142,10 +135,14 @@ mod tests {
                 PublishedPorts::Everywhere,
             ),
         ] {
-            let ports = serde_json::from_str(listed).unwrap();
-            assert_eq!(PublishedPorts::from_list(ports), expected);
-            let ports: Option<PortMap> = serde_json::from_str(inspected).unwrap();
-            assert_eq!(PublishedPorts::from_inspection(ports.as_ref()), expected);
+            let listed: Option<Vec<_>> = serde_json::from_str(listed).unwrap();
+            let inspected = serde_json::from_str(inspected).unwrap();
+            for ports in [
+                from_list(&listed.unwrap_or_default()),
+                from_inspection(inspected),
+            ] {
+                assert_eq!(PublishedPorts::new(&ports), expected);
+            }
         }
     }
 }

@@ -1,14 +1,19 @@
 //! The outputs of the inventory.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_table::{DesiredRecord, RecordSource, SourceRecordsUpdate};
+use portolan_proto::Name;
+use portolan_table::{DesiredRecord, RecordRow, RecordSource, SourceRecordsUpdate};
 
-use crate::facts::ContainerId;
+use super::ContainerInventory;
+use crate::config::DockerConfig;
+use crate::engine::mirror::ContainerInspectRequest;
+use crate::facts::WorkloadKind;
 use crate::naming::names::PackedNames;
+use crate::verdict::Verdict;
 
-/// The work that the caller must carry out after the container inventory has handled an event, a
-/// response or a timeout.
+/// The work that the caller must carry out after the inventory has handled an input.
 #[derive(Debug, Default)]
 pub(crate) struct ContainerInventoryActions {
     /// Changes to apply to the record table.
@@ -16,36 +21,134 @@ pub(crate) struct ContainerInventoryActions {
     /// The records to publish to external DNS servers, by source. An empty list withdraws a
     /// source's records.
     pub(crate) desired: Vec<(RecordSource, Vec<DesiredRecord>)>,
-    /// Containers to inspect.
     pub(crate) inspect: Vec<ContainerInspectRequest>,
-    /// Notices to log about names that are newly or no longer served.
     pub(crate) notices: Vec<NameChangeNotice>,
     /// Whether to fetch the container list as soon as possible.
     pub(crate) relist: bool,
+    /// Whether to fetch the list of services as soon as possible.
+    pub(crate) relist_services: bool,
+    /// Whether a list has shown a running container that no event had announced.
+    pub(crate) has_missed_start: bool,
+    /// Whether a snapshot may now differ.
+    pub(crate) has_changed: bool,
 }
 
-/// A request to inspect one container through the Docker API.
+/// A change in the names of a container or service that is worth a log line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ContainerInspectRequest {
-    pub(crate) id: ContainerId,
-    /// The container's change counter at the time of the request, used to recognize an outdated
-    /// result.
-    pub(super) generation: u64,
+pub(crate) struct NameChangeNotice {
+    pub(crate) kind: WorkloadKind,
+    pub(crate) name: Arc<str>,
+    pub(crate) hostnames: PackedNames,
+    /// Whether the names are served from now on, rather than no longer.
+    pub(crate) has_started: bool,
 }
 
-/// A log-worthy change in the names that a container or service serves.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum NameChangeNotice {
-    /// Names are served from now on.
-    Started {
-        name: Arc<str>,
-        hostnames: PackedNames,
-    },
-    /// Names are no longer served.
-    Stopped {
-        name: Arc<str>,
-        hostnames: PackedNames,
-    },
-    /// A notice about a Swarm service instead of a container.
-    Service(Box<Self>),
+impl ContainerInventoryActions {
+    /// Adds what turns the rows of one verdict into those of the `next`. Returns whether rows differ.
+    pub(super) fn add_difference(
+        &mut self,
+        before: &Verdict,
+        next: &Verdict,
+        config: &DockerConfig,
+    ) -> bool {
+        let (old, new) = (before.updates(config), next.updates(config));
+        let count = self.changes.len();
+        for (_, update) in &old {
+            if !new
+                .iter()
+                .any(|(_, other)| (other.layer, &other.source) == (update.layer, &update.source))
+            {
+                self.changes.push(SourceRecordsUpdate {
+                    rows: Vec::new(),
+                    source: update.source.clone(),
+                    ..*update
+                });
+            }
+        }
+        // Health checks and the report about missing addresses learn of containers from their changes.
+        let check = |verdict: &Verdict| {
+            verdict
+                .records
+                .as_ref()
+                .and_then(|records| records.check().cloned())
+        };
+        let is_new_check = check(before) != check(next);
+        let differing = new.into_iter().filter(|update| {
+            is_new_check
+                || !old.contains(update)
+                || update.1.rows.iter().any(RecordRow::is_placeholder)
+        });
+        self.changes.extend(differing.map(|(_, update)| update));
+
+        let desired = |verdict: &Verdict| {
+            verdict
+                .served
+                .as_ref()
+                .map(|served| served.rows.desired.clone())
+                .unwrap_or_default()
+        };
+        let (mut old, new) = (desired(before), desired(next));
+        if before.name != next.name && !std::mem::take(&mut old).is_empty() {
+            self.desired.push((before.source(config), Vec::new()));
+        }
+        if old != new {
+            self.desired.push((next.source(config), new));
+        }
+
+        let names = |verdict: &Verdict| {
+            verdict
+                .own_rows()
+                .map(|(records, _)| records.names().clone())
+        };
+        let notice = match (names(before), names(next)) {
+            (Some(old), None) => Some((old, false)),
+            (None, Some(new)) => Some((new, true)),
+            (Some(old), Some(new)) if next.kind == WorkloadKind::Service && old != new => {
+                Some((new, true))
+            }
+            _ => None,
+        };
+        if let Some((hostnames, has_started)) = notice.filter(|(names, _)| names.len() > 0) {
+            self.notices.push(NameChangeNotice {
+                kind: next.kind,
+                name: Arc::clone(&next.name),
+                hostnames,
+                has_started,
+            });
+        }
+        self.changes.len() > count
+    }
+}
+
+impl ContainerInventory {
+    /// Drops the notices that should not be logged. A DNS name is reported as stopped only if no
+    /// container of this engine still has it, so a replaced container produces no stop notice.
+    pub(crate) fn filter_notices(
+        &self,
+        mut notices: Vec<NameChangeNotice>,
+    ) -> Vec<NameChangeNotice> {
+        let stopped = notices.iter().filter(|notice| !notice.has_started);
+        let mut gone: BTreeSet<Name> = stopped.flat_map(|notice| notice.hostnames.iter()).collect();
+        if gone.is_empty() {
+            return notices;
+        }
+        for (records, _) in self
+            .verdicts
+            .values()
+            .filter_map(|verdict| verdict.own_rows())
+        {
+            for name in records.names().wires() {
+                gone.remove(name);
+            }
+        }
+        notices.retain_mut(|notice| {
+            let left = notice
+                .hostnames
+                .iter()
+                .filter(|name| notice.has_started || gone.contains(name));
+            notice.hostnames = PackedNames::new(&Vec::from_iter(left));
+            notice.hostnames.len() > 0
+        });
+        notices
+    }
 }

@@ -3,17 +3,16 @@
 //! This is harmless if both have the same address. With different addresses, clients reach one
 //! service or the other, which deserves a warning.
 
-use std::collections::{HashMap, HashSet};
-use std::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_problems::MAX_PER_KIND;
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 
-use super::container::TrackedContainer;
 use super::faults::ContainerProblem;
 use crate::naming::pattern::NamePatternConfig;
+use crate::verdict::Verdict;
 
 /// The delay between a change and the next comparison of names, so that a burst of changes is
 /// compared once.
@@ -26,18 +25,6 @@ pub(super) struct NameClashDetector {
     due: Option<Instant>,
     /// The name clashes that the last check found.
     faults: Vec<ContainerProblem>,
-}
-
-/// A summary of the containers that share one pattern-derived DNS name.
-struct SharedNameContainers<'a> {
-    /// The project of the first container.
-    project: &'a Arc<str>,
-    /// The record data of the first container.
-    data: Vec<Rdata>,
-    /// The first project that differs from `project`.
-    other: Option<&'a Arc<str>>,
-    /// Whether any container's record data differs from `data`.
-    has_different_data: bool,
 }
 
 impl NameClashDetector {
@@ -55,54 +42,50 @@ impl NameClashDetector {
         self.due
     }
 
-    /// Looks for clashes if a comparison is due. Each container is paired with its default target
-    /// addresses.
+    /// Looks for clashes if a comparison is due.
     pub(super) fn find<'a>(
         &mut self,
         now: Instant,
         derived: &NamePatternConfig,
-        containers: impl Iterator<Item = (&'a TrackedContainer, Vec<IpAddr>)>,
+        verdicts: impl Iterator<Item = &'a Arc<Verdict>>,
     ) {
-        if self.due.is_none_or(|due| due > now) {
+        if self.due.take_if(|due| *due <= now).is_none() {
             return;
         }
-        self.due = None;
-        self.faults.clear();
-        let mut found = HashSet::new();
-        let mut holders = HashMap::new();
-        for (container, addresses) in containers {
-            let is_active = container.served.as_ref().is_some_and(|it| !it.is_standby);
-            let (Some(project), Some(records), true) =
-                (&container.project, &container.records, is_active)
-            else {
+        // For each name, the projects of its containers and the data that they give it.
+        let mut holders = BTreeMap::<&Name, (Vec<&str>, BTreeSet<Vec<&Rdata>>)>::new();
+        for verdict in verdicts {
+            let labels = verdict
+                .facts
+                .as_ref()
+                .and_then(|facts| facts.labels.as_ref());
+            let project = labels.and_then(|labels| derived.project_if_ambiguous(labels));
+            let served = verdict.served.as_ref().filter(|served| !served.is_standby);
+            let Some((project, served)) = project.zip(served) else {
                 continue;
             };
-            let data = records.data(&addresses);
-            for name in records.derived() {
-                let holders = holders
-                    .entry(name.clone())
-                    .or_insert_with(|| SharedNameContainers {
-                        project,
-                        data: data.clone(),
-                        other: None,
-                        has_different_data: false,
-                    });
-                if holders.project != project {
-                    holders.other.get_or_insert(project);
+            let names = served
+                .rows
+                .derived
+                .chunk_by(|row, next| row.owner == next.owner);
+            for rows in names.filter(|rows| !matches!(rows[0].rdata, Rdata::Ptr(_))) {
+                let (projects, data) = holders.entry(&rows[0].owner).or_default();
+                if projects.len() < 2 && !projects.contains(&project) {
+                    projects.push(project);
                 }
-                holders.has_different_data |= holders.data != data;
-                let Some(other) = holders.other.filter(|_| holders.has_different_data) else {
-                    continue;
-                };
-                if found.len() >= MAX_PER_KIND || !found.insert(name.clone()) {
-                    continue;
-                }
-                self.faults.push(ContainerProblem::Clash {
-                    projects: [holders.project.to_string(), other.to_string()],
-                    instead: derived.suggest_pattern(&name),
-                    name,
-                });
+                data.insert(rows.iter().map(|row| &row.rdata).collect());
             }
         }
+        let clashes = holders.into_iter().filter_map(|(name, (projects, data))| {
+            let projects = <[&str; 2]>::try_from(projects)
+                .ok()
+                .filter(|_| data.len() > 1)?;
+            Some(ContainerProblem::Clash {
+                name: name.clone(),
+                projects: projects.map(str::to_owned),
+                instead: derived.suggest_pattern(name),
+            })
+        });
+        self.faults = clashes.take(MAX_PER_KIND).collect();
     }
 }

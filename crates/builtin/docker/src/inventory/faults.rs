@@ -7,9 +7,13 @@ use portolan_proto::Name;
 
 use super::ContainerInventory;
 use crate::facts::{ContainerId, WorkloadKind};
+use crate::naming::LabelDiagnostics;
 use crate::naming::flagged::FlaggedContainerName;
-use crate::naming::labels::{IgnoredLabelValues, MisspelledTargetLabel, ParsedContainerLabels};
-use crate::reports::explain::container_match::{ContainerMatchReason, ContainerNameMatch};
+use crate::verdict::location::ContainerAddressProblem;
+use crate::verdict::{Reason, Verdict};
+
+/// Maximum number of containers and services whose problems are reported.
+const MAX_FAULTY: usize = 4_096;
 
 /// Maximum number of rejected or sensitive names per container or service that are reported as
 /// problems.
@@ -59,134 +63,76 @@ pub(crate) enum ContainerProblem {
     TooMany { kind: WorkloadKind, name: Arc<str> },
 }
 
-/// A running container or service whose labels have faults.
-#[derive(Clone, Debug)]
-pub(super) struct MislabeledWorkload {
-    pub(super) kind: WorkloadKind,
-    pub(super) id: ContainerId,
-    pub(super) name: Arc<str>,
-    pub(super) faults: Arc<LabelDiagnostics>,
-}
-
-/// The problems with the labels of one container or service.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LabelDiagnostics {
-    pub(crate) ignored: IgnoredLabelValues,
-    pub(crate) misspelt: Option<MisspelledTargetLabel>,
-    pub(crate) flagged: Vec<FlaggedContainerName>,
-    /// The first valid DNS name that the container or service requests, if any.
-    pub(crate) zone: Option<Name>,
-}
-
-/// The reason why a container's own address is unknown.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ContainerAddressProblem {
-    /// The container is not in the network that its label names.
-    NotInNetwork(IgnoredLabelValues),
-    /// The engine reports no address.
-    Unknown,
-    /// The container whose network it shares is stopped or gone, or has no known address.
-    UnknownShared,
-}
-
-impl MislabeledWorkload {
-    fn into_faults(self) -> Vec<ContainerProblem> {
-        let Self {
-            kind,
-            id,
-            name,
-            faults,
-        } = self;
-        let flagged = faults.flagged.iter().take(MAX_FLAGGED);
-        let names = flagged.map(|flagged| ContainerProblem::Name {
-            kind,
-            id: Arc::clone(&id),
-            name: Arc::clone(&name),
-            flagged: flagged.clone(),
-        });
-        let mut all: Vec<ContainerProblem> = names.collect();
-        if faults.ignored.count > 0 || faults.misspelt.is_some() {
-            all.push(ContainerProblem::Labels {
-                kind,
-                id,
-                name,
-                faults,
-            });
-        }
-        all
-    }
-
-    /// Returns a match for `portolan explain` if this container or service requests `name` but is
-    /// not allowed to have it.
-    fn rejection_match(&self, name: &Name) -> Option<ContainerNameMatch> {
-        let mut covering = self.faults.flagged.iter().filter(|it| it.covers(name));
-        let reason = covering.find_map(|flagged| {
-            let (cause, remedy) = flagged.verdict.refusal()?;
-            let why = format!("{} is rejected because {cause}", flagged.text());
-            Some(ContainerMatchReason::NotAllowed { why, remedy })
-        })?;
-        Some(ContainerNameMatch {
-            kind: self.kind,
-            id: Arc::clone(&self.id),
-            container: self.name.to_string(),
-            reason,
-            unpublished: None,
-            lan_address: None,
-        })
-    }
-}
-
-impl LabelDiagnostics {
-    /// Collects the problems that were found in parsing a container's labels. Returns `None` if
-    /// there are none.
-    pub(super) fn from_request(request: ParsedContainerLabels) -> Option<Arc<Self>> {
-        let is_malformed = request.problems.count > 0 || request.misspelt.is_some();
-        (is_malformed || !request.flagged.is_empty()).then(|| {
-            Arc::new(Self {
-                ignored: request.problems,
-                misspelt: request.misspelt,
-                flagged: request.flagged,
-                zone: request.names.into_iter().next(),
-            })
-        })
-    }
-}
-
 impl ContainerInventory {
     /// Returns all current problems of containers and services. The cost depends on the number of
     /// problems, not on that of containers.
     pub(crate) fn faults(&self) -> BTreeSet<ContainerProblem> {
-        let faulty = self.faulty.iter();
-        let faulty = faulty.filter_map(|id| self.containers.get(id)?.fault(id));
-        let too_many = self
-            .first_ignored
-            .clone()
-            .map(|name| ContainerProblem::TooMany {
-                kind: WorkloadKind::Container,
-                name,
-            });
-        self.offenders()
-            .flat_map(MislabeledWorkload::into_faults)
-            .chain(faulty)
-            .chain(too_many)
+        let faulty = self
+            .faulty
+            .iter()
+            .take(MAX_FAULTY)
+            .filter_map(|id| self.verdicts.get(id));
+        let ignored = self.mirror.first_ignored.iter();
+        faulty
+            .flat_map(|verdict| of_workload(verdict))
+            .chain(ignored.map(|(kind, name)| ContainerProblem::TooMany {
+                kind: *kind,
+                name: Arc::clone(name),
+            }))
             .chain(self.unused_networks.fault().cloned())
             .chain(self.clashes.faults().iter().cloned())
-            .chain(self.services.faults().iter().cloned())
             .collect()
     }
+}
 
-    /// Returns whether the inspection of some container is still being refused.
-    pub(crate) fn has_refusals(&self) -> bool {
-        self.refusals.due().is_some()
+/// Returns the problems of a container or service, which has them only while it runs.
+pub(super) fn of_workload(verdict: &Verdict) -> Vec<ContainerProblem> {
+    let Some(facts) = verdict.facts.as_ref().filter(|facts| facts.is_running()) else {
+        return Vec::new();
+    };
+    let (kind, id, name) = (
+        verdict.kind,
+        || Arc::clone(&verdict.id),
+        || Arc::clone(&verdict.name),
+    );
+    let mut problems = Vec::new();
+    if let Some(faults) = &verdict.diagnostics {
+        for flagged in faults.flagged.iter().take(MAX_FLAGGED).cloned() {
+            problems.push(ContainerProblem::Name {
+                kind,
+                id: id(),
+                name: name(),
+                flagged,
+            });
+        }
+        if faults.ignored.count > 0 || faults.misspelt.is_some() {
+            problems.push(ContainerProblem::Labels {
+                kind,
+                id: id(),
+                name: name(),
+                faults: Arc::clone(faults),
+            });
+        }
     }
-
-    /// Returns the running containers and services whose request for `name` was rejected.
-    pub(crate) fn rejected_matches(&self, name: &Name) -> impl Iterator<Item = ContainerNameMatch> {
-        self.offenders().filter_map(|it| it.rejection_match(name))
+    match verdict.address_fault.as_deref().cloned() {
+        _ if verdict.reason == Reason::Unnamed => {}
+        _ if facts.is_inspection_failing => {
+            problems.push(ContainerProblem::Inspection { name: name() });
+        }
+        Some(fault) => {
+            let zone = verdict
+                .records
+                .iter()
+                .flat_map(|records| records.names().iter())
+                .next();
+            problems.push(ContainerProblem::Address {
+                id: id(),
+                name: name(),
+                zone,
+                fault,
+            });
+        }
+        None => {}
     }
-
-    fn offenders(&self) -> impl Iterator<Item = MislabeledWorkload> {
-        let services = self.services.offenders().iter().cloned();
-        self.mislabeled.offenders().chain(services)
-    }
+    problems
 }

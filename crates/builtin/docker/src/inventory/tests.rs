@@ -1,28 +1,26 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portolan_table::{RecordRow, RecordSource, TableLayerId};
-use proptest::prelude::*;
+use portolan_table::{HoldReason, RecordRow, TableLayerId};
 use serde_json::json;
 
-use super::inspections::MAX_INSPECT_BACKOFF;
-use super::serving::MAX_FORMER_NAMES;
+use super::faults::ContainerProblem;
 use super::*;
-use crate::engine::endpoint::EngineEndpoint;
+use crate::engine::mirror::MAX_CONTAINERS;
 use crate::facts::details::ContainerDetails;
+use crate::facts::event::ContainerEventAction;
 use crate::facts::network::ContainerNetworks;
 use crate::facts::variables::NginxProxyVariables;
-use crate::facts::{
-    ContainerEvent, ContainerEventAction, ContainerInspectResult, HealthStatus, Labels,
-    ObservedContainer, ProcessState, WorkloadKind,
-};
+use crate::facts::{HealthStatus, Labels, ProcessState};
 
+mod agreement;
 mod networks;
 mod outages;
 mod patterns;
 mod ports;
 mod refusals;
 mod replacements;
+mod services;
 
 #[test]
 fn a_one_off_container_yields_to_the_service_whose_labels_it_has() {
@@ -40,15 +38,11 @@ fn a_start_event_with_labels_is_served_at_once() {
     let mut world = InventoryFixture::new(|_| {});
     let actions = world.event(started("c1", "web.example"));
     assert_eq!(world.served(), ["c1 web.example."]);
-    assert_eq!(actions.inspect, []);
-    assert!(matches!(
-        &actions.notices[..],
-        [NameChangeNotice::Started { .. }]
-    ));
+    assert!(matches!(&actions.notices[..], [notice] if notice.has_started));
     assert_eq!(
         (
-            world.inventory.container_count(),
-            world.inventory.name_count()
+            world.inventory.totals.containers,
+            world.inventory.totals.names
         ),
         (1, 1)
     );
@@ -60,7 +54,7 @@ fn a_container_beyond_the_limit_is_left_out_and_reported() {
     for number in 0..=MAX_CONTAINERS {
         world.event(started(&format!("c{number}"), "web.example"));
     }
-    assert_eq!(world.inventory.container_count(), MAX_CONTAINERS);
+    assert_eq!(world.inventory.totals.containers, MAX_CONTAINERS);
     let faults = world.inventory.faults();
     assert!(
         faults
@@ -73,13 +67,13 @@ fn a_container_beyond_the_limit_is_left_out_and_reported() {
 fn names_follow_the_addresses_of_the_host_unless_they_have_a_target() {
     let mut world =
         InventoryFixture::new(|config| config.host_ips = tokio::sync::watch::channel(Vec::new()).1);
-    world.event(started("c1", "web.example"));
+    world.run(observed("c1", "web.example"));
     let mut own = started("c2", "own.example");
     own.labels
         .insert(crate::TARGET_LABEL.to_owned(), "192.0.2.9".to_owned());
     world.event(own);
     let host_ips = vec!["192.0.2.2".parse().unwrap(), "2001:db8::2".parse().unwrap()];
-    let actions = world.inventory.handle_host_ips(host_ips);
+    let actions = world.inventory.handle_host_ips(host_ips, world.now);
     let rows = actions.changes.iter().flat_map(|change| &change.rows);
     let rows: Vec<_> = rows
         .map(|row| format!("{} {:?}", row.owner, row.rdata))
@@ -112,12 +106,16 @@ fn rows_outlive_their_container_by_the_linger_time() {
         assert!(world.served().is_empty(), "{end:?}");
         assert_eq!(
             (
-                world.inventory.container_count(),
-                world.inventory.name_count()
+                world.inventory.totals.containers,
+                world.inventory.totals.names
             ),
             (0, 0)
         );
-        assert!(world.inventory.containers.is_empty() && world.inventory.deadlines.is_empty());
+        assert!(world.inventory.deadlines.is_empty());
+        assert_eq!(
+            world.inventory.verdicts.is_empty(),
+            end == ContainerEventAction::Destroy
+        );
     }
 }
 
@@ -174,12 +172,8 @@ fn containers_that_share_a_name_are_independent() {
 fn a_name_is_gone_once_its_last_container_is() {
     let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
     let stop_notices = |world: &InventoryFixture, actions: ContainerInventoryActions| {
-        let news = world.inventory.filter_notices(actions.notices).into_iter();
-        let stopped = news.filter_map(|notice| match notice {
-            NameChangeNotice::Stopped { hostnames, .. } => Some(format!("{hostnames:?}")),
-            _ => None,
-        });
-        stopped.collect::<Vec<_>>()
+        let notices = world.inventory.filter_notices(actions.notices).into_iter();
+        Vec::from_iter(notices.map(|notice| format!("{:?}", notice.hostnames)))
     };
     world.event(started("c1", "web.example"));
     world.event(started("c2", "web.example,old.example"));
@@ -197,12 +191,12 @@ fn a_name_is_gone_once_its_last_container_is() {
 #[test]
 fn paused_containers_stay() {
     let mut world = InventoryFixture::new(|_| {});
-    world.event(started("c1", "web.example"));
+    world.event(started("c1", "c1.example"));
     world.event(event("c1", ContainerEventAction::Pause));
     world.list(&["c1"]);
     world.event(event("c1", ContainerEventAction::Unpause));
     world.advance(60_000);
-    assert_eq!(world.served(), ["c1 web.example."]);
+    assert_eq!(world.served(), ["c1 c1.example."]);
 }
 
 #[test]
@@ -246,17 +240,6 @@ fn an_event_without_labels_leads_to_an_inspection() {
 }
 
 #[test]
-fn a_container_without_names_is_forgotten_after_its_inspection() {
-    let mut world = InventoryFixture::new(|_| {});
-    let ticket = world
-        .event(event("c1", ContainerEventAction::Start))
-        .inspect
-        .remove(0);
-    world.inspected(&ticket, ContainerInspectResult::Found(observed("c1", "")));
-    assert!(world.inventory.containers.is_empty());
-}
-
-#[test]
 fn a_failed_inspection_is_tried_again_until_the_container_is_gone() {
     let mut world = InventoryFixture::new(|_| {});
     let mut tickets = world
@@ -266,12 +249,12 @@ fn a_failed_inspection_is_tried_again_until_the_container_is_gone() {
         world.inspected(&tickets[0], ContainerInspectResult::Failed);
         assert!(world.advance(1).inspect.is_empty());
         let due = world.inventory.poll_timeout().unwrap();
-        assert!(due - world.now <= MAX_INSPECT_BACKOFF);
+        assert!(due - world.now <= Duration::from_secs(10));
         tickets = world.advance(10_000).inspect;
         assert_eq!(tickets.len(), 1);
     }
     world.inspected(&tickets[0], ContainerInspectResult::Gone);
-    assert!(world.inventory.containers.is_empty());
+    assert!(world.inventory.verdicts.is_empty());
 }
 
 #[test]
@@ -332,8 +315,7 @@ fn healthy_only_serves_a_container_without_a_check_when_it_runs() {
     world.inspected(&ticket, ContainerInspectResult::Found(unchecked));
     assert_eq!(world.served(), ["c1 web.example."]);
     world.event(event("c1", ContainerEventAction::Die));
-    assert!(world.event(started("c1", "web.example")).inspect.is_empty());
-    assert_eq!(world.list(&["c1"]).inspect, []);
+    assert_eq!(holds(&world.event(started("c1", "web.example"))), [None]);
 }
 
 #[test]
@@ -393,11 +375,6 @@ fn restart_event_for_a_stopped_container_requests_a_list() {
             .event(event("c1", ContainerEventAction::Restart))
             .relist
     );
-    assert!(
-        !world
-            .event(event("c9", ContainerEventAction::Restart))
-            .relist
-    );
 }
 
 #[test]
@@ -418,14 +395,15 @@ fn list_adds_running_containers_and_lets_missing_ones_linger() {
 fn list_does_not_undo_concurrent_events() {
     let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
     world.list(&["c1"]);
-    world.inventory.begin_list(world.now);
+    world.inventory.mirror.begin_list(world.now);
     world.event(event("c1", ContainerEventAction::Die));
     world.event(event("c2", ContainerEventAction::Stop));
     world.event(started("c3", "c3.example"));
     let list = ["c1", "c2"].map(|id| observed(id, &format!("{id}.example")));
-    let actions = world.inventory.handle_list(listing(&list), world.now);
+    let actions = world.inventory.handle_list(list.to_vec(), world.now);
     world.apply(&actions);
     assert_eq!(world.served(), ["c3 c3.example."]);
+    world.advance(10_000);
     world.list(&["c2"]);
     assert_eq!(world.served(), ["c2 c2.example."]);
 }
@@ -489,23 +467,20 @@ fn a_container_that_is_being_restarted_stays_on_standby() {
 fn names_of_a_stopped_container_may_stay_until_it_is_removed() {
     let mut world = InventoryFixture::new(|config| config.settings.keeps_stopped = true);
     world.event(started("c1", "web.example"));
-    assert_eq!(
-        world.event(event("c1", ContainerEventAction::Die)).inspect,
-        []
-    );
+    world.event(event("c1", ContainerEventAction::Die));
     world.event(event("c1", ContainerEventAction::Stop));
     world.advance(4_999);
     assert_eq!(world.served(), ["c1 web.example."]);
     world.advance(1);
     assert_eq!(world.served(), ["c1 web.example. (standby)"]);
     // The list contains this container and a previously unknown one.
-    let exited = ["c1", "c2"].map(|id| ObservedContainer {
+    let exited = ["c1", "c2"].map(|id| ContainerFacts {
         process: ProcessState::Stopped,
         ..observed(id, "web.example")
     });
     for _ in 0..2 {
-        world.inventory.begin_list(world.now);
-        let actions = world.inventory.handle_list(listing(&exited), world.now);
+        world.inventory.mirror.begin_list(world.now);
+        let actions = world.inventory.handle_list(exited.to_vec(), world.now);
         world.apply(&actions);
         world.advance(60_000);
         let standby = ["c1", "c2"].map(|id| format!("{id} web.example. (standby)"));
@@ -517,7 +492,7 @@ fn names_of_a_stopped_container_may_stay_until_it_is_removed() {
     assert_eq!(world.served(), ["c1 web.example."]);
     world.list(&[]);
     world.advance(5_000);
-    assert!(world.served().is_empty() && world.inventory.containers.is_empty());
+    assert!(world.served().is_empty() && world.inventory.verdicts.is_empty());
 }
 
 #[test]
@@ -528,7 +503,7 @@ fn stopped_container_with_own_address_loses_its_names_despite_keeps_stopped() {
     });
     let requested = world.event(started("c1", "web.example"));
     let networks = json!({"Networks": {"lan": {"IPAddress": "192.0.2.7"}}});
-    let found = ObservedContainer {
+    let found = ContainerFacts {
         networks: Some(ContainerNetworks::parse(&networks.to_string())),
         ..observed("c1", "web.example")
     };
@@ -563,8 +538,8 @@ fn restarting_containers_in_a_list_are_on_standby() {
     let mut world = InventoryFixture::new(|_| {});
     world.list(&["c1"]);
     for id in ["c1", "c2"] {
-        let list = listing(&[restarting(id, &format!("{id}.example"))]);
-        world.inventory.begin_list(world.now);
+        let list = vec![restarting(id, &format!("{id}.example"))];
+        world.inventory.mirror.begin_list(world.now);
         let actions = world.inventory.handle_list(list, world.now);
         world.apply(&actions);
         world.advance(5_000);
@@ -585,12 +560,9 @@ fn healthy_only_and_zero_linger_do_not_wait_for_a_restart() {
             ContainerEventAction::Health(HealthStatus::Healthy),
         ));
         assert_eq!(world.served(), ["c1 web.example."]);
-        assert_eq!(
-            world.event(event("c1", ContainerEventAction::Die)).inspect,
-            []
-        );
-        let list = listing(&[restarting("c1", "web.example")]);
-        world.inventory.begin_list(world.now);
+        world.event(event("c1", ContainerEventAction::Die));
+        let list = vec![restarting("c1", "web.example")];
+        world.inventory.mirror.begin_list(world.now);
         let actions = world.inventory.handle_list(list, world.now);
         world.apply(&actions);
         world.advance(5_000);
@@ -604,11 +576,7 @@ fn a_health_check_without_a_result_leads_to_an_inspection_and_changes_nothing() 
         config.settings.healthy_only = true;
         config.settings.linger = Duration::ZERO;
     });
-    world.event(started("c1", "web.example"));
-    world.event(event(
-        "c1",
-        ContainerEventAction::Health(HealthStatus::Healthy),
-    ));
+    world.run(observed("c1", "web.example"));
     let checked = event("c1", ContainerEventAction::Health(HealthStatus::Unknown));
     let ticket = world.event(checked.clone()).inspect.remove(0);
     assert_eq!(world.served(), ["c1 web.example."]);
@@ -635,7 +603,7 @@ fn requests_of_a_lost_connection_are_repeated() {
             .len(),
         1
     );
-    world.inventory.forget_requests();
+    world.inventory.mirror.forget_requests();
     assert_eq!(
         world
             .event(event("c1", ContainerEventAction::Start))
@@ -645,60 +613,11 @@ fn requests_of_a_lost_connection_are_repeated() {
     );
 }
 
-#[test]
-fn table_converges_to_the_list_after_any_events() {
-    proptest!(ProptestConfig::with_cases(2_000), |(
-        steps in prop::collection::vec(step(), 0..60),
-        live in prop::collection::btree_set(0_u8..6, 0..6),
-        healthy_only in any::<bool>(),
-    )| {
-        let mut world = InventoryFixture::new(|config| config.settings.healthy_only = healthy_only);
-        // In the reference model, a container may be served until the linger time after it was last
-        // seen running.
-        for step in steps {
-            world.step(step);
-            world.check();
-        }
-        world.inventory.forget_requests();
-        let before: BTreeSet<String> = world.served().into_iter().collect();
-        let ids: Vec<String> = live.iter().map(|n| format!("c{n}")).collect();
-        let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
-        let actions = world.list(&ids);
-        for ticket in &actions.inspect {
-            let (id, name) = (&ticket.id, format!("{}.example", ticket.id));
-            let mut found = observed(id, &name);
-            found.health = HealthStatus::Unchecked;
-            world.inspected(ticket, ContainerInspectResult::Found(found));
-        }
-        world.check();
-        let expected: BTreeSet<String> = ids.iter().map(|id| format!("{id} {id}.example.")).collect();
-        let served: BTreeSet<String> = world.served().into_iter().collect();
-        let healthy = |entry: &&String| !healthy_only || world.is_settled_healthy(entry);
-        let due: BTreeSet<String> = expected.iter().filter(healthy).cloned().collect();
-        prop_assert!(due.is_subset(&served), "{due:?} {served:?}");
-        prop_assert!(served.is_subset(&before.union(&expected).cloned().collect()));
-        world.advance(5_000);
-        world.check();
-        let served: BTreeSet<String> = world.served().into_iter().collect();
-        prop_assert_eq!(served, due);
-    });
-}
-
 /// An inventory with a simulated record table and clock.
 struct InventoryFixture {
     inventory: ContainerInventory,
     table: BTreeMap<RecordSource, BTreeSet<String>>,
     now: Instant,
-}
-
-/// One random input in the property test.
-#[derive(Clone, Debug)]
-enum RandomInput {
-    Event(u8, ContainerEventAction, bool),
-    List(BTreeSet<u8>, Option<(u8, ContainerEventAction)>),
-    Inspect(u8, bool),
-    Pass(u64),
-    Reconnect,
 }
 
 impl InventoryFixture {
@@ -721,6 +640,16 @@ impl InventoryFixture {
         actions
     }
 
+    /// Starts a container, and answers its inspection.
+    fn run(&mut self, found: ContainerFacts) {
+        let start = ContainerEvent {
+            labels: Labels::clone(found.labels.as_ref().unwrap()),
+            ..event(&found.id, ContainerEventAction::Start)
+        };
+        let request = self.event(start).inspect.remove(0);
+        self.inspected(&request, ContainerInspectResult::Found(found));
+    }
+
     fn inspected(
         &mut self,
         ticket: &ContainerInspectRequest,
@@ -732,12 +661,12 @@ impl InventoryFixture {
     }
 
     fn list(&mut self, ids: &[&str]) -> ContainerInventoryActions {
-        self.inventory.begin_list(self.now);
-        let list: Vec<ObservedContainer> = ids
+        self.inventory.mirror.begin_list(self.now);
+        let list: Vec<ContainerFacts> = ids
             .iter()
             .map(|id| observed(id, &format!("{id}.example")))
             .collect();
-        let actions = self.inventory.handle_list(listing(&list), self.now);
+        let actions = self.inventory.handle_list(list, self.now);
         self.apply(&actions);
         actions
     }
@@ -745,8 +674,7 @@ impl InventoryFixture {
     /// Lets time pass while the engine responds.
     fn advance(&mut self, millis: u64) -> ContainerInventoryActions {
         self.now += Duration::from_millis(millis);
-        let mut actions = ContainerInventoryActions::default();
-        self.inventory.handle_list_response(self.now, &mut actions);
+        let actions = respond(&mut self.inventory, self.now);
         self.apply(&actions);
         self.advance_without_engine(0)
     }
@@ -756,49 +684,6 @@ impl InventoryFixture {
         let actions = self.inventory.handle_timeout(self.now);
         self.apply(&actions);
         actions
-    }
-
-    fn step(&mut self, step: RandomInput) {
-        match step {
-            RandomInput::Event(n, action, labeled) => {
-                let name = format!("c{n}.example");
-                let event = event(&format!("c{n}"), action);
-                let labels = if labeled {
-                    labels(&name)
-                } else {
-                    Labels::new()
-                };
-                self.event(ContainerEvent { labels, ..event });
-            }
-            RandomInput::List(ids, meanwhile) => {
-                self.inventory.begin_list(self.now);
-                if let Some((n, action)) = meanwhile {
-                    self.step(RandomInput::Event(n, action, true));
-                }
-                let observe = |n| observed(&format!("c{n}"), &format!("c{n}.example"));
-                let list: Vec<ObservedContainer> = ids.into_iter().map(observe).collect();
-                let actions = self.inventory.handle_list(listing(&list), self.now);
-                self.apply(&actions);
-            }
-            RandomInput::Inspect(n, fails) => {
-                let id: ContainerId = Arc::from(format!("c{n}"));
-                let inspection = self.inventory.containers.get(&id).map(|c| c.inspection);
-                let Some(ContainerInspectState::InFlight { generation, .. }) = inspection else {
-                    return;
-                };
-                let found = ContainerInspectResult::Found(observed(&id, &format!("{id}.example")));
-                let outcome = if fails {
-                    ContainerInspectResult::Failed
-                } else {
-                    found
-                };
-                self.inspected(&ContainerInspectRequest { id, generation }, outcome);
-            }
-            RandomInput::Pass(millis) => {
-                self.advance(millis);
-            }
-            RandomInput::Reconnect => self.inventory.forget_requests(),
-        }
     }
 
     fn apply(&mut self, actions: &ContainerInventoryActions) {
@@ -825,32 +710,20 @@ impl InventoryFixture {
 
     /// Asserts the invariants of the inventory.
     fn check(&self) {
-        assert_eq!(self.inventory.container_count(), self.table.len());
-        let names: usize = self.table.values().map(BTreeSet::len).sum();
-        assert_eq!(self.inventory.name_count(), names);
-        for (id, container) in &self.inventory.containers {
-            let lingers = container
-                .served
-                .as_ref()
-                .is_some_and(|served| served.until.is_some());
-            let is_alive = matches!(
-                container.process,
-                ProcessState::Running | ProcessState::Restarting
-            );
-            assert!(is_alive || lingers, "{container:?}");
-            if let Some(served) = &container.served {
-                let source = source(&self.inventory.config, id, &served.name);
-                assert!(self.table.contains_key(&source));
-            }
-        }
+        let verdicts = self.inventory.verdicts.values();
+        let served = verdicts.clone().filter(|verdict| verdict.served.is_some());
+        assert!(
+            served
+                .map(|verdict| verdict.source(&self.inventory.config))
+                .eq(self.table.keys().cloned())
+        );
+        let own = verdicts.filter_map(|verdict| verdict.own_rows());
+        assert_eq!(self.inventory.totals.containers, own.clone().count());
+        assert_eq!(
+            self.inventory.totals.names,
+            own.map(|(records, _)| records.names().len()).sum::<usize>()
+        );
         assert!(self.inventory.poll_timeout().is_none_or(|at| at > self.now));
-    }
-
-    fn is_settled_healthy(&self, entry: &str) -> bool {
-        let id = entry.split(' ').next().unwrap();
-        let container = self.inventory.containers.get(id);
-        container
-            .is_some_and(|c| matches!(c.health, HealthStatus::Healthy | HealthStatus::Unchecked))
     }
 
     fn served(&self) -> Vec<String> {
@@ -863,6 +736,15 @@ impl InventoryFixture {
         };
         self.table.iter().map(line).collect()
     }
+}
+
+/// Lets the engine respond, without any news.
+fn respond(inventory: &mut ContainerInventory, now: Instant) -> ContainerInventoryActions {
+    inventory
+        .mirror
+        .responded_at
+        .insert(WorkloadKind::Container, now);
+    inventory.judge_where(|verdict| verdict.is_overdue, now)
 }
 
 /// Returns the reason for the hold of each change, none of which may be a withdrawal.
@@ -891,45 +773,23 @@ fn started(id: &str, names: &str) -> ContainerEvent {
     }
 }
 
-fn observed(id: &str, names: &str) -> ObservedContainer {
-    ObservedContainer {
+fn observed(id: &str, names: &str) -> ContainerFacts {
+    ContainerFacts {
         id: Arc::from(id),
-        name: format!("name-{id}"),
-        labels: labels(names),
-        image: String::new(),
-        details: None,
-        ports: Vec::new(),
-        is_paused: false,
-        checked_at: None,
-        networks: None,
+        name: format!("name-{id}").into(),
+        labels: Some(Arc::new(labels(names))),
+        networks: Some(ContainerNetworks::default()),
+        bindings: Some(Vec::new()),
         process: ProcessState::Running,
-        health: HealthStatus::Unknown,
+        ..ContainerFacts::default()
     }
 }
 
-fn restarting(id: &str, names: &str) -> ObservedContainer {
-    ObservedContainer {
+fn restarting(id: &str, names: &str) -> ContainerFacts {
+    ContainerFacts {
         process: ProcessState::Restarting,
         ..observed(id, names)
     }
-}
-
-fn listing(containers: &[ObservedContainer]) -> Vec<ObservedContainer> {
-    let show = |observed: &ObservedContainer| {
-        json!({
-            "Id": &*observed.id,
-            "Names": [format!("/{}", observed.name)],
-            "Labels": observed.labels,
-            "State": match observed.process {
-                ProcessState::Running => "running",
-                ProcessState::Restarting => "restarting",
-                ProcessState::Created => "created",
-                ProcessState::Ended | ProcessState::Stopped | ProcessState::Removed => "exited",
-            },
-        })
-    };
-    let list: serde_json::Value = containers.iter().map(show).collect();
-    crate::engine::list::parse(&list.to_string())
 }
 
 fn labels(names: &str) -> Labels {
@@ -939,38 +799,11 @@ fn labels(names: &str) -> Labels {
     Labels::from([("coredns.host.name".to_owned(), names.to_owned())])
 }
 
-fn action() -> impl Strategy<Value = ContainerEventAction> {
-    prop::sample::select(vec![
-        ContainerEventAction::Start,
-        ContainerEventAction::Restart,
-        ContainerEventAction::Die,
-        ContainerEventAction::Stop,
-        ContainerEventAction::Destroy,
-        ContainerEventAction::Pause,
-        ContainerEventAction::Unpause,
-        ContainerEventAction::Rename,
-        ContainerEventAction::Kill,
-        ContainerEventAction::Health(HealthStatus::Healthy),
-        ContainerEventAction::Health(HealthStatus::Unhealthy),
-    ])
-}
-
-fn step() -> impl Strategy<Value = RandomInput> {
-    prop_oneof![
-        8 => (0_u8..6, action(), any::<bool>()).prop_map(|(n, a, l)| RandomInput::Event(n, a, l)),
-        2 => (prop::collection::btree_set(0_u8..6, 0..6), prop::option::of((0_u8..6, action())))
-            .prop_map(|(ids, meanwhile)| RandomInput::List(ids, meanwhile)),
-        2 => (0_u8..6, any::<bool>()).prop_map(|(n, fails)| RandomInput::Inspect(n, fails)),
-        2 => (0_u64..7_000).prop_map(RandomInput::Pass),
-        1 => Just(RandomInput::Reconnect),
-    ]
-}
-
 #[test]
 fn variables_are_fetched_once_and_do_not_delay_other_names() {
     let mut world = InventoryFixture::new(|config| config.settings.nginx_proxy = true);
-    let requested = world.event(started("c1", "web.example"));
-    assert_eq!(world.served(), ["c1 web.example."]);
+    let requested = world.event(started("c1", "c1.example"));
+    assert_eq!(world.served(), ["c1 c1.example."]);
     let [ticket] = &requested.inspect[..] else {
         panic!("{requested:?}");
     };
@@ -981,15 +814,15 @@ fn variables_are_fetched_once_and_do_not_delay_other_names() {
         variables: NginxProxyVariables::from_environment(["VIRTUAL_HOST=app.example"]),
         ..ContainerDetails::default()
     };
-    let found = ObservedContainer {
+    let found = ContainerFacts {
         details: Some(Arc::new(details)),
-        ..observed("c1", "web.example")
+        ..observed("c1", "c1.example")
     };
     world.inspected(&again[0], ContainerInspectResult::Found(found));
-    assert_eq!(world.served(), ["c1 app.example. web.example."]);
+    assert_eq!(world.served(), ["c1 app.example. c1.example."]);
     world.check();
     assert!(world.list(&["c1"]).inspect.is_empty());
-    assert_eq!(world.served(), ["c1 app.example. web.example."]);
+    assert_eq!(world.served(), ["c1 app.example. c1.example."]);
 }
 
 #[test]
@@ -1018,7 +851,7 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     let in_lan = |address: Option<&str>| {
         let networks = address.map(|it| json!({"lan": {"IPAddress": it}}));
         let networks = json!({"Networks": networks});
-        ContainerInspectResult::Found(ObservedContainer {
+        ContainerInspectResult::Found(ContainerFacts {
             networks: Some(ContainerNetworks::parse(&networks.to_string())),
             ..observed("c1", "web.example")
         })
@@ -1035,9 +868,9 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     // take precedence. The inspection requested at the exit is ignored.
     let died = world.event(event("c1", ContainerEventAction::Die));
     assert_eq!(world.served(), ["c1 web.example. (standby)"]);
-    assert!(world.event(started("c1", "web.example")).changes.is_empty());
-    let requested = world.inspected(&died.inspect[0], in_lan(None));
-    assert_eq!((requested.changes.len(), requested.inspect.len()), (0, 1));
+    let requested = world.event(started("c1", "web.example"));
+    let ignored = world.inspected(&died.inspect[0], in_lan(None));
+    assert!(requested.changes.is_empty() && ignored.changes.is_empty());
     let found = world.inspected(&requested.inspect[0], in_lan(Some("192.0.2.8")));
     assert_eq!(data(&found), ["A(192.0.2.8)"]);
     assert_eq!(found.changes.len(), 1);
@@ -1049,7 +882,7 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     assert!(world.inventory.faults().is_empty());
     // A stopped container has no address, which is not a fault.
     let died = world.event(event("c1", ContainerEventAction::Die));
-    let exited = ContainerInspectResult::Found(ObservedContainer {
+    let exited = ContainerInspectResult::Found(ContainerFacts {
         process: ProcessState::Stopped,
         networks: Some(ContainerNetworks::parse(
             r#"{"Networks": {"lan": {"IPAddress": ""}}}"#,
@@ -1066,8 +899,4 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
         world.inspected(&requested.inspect[0], in_lan(address));
         assert_eq!(world.inventory.faults().len(), faults, "{address:?}");
     }
-}
-
-fn source(config: &DockerConfig, id: &ContainerId, name: &Arc<str>) -> RecordSource {
-    WorkloadKind::Container.source(Arc::clone(&config.member), Arc::clone(id), Arc::clone(name))
 }

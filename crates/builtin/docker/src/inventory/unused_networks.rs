@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use super::faults::ContainerProblem;
+use crate::config::DockerConfig;
 use crate::escape::escape_list_for_log;
 use crate::facts::ContainerId;
-use crate::facts::network::ContainerNetworks;
+use crate::verdict::Verdict;
 
 /// The configured target networks in which no container has been seen.
 #[derive(Debug, Default)]
@@ -31,18 +32,21 @@ impl UnusedNetworks {
         }
     }
 
-    /// Records the networks of a container whose names should point into one of the `wanted`
-    /// networks.
-    pub(super) fn note(
-        &mut self,
-        id: &ContainerId,
-        name: &Arc<str>,
-        networks: &ContainerNetworks,
-        wanted: &[String],
-    ) {
-        if self.networks.is_empty() {
-            return;
-        }
+    /// Records the networks of a container whose names should point into a configured network.
+    pub(super) fn note(&mut self, verdict: &Verdict, config: &DockerConfig) {
+        let Verdict { id, name, .. } = verdict;
+        let records = verdict
+            .records
+            .as_ref()
+            .filter(|records| records.has_rows() && records.requested_network().is_none());
+        let wanted = records.and_then(|records| records.own_networks(config));
+        let networks = verdict
+            .facts
+            .as_ref()
+            .and_then(|facts| facts.networks.as_ref());
+        let Some((wanted, networks)) = wanted.zip(networks) else {
+            return self.forget(id);
+        };
         self.networks.retain(|network| !networks.has(network));
         let has_other = !wanted.is_empty() && networks.expects_address(&[]);
         let is_elsewhere = has_other && !wanted.iter().any(|it| networks.has(it));
@@ -54,7 +58,7 @@ impl UnusedNetworks {
     }
 
     /// Stops citing this container as the example in the problem about unused networks.
-    pub(super) fn forget(&mut self, id: &ContainerId) {
+    fn forget(&mut self, id: &ContainerId) {
         if self
             .example
             .take_if(|(example, ..)| example == id)

@@ -24,12 +24,6 @@ pub(crate) enum NameScreeningVerdict {
 }
 
 impl FlaggedContainerName {
-    /// Returns whether this is `name`, or a wildcard that would answer for it.
-    pub(crate) fn covers(&self, name: &Name) -> bool {
-        let parent = self.name.parent().filter(|_| self.name.is_wildcard());
-        self.name == *name || parent.is_some_and(|it| name.is_within(&it) && *name != it)
-    }
-
     /// Returns the name without its final dot.
     pub(crate) fn text(&self) -> String {
         self.name.to_string().trim_end_matches('.').to_owned()
@@ -56,21 +50,5 @@ impl NameScreeningVerdict {
                 REDIRECTED,
             )),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_wildcard_covers_names_at_any_depth_but_not_its_parent() {
-        let flagged = FlaggedContainerName {
-            verdict: NameScreeningVerdict::OutsideZones,
-            name: "*.org".parse().unwrap(),
-        };
-        let covers = ["a.org", "a.b.org", "*.org", "org", "a.net"];
-        let covers = covers.map(|name| flagged.covers(&name.parse().unwrap()));
-        assert_eq!(covers, [true, true, true, false, false]);
     }
 }

@@ -110,19 +110,6 @@ struct ContainerNameCollector<'r> {
     excess: usize,
 }
 
-/// Returns whether a container with these labels may have names.
-pub(crate) fn has_names(labels: &Labels, options: LabelParseOptions<'_>) -> bool {
-    options.keys.iter().any(|key| labels.contains_key(key))
-        || options.derived.is_some()
-        || options.nginx_proxy
-        || options
-            .caddy
-            .iter()
-            .any(|prefix| caddy::has_site(labels, prefix))
-        || (options.rules && rules::has_rules(labels))
-        || (options.publishes && publish::has_publish_labels(labels))
-}
-
 /// Parses the names and record options that a container requests.
 pub(crate) fn read(
     facts: ContainerNamingInputs<'_>,
@@ -342,21 +329,33 @@ fn read_names(
 
 /// Returns the names that reverse proxies serve for the container. The labels of Traefik and Caddy
 /// count even if `names_of` omits them, because many containers repeat those names in a label of ours.
-pub(crate) fn proxied_names(
+fn proxied_names(facts: ContainerNamingInputs<'_>, options: LabelParseOptions<'_>) -> Vec<Name> {
+    let caddy = &[options.caddy, &["caddy".to_owned()]].concat();
+    names_of_proxies(
+        facts,
+        LabelParseOptions {
+            rules: true,
+            caddy,
+            ..options
+        },
+    )
+}
+
+/// Returns the container's names in the reverse proxies that `options` selects.
+pub(crate) fn names_of_proxies(
     facts: ContainerNamingInputs<'_>,
     options: LabelParseOptions<'_>,
 ) -> Vec<Name> {
     let mut found = ParsedContainerLabels::default();
-    let mut names = ContainerNameCollector::new(&mut found, options.max_names);
-    names.read_proxies(
-        facts,
-        LabelParseOptions {
-            rules: true,
-            ..options
-        },
-    );
-    names.read_sites(facts, "caddy");
+    ContainerNameCollector::new(&mut found, options.max_names).read_proxies(facts, options);
     found.names
+}
+
+/// Returns whether a label keeps patterns and other tools' labels from naming the container.
+pub(crate) fn is_opted_out(labels: &Labels) -> bool {
+    labels
+        .get(NAMES_LABEL)
+        .is_some_and(|text| unquoted(text).eq_ignore_ascii_case("off"))
 }
 
 /// Returns whether patterns and other tools' labels may provide names for the container.
@@ -365,10 +364,10 @@ fn allows_implicit_names(
     only: &[LabelSelector],
     problems: &mut IgnoredLabelValues,
 ) -> bool {
+    if is_opted_out(labels) {
+        return false;
+    }
     if let Some(text) = labels.get(NAMES_LABEL) {
-        if unquoted(text).eq_ignore_ascii_case("off") {
-            return false;
-        }
         problems.add(NAMES_LABEL, text, "the only valid value is off");
     }
     let label = |key: &str| labels.get(key).map(String::as_str);

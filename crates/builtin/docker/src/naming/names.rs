@@ -29,6 +29,10 @@ impl PackedNames {
         self.wires().filter_map(|wire| Name::from_wire(wire).ok())
     }
 
+    pub(crate) fn contains(&self, name: &Name) -> bool {
+        self.iter().any(|own| own == *name)
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.wires().count()
     }
@@ -43,6 +47,12 @@ impl PackedNames {
             Some(wire)
         })
     }
+}
+
+/// Returns whether `owner` is `name`, or a wildcard that would answer for it.
+pub(crate) fn covers(owner: &Name, name: &Name) -> bool {
+    let parent = owner.parent().filter(|_| owner.is_wildcard());
+    owner == name || parent.is_some_and(|parent| name.is_within(&parent) && *name != parent)
 }
 
 impl fmt::Debug for PackedNames {
@@ -64,5 +74,12 @@ mod tests {
         assert_eq!(names.iter().collect::<Vec<_>>(), written);
         assert_eq!(names.len(), 4);
         assert_eq!(PackedNames::new(&[]).len(), 0);
+    }
+
+    #[test]
+    fn a_wildcard_covers_names_at_any_depth_but_not_its_parent() {
+        let names = ["a.org", "a.b.org", "*.org", "org", "a.net"];
+        let found = names.map(|name| covers(&"*.org".parse().unwrap(), &name.parse().unwrap()));
+        assert_eq!(found, [true, true, true, false, false]);
     }
 }

@@ -259,7 +259,7 @@ fn service(labels: &Labels) -> Option<&str> {
 
 /// Returns the container's name, without the 12-digit ID prefix that Compose adds while recreating
 /// it.
-fn container<'a>(facts: &ContainerNamingInputs<'a>) -> &'a str {
+pub(crate) fn container<'a>(facts: &ContainerNamingInputs<'a>) -> &'a str {
     let name = facts.name;
     let own = name.split_once('_').filter(|(id, own)| {
         let is_id = id.len() == 12 && id.bytes().all(|octet| octet.is_ascii_hexdigit());

@@ -9,7 +9,7 @@ use crate::config::DockerConfig;
 use crate::naming::labels::{
     ContainerDnsTarget, ContainerPublishRequest, HealthCheckLabel, ParsedContainerLabels,
 };
-use crate::naming::names::PackedNames;
+use crate::naming::names::{PackedNames, covers};
 
 /// The names that a container requests and their target, in compact form.
 ///
@@ -64,6 +64,14 @@ impl ContainerRecords {
         }
     }
 
+    /// Returns these records with further names from patterns.
+    pub(crate) fn with_derived(&self, names: impl Iterator<Item = Name>) -> Self {
+        Self {
+            names: PackedNames::new(&Vec::from_iter(self.names.iter().chain(names))),
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn names(&self) -> &PackedNames {
         &self.names
     }
@@ -80,12 +88,8 @@ impl ContainerRecords {
 
     /// Returns whether a reverse proxy serves `name` for the container.
     pub(crate) fn is_proxied(&self, name: &Name) -> bool {
-        let covers = |rule: &Name| {
-            let parent = rule.parent().filter(|_| rule.is_wildcard());
-            parent.is_some_and(|parent| *name != parent && name.is_within(&parent))
-        };
         let mut rules = self.proxied.iter().flat_map(PackedNames::iter);
-        rules.any(|rule| rule == *name || covers(&rule))
+        rules.any(|rule| covers(&rule, name))
     }
 
     /// Returns whether the container's published ports or its networks may decide the address of its names.
@@ -121,12 +125,11 @@ impl ContainerRecords {
         }
     }
 
-    /// Returns whether the label `portolan.target` can contain literal addresses.
-    pub(crate) fn has_literal_target(&self) -> bool {
-        let target = self.target.as_deref();
+    /// Returns whether the names of a Swarm service may point to the nodes of its tasks.
+    pub(crate) fn may_follow_nodes(&self) -> bool {
         matches!(
-            target,
-            Some(ContainerDnsTarget::Addresses(_) | ContainerDnsTarget::Public(_))
+            self.target.as_deref(),
+            None | Some(ContainerDnsTarget::Own(_))
         )
     }
 
@@ -200,7 +203,7 @@ impl ContainerRecords {
         rows
     }
 
-    fn written(&self) -> impl Iterator<Item = Name> {
+    pub(crate) fn written(&self) -> impl Iterator<Item = Name> {
         let written = usize::try_from(self.explicit_count).unwrap_or(usize::MAX);
         self.names.iter().take(written)
     }

@@ -124,7 +124,6 @@ mod tests {
 
     use super::*;
     use crate::EngineEndpoint;
-    use crate::facts::{HealthStatus, Labels, ObservedContainer, ProcessState};
 
     const NAMES: &str = "*.org localhost a.localhost wpad.lan *.lan";
 
@@ -193,20 +192,13 @@ mod tests {
 
     fn request(labels: &[(&str, &str)], config: &DockerConfig) -> ParsedContainerLabels {
         let labels = labels.iter().map(|&(key, text)| (key.into(), text.into()));
-        let observed = ObservedContainer {
-            id: "c1".into(),
-            name: "web".to_owned(),
-            labels: labels.collect::<Labels>(),
-            image: String::new(),
+        let inputs = ContainerNamingInputs {
+            labels: &labels.collect(),
+            name: "web",
+            image: "",
             details: None,
-            ports: Vec::new(),
-            is_paused: false,
-            checked_at: None,
-            networks: None,
-            process: ProcessState::Running,
-            health: HealthStatus::Unknown,
         };
-        read(observed.facts(), config)
+        read(inputs, config)
     }
 
     fn served(request: &ParsedContainerLabels) -> String {

@@ -6,12 +6,13 @@ use portolan_problems::{Problem, ProblemReporter};
 
 use crate::escape::escape_for_log;
 use crate::facts::WorkloadKind;
-use crate::inventory::{ContainerAddressProblem, ContainerProblem};
+use crate::inventory::faults::ContainerProblem;
 use crate::naming::labels::{IgnoredLabelValues, MisspelledTargetLabel};
 use crate::reports::problems::{
     PLUGIN, {self},
 };
 use crate::source::metrics::DockerMetrics;
+use crate::verdict::location::ContainerAddressProblem;
 
 /// Maximum number of container faults that are remembered as already logged.
 const MAX_LOGGED: usize = 4_096;

@@ -13,17 +13,20 @@ pub(crate) use self::cause::{EngineOutageCause, PODMAN_SOCKET};
 use crate::engine::endpoint::EngineEndpoint;
 use crate::engine::error::EngineError;
 use crate::escape::escape_for_log;
-use crate::facts as model;
-use crate::inventory::{ContainerAddressProblem, ContainerProblem, LabelDiagnostics};
+use crate::facts::WorkloadKind;
+use crate::inventory::faults::ContainerProblem;
+use crate::naming::LabelDiagnostics;
 use crate::naming::flagged::{FlaggedContainerName, NameScreeningVerdict};
 use crate::naming::labels::MisspelledTargetLabel;
 use crate::source::probe_policy::HealthProbeRefusal;
+use crate::verdict::location::ContainerAddressProblem;
 
 /// The name of the directive under which Docker problems are reported.
 pub(crate) const PLUGIN: &str = "docker-cluster";
 
 pub(crate) const DOCKER_AWAY: ProblemKind = ProblemKind::critical("docker_away");
 pub(crate) const INSPECTION_FAILS: ProblemKind = ProblemKind::warning("inspection_fails");
+pub(crate) const NETWORKS_REFUSED: ProblemKind = ProblemKind::info("networks_refused");
 pub(crate) const SWARM_FAILS: ProblemKind = ProblemKind::warning("swarm_fails");
 pub(crate) const TARGET_DOWN: ProblemKind = ProblemKind::warning("target_down");
 const TOO_MANY_CONTAINERS: ProblemKind = ProblemKind::warning("too_many_containers");
@@ -63,6 +66,13 @@ pub(crate) fn inspections_refused(endpoint: &EngineEndpoint) -> Problem {
              aliases or health are not served.",
         )
         .with_remedy("Configure the socket proxy to allow GET requests for /containers/ID/json.")
+}
+
+pub(crate) fn networks_refused(endpoint: &EngineEndpoint) -> Problem {
+    let title = format!("Docker at {endpoint} refuses to list its networks.");
+    new(NETWORKS_REFUSED, endpoint.to_string(), title)
+        .with_detail("If a container is in a macvlan or ipvlan network, its names from patterns may point to this host.")
+        .with_remedy("Configure the socket proxy to allow GET requests for /networks.")
 }
 
 pub(crate) fn events_missing(endpoint: &EngineEndpoint) -> Problem {
@@ -212,7 +222,7 @@ pub(crate) fn from_fault(fault: &ContainerProblem, endpoint: &str) -> Problem {
     }
 }
 
-fn bad_labels(kind: model::WorkloadKind, name: &str, faults: &LabelDiagnostics) -> Problem {
+fn bad_labels(kind: WorkloadKind, name: &str, faults: &LabelDiagnostics) -> Problem {
     let LabelDiagnostics {
         ignored,
         misspelt,
@@ -243,10 +253,10 @@ fn bad_labels(kind: model::WorkloadKind, name: &str, faults: &LabelDiagnostics) 
         ));
     }
     let remedy = match kind {
-        model::WorkloadKind::Container => {
+        WorkloadKind::Container => {
             format!("Correct the {what}, and recreate the container.")
         }
-        model::WorkloadKind::Service => "Correct the labels, and update the service.".to_owned(),
+        WorkloadKind::Service => "Correct the labels, and update the service.".to_owned(),
     };
     let title = format!(
         "The {kind} {} has {what} that cannot be used.",
@@ -258,7 +268,7 @@ fn bad_labels(kind: model::WorkloadKind, name: &str, faults: &LabelDiagnostics) 
     scope_to_name(problem, zone.as_ref())
 }
 
-fn flagged_name(kind: model::WorkloadKind, owner: &str, flagged: &FlaggedContainerName) -> Problem {
+fn flagged_name(kind: WorkloadKind, owner: &str, flagged: &FlaggedContainerName) -> Problem {
     let name = flagged.text();
     let subject = format!("{kind} {owner}: {name}");
     let owner = format!("{kind} {}", escape_for_log(owner));

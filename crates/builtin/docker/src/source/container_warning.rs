@@ -2,33 +2,37 @@
 
 use std::net::IpAddr;
 
-use portolan_host_network::{HostAddressReporter, problems};
+use portolan_host_network::{HostAddressReporter, is_veth, problems};
 use tokio::sync::watch;
 
-use crate::engine::endpoint::EngineEndpoint;
 use crate::reports::problems::PLUGIN;
-use crate::source::own_container::container_owning_address;
+use crate::source::DockerHandle;
 use crate::source::sink::InitialSyncState;
 
 /// Once an engine has synchronized, warns about detected addresses that belong to a container. They
 /// are still served, because the operator may intend that.
 pub async fn warn_of_container_address(
     mut found: watch::Receiver<Vec<IpAddr>>,
-    engine: EngineEndpoint,
-    mut sync: watch::Receiver<InitialSyncState>,
+    mut engine: DockerHandle,
     mut report: HostAddressReporter,
 ) {
     let is_synced = |state: &InitialSyncState| *state == InitialSyncState::Synced;
-    if sync.wait_for(is_synced).await.is_err() {
+    if engine.ready.wait_for(is_synced).await.is_err() {
         return;
     }
     loop {
         let addresses = found.borrow_and_update().clone();
+        let owners = engine
+            .snapshot()
+            .await
+            .and_then(|snapshot| snapshot.addresses());
         let mut wrong = Vec::new();
-        for address in addresses {
-            let Some(container) = container_owning_address(&engine, address).await else {
+        for (address, container) in owners.unwrap_or_default() {
+            // Other hosts do reach a container at its address in a macvlan network.
+            if !addresses.contains(&address) || !is_veth(address) {
                 continue;
-            };
+            }
+            let container = &*container;
             let problem = problems::container_address(PLUGIN, address);
             wrong.push(problem.subject.clone());
             report.raise(problem, |problem, hint| {

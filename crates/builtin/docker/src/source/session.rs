@@ -1,14 +1,11 @@
 //! One connection to an engine: subscribe to events, list the containers, then follow events.
 //!
 //! The subscription is established before the list is requested, and events are applied from then
-//! on, even while the list is pending. [`ContainerInventory`] makes sure that an older list does
+//! on, even while the list is pending. The [mirror] makes sure that an older list does
 //! not undo them.
 //!
-//! [`ContainerInventory`]: crate::inventory::ContainerInventory
+//! [mirror]: crate::engine::mirror
 
-mod inspections;
-mod lists;
-mod service_lists;
 mod services;
 
 use std::convert::Infallible;
@@ -19,17 +16,18 @@ use futures_util::{Stream, StreamExt as _};
 use portolan_runtime::clock::{now, sleep_until, unix_time};
 use tokio::time::timeout;
 
-use self::inspections::{CompletedInspection, ContainerInspectQueue};
-use self::lists::{ContainerListScheduler, EngineList, RELIST_DELAY};
-use self::service_lists::ServiceListScheduler;
 use crate::engine::client::EngineClient;
 use crate::engine::endpoint::EngineEndpoint;
 use crate::engine::error::EngineError;
+use crate::engine::requests::EngineRequests;
+use crate::engine::requests::inspections::{CompletedInspection, ContainerInspectQueue};
+use crate::engine::requests::lists::{ContainerListScheduler, EngineList, RELIST_DELAY};
+use crate::engine::requests::service_lists::ServiceListScheduler;
 use crate::engine::socket_watch::SocketWatch;
-use crate::facts::{ContainerEvent, ContainerEventAction};
-use crate::inventory::ContainerInventoryActions;
+use crate::facts::event::{ContainerEvent, ContainerEventAction};
+use crate::inventory::actions::ContainerInventoryActions;
 use crate::reports::problems::{
-    INSPECTION_FAILS, PLUGIN, {self},
+    PLUGIN, {self},
 };
 use crate::source::watcher::{EngineDisconnectReason, EngineWatcher};
 
@@ -62,66 +60,62 @@ impl EngineWatcher {
         self.await_answer(&client).await?;
         self.version = self.drive(client.version()).await?;
         let since = events_since(&self.config.endpoint);
-        let mut events = pin!(client.events(since, &self.config));
+        let mut events = pin!(client.events(since, self.config.settings.swarm));
         let first = self.subscribe(&client, &mut events).await?;
 
         // Over SSH, the event stream occupies the connection that is already logged in, so a slow
         // login cannot delay the subscription. Lists and inspections get one more each.
         let client = client.independent();
-        self.inventory.forget_requests();
+        self.inventory.mirror.forget_requests();
         self.awaits_inspections = false;
-        let mut lists = ContainerListScheduler::new(&self.config);
-        let mut inspections = ContainerInspectQueue::new(client.independent());
-        let mut services = ServiceListScheduler::new(now());
-        lists.begin(&client);
-        self.inventory.begin_list(now());
+        let requests = &mut EngineRequests {
+            lists: ContainerListScheduler::new(self.config.follows_lan_networks()),
+            inspections: ContainerInspectQueue::new(client.independent()),
+            services: ServiceListScheduler::new(now()),
+        };
+        requests.lists.begin(&client);
+        self.inventory.mirror.begin_list(now());
         if let Some(event) = first {
-            self.on_event(event, &mut lists, &mut inspections).await?;
+            self.on_event(event, requests).await?;
         }
         loop {
-            let wake = [self.inventory.poll_timeout(), lists.due()]
+            let wake = self
+                .inventory
+                .poll_timeout()
                 .into_iter()
-                .flatten()
+                .chain(requests.lists.due())
                 .min();
             tokio::select! {
                 biased;
                 () = self.tasks.cancelled() => return Err(EngineDisconnectReason::Stopped),
                 () = sleep_until(wake) => {
-                    if lists.due().is_some_and(|due| due <= now()) {
-                        lists.begin(&client);
-                        self.inventory.begin_list(now());
+                    if requests.lists.due().is_some_and(|due| due <= now()) {
+                        requests.lists.begin(&client);
+                        self.inventory.mirror.begin_list(now());
                     }
                     let actions = self.inventory.handle_timeout(now());
-                    self.apply_actions(actions, &mut lists, &mut inspections).await?;
+                    self.apply_actions(actions, requests).await?;
                 }
-                () = sleep_until(lists.overdue) => {
-                    lists.overdue = None;
+                () = sleep_until(requests.lists.overdue) => {
+                    requests.lists.overdue = None;
                     self.report_failure(&EngineError::Timeout).await?;
                 }
-                () = sleep_until(self.inherited.due().filter(|_| self.synced_at.is_some())) => {
-                    let changes = self.inherited.settle(&self.inventory, &self.config, now());
-                    self.send_checked(changes).await?;
-                }
-                changes = self.checks.changed() => self.send_checked(changes).await?,
+                changes = self.checks.changed() => self.send(changes).await?,
                 host_ips = self.addresses.changed() => {
-                    let actions = self.inventory.handle_host_ips(host_ips);
-                    self.apply_actions(actions, &mut lists, &mut inspections).await?;
+                    let actions = self.inventory.handle_host_ips(host_ips, now());
+                    self.apply_actions(actions, requests).await?;
                 }
-                request = self.explain_requests.next() => request.answer(self).await?,
-                done = inspections.next() => self.on_inspected(done, &mut lists, &mut inspections).await?,
-                list = lists.next() => {
-                    self.on_list(list, &mut lists, &mut inspections).await?;
+                Some(request) = self.requests.recv() => self.answer(request).await?,
+                list = requests.lists.next() => {
+                    self.on_list(list, requests).await?;
                     *watch = None;
                 }
-                list = services.next(&client), if self.config.settings.swarm && self.was_synced => {
-                    let actions = self.on_services(list, &mut services).await?;
-                    self.apply_actions(actions, &mut lists, &mut inspections).await?;
+                list = requests.services.next(&client), if self.config.settings.swarm && self.was_synced => {
+                    let actions = self.on_services(list, &mut requests.services).await?;
+                    self.apply_actions(actions, requests).await?;
                 }
-                event = events.next() => {
-                    let event = event.ok_or(EngineError::EndOfEvents)??;
-                    services.handle_event(&event, now());
-                    self.on_event(event, &mut lists, &mut inspections).await?;
-                }
+                event = events.next() => self.on_event(event.ok_or(EngineError::EndOfEvents)??, requests).await?,
+                done = requests.inspections.next() => self.on_inspected(done, requests).await?,
             }
         }
     }
@@ -162,23 +156,23 @@ impl EngineWatcher {
     async fn on_event(
         &mut self,
         event: ContainerEvent,
-        lists: &mut ContainerListScheduler,
-        inspections: &mut ContainerInspectQueue,
+        requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
-        if std::mem::take(&mut lists.unannounced_changes) > 0 {
+        if std::mem::take(&mut requests.lists.unannounced_changes) > 0 {
             self.reporter.retain(problems::EVENTS_MISSING, |_| false);
         }
         let action = event.action;
-        if !matches!(
-            action,
-            ContainerEventAction::Health(_) | ContainerEventAction::PodmanHealth(_)
-        ) {
-            self.config.container_changes.send_replace(());
-        }
+        requests.services.handle_event(&event, now());
         let actions = self.inventory.handle_event(event, now());
-        self.apply_actions(actions, lists, inspections).await?;
+        self.apply_actions(actions, requests).await?;
         // The metrics count the events that can add or remove a name.
-        if action != ContainerEventAction::Create {
+        let follows_networks =
+            self.config.settings.own_networks.is_some() || self.config.mirror_needs().aliases;
+        let is_move = matches!(
+            action,
+            ContainerEventAction::Network | ContainerEventAction::PodmanNetwork
+        );
+        if action != ContainerEventAction::Create && (follows_networks || !is_move) {
             self.sink.count_event(action);
         }
         Ok(())
@@ -187,10 +181,9 @@ impl EngineWatcher {
     async fn on_inspected(
         &mut self,
         (ticket, outcome, error): CompletedInspection,
-        lists: &mut ContainerListScheduler,
-        inspections: &mut ContainerInspectQueue,
+        requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
-        if let Some(error) = error {
+        if let Some(error) = error.filter(|_| !ticket.is_background) {
             self.sink.count_error();
             let config = &self.config;
             // A list provides everything else that an inspection would.
@@ -214,19 +207,19 @@ impl EngineWatcher {
             );
         }
         let actions = self.inventory.handle_inspect(&ticket, outcome, now());
-        if self.awaits_inspections && actions.inspect.is_empty() && inspections.is_idle() {
+        if self.awaits_inspections && !self.inventory.mirror.is_inspecting() {
             self.awaits_inspections = false;
-            return self.complete_sync(actions, lists, inspections).await;
+            return self.complete_sync(actions, requests).await;
         }
-        self.apply_actions(actions, lists, inspections).await
+        self.apply_actions(actions, requests).await
     }
 
     async fn on_list(
         &mut self,
         list: Result<EngineList, EngineError>,
-        lists: &mut ContainerListScheduler,
-        inspections: &mut ContainerInspectQueue,
+        requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
+        let lists = &mut requests.lists;
         let list = match list {
             Ok(list) => list,
             Err(error) => {
@@ -240,7 +233,7 @@ impl EngineWatcher {
                 return Ok(());
             }
         };
-        self.config.container_changes.send_replace(());
+        self.is_missing = false;
         self.outage.ended();
         lists.failures = 0;
         lists.due = now()
@@ -253,28 +246,32 @@ impl EngineWatcher {
         if let Some(absence) = self.absence.take() {
             self.inventory.handle_reconnect(absence, now());
         }
-        self.inherited.handle_list(&list.containers);
-        self.inventory.lan_networks.add(list.lan_networks);
-        let served = self.inventory.container_count();
+        let is_refused = list
+            .lan_networks
+            .as_ref()
+            .is_err_and(|error| error.status() == Some(403));
+        let problem = (is_refused && self.config.follows_lan_networks())
+            .then(|| problems::networks_refused(&self.config.endpoint));
+        self.reporter.replace(problems::NETWORKS_REFUSED, problem);
+        self.inventory
+            .mirror
+            .lan_networks
+            .add(list.lan_networks.unwrap_or_default());
         let mut actions = self.inventory.handle_list(list.containers, now());
-        if self.synced_at.is_some() && self.inventory.container_count() != served {
+        actions.has_changed = true;
+        if self.synced_at.is_some() && actions.has_missed_start {
             lists.unannounced_changes += 1;
             if lists.unannounced_changes == MAX_UNANNOUNCED_CHANGES {
                 let problem = problems::events_missing(&self.config.endpoint);
                 self.reporter.raise(problem);
             }
         }
-        self.inventory.handle_list_response(now(), &mut actions);
-        self.set_holding(false).await?;
-        if actions.relist {
-            return self.apply_actions(actions, lists, inspections).await;
-        }
         // The first sync is complete only after its inspections, such as for health, have finished.
-        self.awaits_inspections = !self.was_synced && !actions.inspect.is_empty();
+        self.awaits_inspections = !self.was_synced && self.inventory.mirror.is_inspecting();
         if self.awaits_inspections {
-            return self.apply_actions(actions, lists, inspections).await;
+            return self.apply_actions(actions, requests).await;
         }
-        self.complete_sync(actions, lists, inspections).await
+        self.complete_sync(actions, requests).await
     }
 
     /// Completes a synchronization with the engine's container list, and carries out the resulting
@@ -282,15 +279,17 @@ impl EngineWatcher {
     async fn complete_sync(
         &mut self,
         mut actions: ContainerInventoryActions,
-        lists: &mut ContainerListScheduler,
-        inspections: &mut ContainerInspectQueue,
+        requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
+        if !self.was_synced {
+            self.inventory.complete_first_sync(now(), &mut actions);
+        }
         if !self.was_synced && !self.awaits_services {
             self.send_first(&mut actions).await?;
         }
         let is_first = self.synced_at.is_none();
         self.synced_at.get_or_insert_with(now);
-        self.apply_actions(actions, lists, inspections).await?;
+        self.apply_actions(actions, requests).await?;
         self.sink.set_last_sync(unix_time().as_secs_f64());
         if is_first {
             self.on_synced();
@@ -307,35 +306,24 @@ impl EngineWatcher {
         let endpoint = &self.config.endpoint;
         let version = self.version.as_deref();
         tracing::info!(plugin, %endpoint, version, "connected to Docker daemon");
-        let containers = self.inventory.container_count();
+        let containers = self.inventory.totals.containers;
         tracing::info!(plugin, %endpoint, "synced {containers} containers with DNS records");
     }
 
-    /// Carries out the inventory's actions. The table is updated before anything is logged.
+    /// Carries out the inventory's actions, and schedules its requests.
     async fn apply_actions(
         &mut self,
         mut actions: ContainerInventoryActions,
-        lists: &mut ContainerListScheduler,
-        inspections: &mut ContainerInspectQueue,
+        requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
-        self.sink.send_desired(&mut actions.desired);
-        self.send(actions.changes).await?;
-        inspections.add(actions.inspect);
+        self.carry_out(&mut actions).await?;
+        requests.inspections.add(actions.inspect);
         if actions.relist {
-            lists.schedule_soon(now());
+            requests.lists.schedule_soon(now());
         }
-        if !self.inventory.has_refusals() {
-            self.reporter.retain(INSPECTION_FAILS, |_| false);
+        if actions.relist_services {
+            requests.services.list_by(now());
         }
-        if let Some(problem) = &self.remote_engine {
-            let problem = self.inventory.uses_host().then(|| problem.clone());
-            self.reporter.replace(problems::REMOTE_ENGINE, problem);
-        }
-        // The containers of the first sync are logged as a summary.
-        let notices = self.inventory.filter_notices(actions.notices);
-        self.sink.log_notices(notices, !self.was_synced);
-        self.sink
-            .update_gauges(self.synced_at.is_some(), &self.inventory);
         Ok(())
     }
 }

@@ -11,10 +11,13 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::config::DockerConfig;
 use crate::escape::escape_for_log;
-use crate::facts::{ContainerEventAction, WorkloadKind};
-use crate::inventory::{ContainerInventory, NameChangeNotice};
+use crate::facts::WorkloadKind;
+use crate::facts::event::ContainerEventAction;
+use crate::inventory::ContainerInventory;
+use crate::inventory::actions::NameChangeNotice;
 use crate::naming::names::PackedNames;
 use crate::reports::fault_report::ContainerProblemReporter;
+use crate::reports::problems::PLUGIN;
 use crate::source::metrics::DockerMetrics;
 
 /// Maximum number of names in a log line.
@@ -172,38 +175,34 @@ impl DockerRecordSink {
     /// Logs which containers' names are newly or no longer served. If `is_initial` is set, started
     /// containers are logged at debug level, because a summary follows.
     pub(crate) fn log_notices(&self, notices: Vec<NameChangeNotice>, is_initial: bool) {
-        for notice in notices {
-            match notice {
-                NameChangeNotice::Started { name, hostnames } if is_initial => tracing::debug!(
-                    plugin = "docker-cluster",
-                    endpoint = self.endpoint.as_str(),
-                    "container {} found with hostnames: [{}]",
-                    escape_for_log(&name),
-                    format_names(&hostnames)
+        let (plugin, endpoint) = (PLUGIN, self.endpoint.as_str());
+        for NameChangeNotice {
+            kind,
+            name,
+            hostnames,
+            has_started,
+        } in notices
+        {
+            let (name, hostnames) = (escape_for_log(&name), format_names(&hostnames));
+            match (has_started, kind) {
+                (true, WorkloadKind::Container) if is_initial => {
+                    tracing::debug!(
+                        plugin,
+                        endpoint,
+                        "{kind} {name} found with hostnames: [{hostnames}]"
+                    );
+                }
+                (true, _) => tracing::info!(
+                    plugin,
+                    endpoint,
+                    "{kind} {name} started with hostnames: [{hostnames}]"
                 ),
-                notice => self.log_notice(WorkloadKind::Container, notice),
+                (false, _) => tracing::info!(
+                    plugin,
+                    endpoint,
+                    "{kind} {name} stopped, removed hostnames: [{hostnames}]"
+                ),
             }
-        }
-    }
-
-    fn log_notice(&self, kind: WorkloadKind, notice: NameChangeNotice) {
-        let endpoint = self.endpoint.as_str();
-        match notice {
-            NameChangeNotice::Started { name, hostnames } => tracing::info!(
-                plugin = "docker-cluster",
-                endpoint,
-                "{kind} {} started with hostnames: [{}]",
-                escape_for_log(&name),
-                format_names(&hostnames)
-            ),
-            NameChangeNotice::Stopped { name, hostnames } => tracing::info!(
-                plugin = "docker-cluster",
-                endpoint,
-                "{kind} {} stopped, removed hostnames: [{}]",
-                escape_for_log(&name),
-                format_names(&hostnames)
-            ),
-            NameChangeNotice::Service(notice) => self.log_notice(WorkloadKind::Service, *notice),
         }
     }
 
@@ -239,10 +238,10 @@ impl DockerRecordSink {
         });
         let share = EngineGaugeContribution {
             connected: i64::from(is_connected),
-            containers: gauge_value(inventory.container_count()),
-            names: gauge_value(inventory.name_count()),
-            mislabeled: gauge_value(inventory.mislabeled_count()),
-            uses_host: inventory.uses_host(),
+            containers: gauge_value(inventory.totals.containers),
+            names: gauge_value(inventory.totals.names),
+            mislabeled: gauge_value(inventory.totals.mislabeled),
+            uses_host: inventory.totals.host_users > 0,
         };
         self.apply_contribution(share);
         self.share = share;

@@ -31,6 +31,7 @@ use self::format::{StoredEngine, StoredNames};
 use crate::reports::problems::PLUGIN;
 use crate::source::DockerHandle;
 use crate::source::sink::InitialSyncState;
+use crate::source::watcher::WatcherRequest;
 
 /// The inputs of the task that stores and restores the names of one `docker-cluster` directive.
 pub struct NameStore {
@@ -102,7 +103,7 @@ impl NameStore {
         }
         let block = self.block.borrow().clone();
         for engine in self.engines.iter().filter(|_| !self.is_reloaded) {
-            let url = &engine.explainer.config().member;
+            let url = &engine.config.member;
             if let Some(stored) = stored.take_engine(&block, url, &self.node, time_of_day()) {
                 restore_engine(engine.clone(), stored, deadline, tasks).await;
             }
@@ -151,12 +152,12 @@ impl NameStore {
     async fn save(&self) -> bool {
         let (time, mut engines) = (time_of_day(), Vec::new());
         for engine in &self.engines {
-            let config = engine.explainer.config();
+            let config = &engine.config;
             let host_ips = config.host_ips.borrow().clone();
             // A host that shuts down may lose its engine or its address first.
             let is_current = *engine.connected.borrow() && !host_ips.is_empty();
-            if is_current && let Some(served) = engine.explainer.rows().await {
-                let stored = StoredEngine::new(served.rows, &self.node, host_ips, time);
+            if is_current && let Some(snapshot) = engine.snapshot().await {
+                let stored = StoredEngine::new(snapshot.rows(), &self.node, host_ips, time);
                 engines.push((config.member.to_string(), stored));
             }
         }
@@ -196,15 +197,11 @@ async fn restore_engine(
     deadline: Instant,
     tasks: &Tasks,
 ) {
-    let DockerHandle {
-        mut ready,
-        explainer,
-        ..
-    } = engine;
+    let mut ready = engine.ready.clone();
     let first_attempt = ready.wait_for(|state| *state != InitialSyncState::Starting);
     drop(timeout_at(deadline, first_attempt).await);
-    let mut host_ips = explainer.config().host_ips.clone();
-    explainer.restore(stored.rows(explainer.config())).await;
+    let mut host_ips = engine.config.host_ips.clone();
+    restore_rows(&engine, &stored).await;
     tasks.spawn(async move {
         loop {
             tokio::select! {
@@ -212,7 +209,14 @@ async fn restore_engine(
                 _ = ready.wait_for(|state| *state == InitialSyncState::Synced) => return,
                 Ok(()) = host_ips.changed() => {}
             }
-            explainer.restore(stored.rows(explainer.config())).await;
+            restore_rows(&engine, &stored).await;
         }
     });
+}
+
+async fn restore_rows(engine: &DockerHandle, stored: &StoredEngine) {
+    let rows = stored.rows(&engine.config);
+    engine
+        .call(|done| WatcherRequest::Restore(rows, done))
+        .await;
 }

@@ -13,20 +13,24 @@ use std::time::{Duration, Instant};
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_runtime::clock::{now, sleep_until};
 use portolan_runtime::{Backoff, Tasks};
-use portolan_table::{HoldReason, SourceRecordsUpdate};
+use portolan_table::SourceRecordsUpdate;
 use portolan_target::PublicAddresses;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::config::DockerConfig;
 use crate::engine::error::EngineError;
 use crate::engine::socket_watch::SocketWatch;
-use crate::inventory::{ContainerInventory, ContainerInventoryActions, EngineAbsence};
-use crate::reports::explain::ExplainRequestReceiver;
+use crate::inventory::ContainerInventory;
+use crate::inventory::actions::ContainerInventoryActions;
 use crate::reports::outage::EngineOutageReporter;
-use crate::reports::problems::{INSPECTION_FAILS, SWARM_FAILS, remote_engine};
+use crate::reports::problems::{
+    EVENTS_MISSING, INSPECTION_FAILS, REMOTE_ENGINE, SWARM_FAILS, remote_engine,
+};
+use crate::snapshot::EngineSnapshot;
 use crate::source::checks::ContainerHealthChecks;
-use crate::source::inherited::{InheritedRows, RowsBySource};
 use crate::source::sink::{DockerRecordSink, RecordTableClosed};
+use crate::verdict::hold::EngineAbsence;
+use crate::verdict::rows::RowsBySource;
 
 const MIN_RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
@@ -49,7 +53,6 @@ pub(crate) struct EngineWatcher {
     /// The health checks of containers.
     pub(crate) checks: ContainerHealthChecks,
     pub(crate) inventory: ContainerInventory,
-    pub(crate) inherited: InheritedRows,
     pub(crate) sink: DockerRecordSink,
     /// Reports that the engine is unreachable.
     pub(crate) outage: EngineOutageReporter,
@@ -57,16 +60,17 @@ pub(crate) struct EngineWatcher {
     pub(crate) reporter: ProblemReporter,
     /// The problem to raise while names point to this host, if the engine is on another one.
     pub(crate) remote_engine: Option<Problem>,
-    /// Incoming requests from `DockerExplainer` for data from the container inventory.
-    pub(crate) explain_requests: ExplainRequestReceiver,
+    pub(crate) requests: mpsc::Receiver<WatcherRequest>,
+    /// The signal that a snapshot may differ from the last one.
+    pub(crate) changes: watch::Sender<()>,
     /// The tasks of the connections, whose cancellation stops the watcher.
     pub(crate) tasks: Tasks,
     /// The time at which the current connection first synced.
     pub(crate) synced_at: Option<Instant>,
     /// The gap since the engine stopped responding, until it sends a list again.
     pub(crate) absence: Option<EngineAbsence>,
-    /// Whether all rows are held because of that gap.
-    is_holding: bool,
+    /// Whether the last attempt to reach the engine has failed, other than by a timeout.
+    pub(crate) is_missing: bool,
     /// Whether the containers have been synchronized with the engine at least once, on any
     /// connection.
     pub(crate) was_synced: bool,
@@ -79,6 +83,14 @@ pub(crate) struct EngineWatcher {
     backoff: Backoff,
     /// The time until which reconnects use the short delay.
     quick_until: Option<Instant>,
+}
+
+/// A request from another task, with the channel for the reply.
+#[derive(Debug)]
+pub(crate) enum WatcherRequest {
+    Snapshot(oneshot::Sender<EngineSnapshot>),
+    /// Passes stored rows, and requests a reply when queries see them.
+    Restore(RowsBySource, oneshot::Sender<()>),
 }
 
 /// The addresses of this host on which names depend.
@@ -100,15 +112,15 @@ pub(crate) enum EngineDisconnectReason {
 impl EngineWatcher {
     pub(crate) fn new(
         config: Arc<DockerConfig>,
-        inherited: InheritedRows,
         sink: DockerRecordSink,
-        explain_requests: ExplainRequestReceiver,
+        requests: mpsc::Receiver<WatcherRequest>,
         tasks: Tasks,
     ) -> Self {
         let is_misdirected =
             config.settings.is_host_detected() && config.endpoint.is_on_another_host();
         Self {
-            explain_requests,
+            requests,
+            changes: watch::Sender::default(),
             remote_engine: is_misdirected.then(|| remote_engine(&config.endpoint)),
             awaits_services: config.settings.swarm,
             addresses: HostAddressWatch {
@@ -119,14 +131,13 @@ impl EngineWatcher {
             checks: ContainerHealthChecks::new(&config),
             inventory: ContainerInventory::new(Arc::clone(&config)),
             config,
-            inherited,
             sink,
             outage: EngineOutageReporter::default(),
             reporter: ProblemReporter::new(),
             tasks,
             synced_at: None,
             absence: None,
-            is_holding: false,
+            is_missing: false,
             was_synced: false,
             awaits_inspections: false,
             version: None,
@@ -136,10 +147,12 @@ impl EngineWatcher {
     }
 
     /// Runs until shutdown.
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(mut self, previous: Option<EngineSnapshot>) {
         let config = Arc::clone(&self.config);
         // A reload switches to this watcher after its first attempt, so the rows must be there by then.
-        let served = self.sink.send_and_wait(self.inherited.serve(&config)).await;
+        let inherited = previous.map(|previous| self.inventory.inherit(&previous, now()));
+        let changes = self.take_changes(&mut inherited.unwrap_or_default());
+        let served = self.sink.send_and_wait(changes).await;
         if served.is_err() || self.drive(config.wait_until_may_connect()).await.is_err() {
             return;
         }
@@ -191,11 +204,7 @@ impl EngineWatcher {
         } else {
             self.report_failure(error).await?;
         }
-        for kind in [
-            INSPECTION_FAILS,
-            SWARM_FAILS,
-            crate::reports::problems::EVENTS_MISSING,
-        ] {
+        for kind in [INSPECTION_FAILS, SWARM_FAILS, EVENTS_MISSING] {
             self.reporter.retain(kind, |_| false);
         }
         Ok(())
@@ -220,40 +229,39 @@ impl EngineWatcher {
         if matches!(error, EngineError::Timeout)
             || self.absence.is_some_and(|absence| absence.has_failed)
         {
-            self.set_holding(true).await?;
+            let mut actions = self.inventory.handle_absence(now());
+            self.carry_out(&mut actions).await?;
         }
+        self.is_missing = !matches!(error, EngineError::Timeout);
+        self.changes.send_replace(());
         self.sink.count_error();
-        let has_records = self.was_synced || !self.inherited.is_empty();
+        let has_records = self.was_synced || self.inventory.has_rows();
         self.outage
             .failed(error, &self.config.endpoint, has_records, now());
         self.sink.first_attempt_failed();
         Ok(())
     }
 
-    /// Serves stored rows, as far as the engine has not made them obsolete.
-    pub(crate) async fn restore(&mut self, stored: RowsBySource) -> Result<(), RecordTableClosed> {
-        self.inherited.restore(stored);
-        self.inherited.forget(&self.inventory.rows(), &self.config);
-        let changes = match self.was_synced && !self.awaits_services {
-            true => self.inherited.settle(&self.inventory, &self.config, now()),
-            false => self.inherited.serve(&self.config),
-        };
-        self.sink.send_and_wait(changes).await
-    }
-
-    /// Begins or ends the hold of all rows.
-    pub(crate) async fn set_holding(
+    /// Replies to a request, whose sender may have stopped waiting.
+    pub(crate) async fn answer(
         &mut self,
-        is_holding: bool,
-    ) -> Result<(), EngineDisconnectReason> {
-        if std::mem::replace(&mut self.is_holding, is_holding) == is_holding {
-            return Ok(());
+        request: WatcherRequest,
+    ) -> Result<(), RecordTableClosed> {
+        match request {
+            WatcherRequest::Snapshot(reply) => {
+                drop(reply.send(EngineSnapshot {
+                    is_missing: self.is_missing,
+                    ..self.inventory.snapshot()
+                }));
+            }
+            WatcherRequest::Restore(stored, done) => {
+                let mut actions = self.inventory.restore(stored, now());
+                let changes = self.take_changes(&mut actions);
+                self.sink.send_and_wait(changes).await?;
+                let _ = done.send(());
+            }
         }
-        if is_holding {
-            self.send_checked(self.inherited.serve(&self.config))
-                .await?;
-        }
-        self.send(self.inventory.rows()).await
+        Ok(())
     }
 
     /// Waits until the next attempt to connect to the engine is due.
@@ -289,8 +297,8 @@ impl EngineWatcher {
         Ok(())
     }
 
-    /// Awaits `future` while still handling timers, health checks, host address changes and explain
-    /// requests.
+    /// Awaits `future` while still handling timers, health checks, host address changes and requests.
+    /// The inventory's requests to the engine are dropped, because the next connection repeats them.
     pub(crate) async fn drive<F: Future>(
         &mut self,
         future: F,
@@ -302,32 +310,45 @@ impl EngineWatcher {
                 () = self.tasks.cancelled() => return Err(EngineDisconnectReason::Stopped),
                 () = sleep_until(self.inventory.poll_timeout()) => {
                     let mut actions = self.inventory.handle_timeout(now());
-                    self.sink.send_desired(&mut actions.desired);
-                    // Requests for inspections and lists are dropped here; the next connection
-                    // repeats them.
-                    self.send(actions.changes).await?;
-                    self.sink.log_notices(self.inventory.filter_notices(actions.notices), false);
-                    self.sink.update_gauges(false, &self.inventory);
+                    self.carry_out(&mut actions).await?;
                 }
-                changes = self.checks.changed() => self.send_checked(changes).await?,
+                changes = self.checks.changed() => self.send(changes).await?,
                 host_ips = self.addresses.changed() => {
-                    let mut actions = self.inventory.handle_host_ips(host_ips);
-                    self.sink.send_desired(&mut actions.desired);
-                    self.send(actions.changes).await?;
+                    let mut actions = self.inventory.handle_host_ips(host_ips, now());
+                    self.carry_out(&mut actions).await?;
                 }
-                request = self.explain_requests.next() => request.answer(self).await?,
+                Some(request) = self.requests.recv() => self.answer(request).await?,
                 output = &mut future => return Ok(output),
             }
         }
     }
 
-    pub(crate) async fn send(
+    /// Carries out the `actions` other than requests. The table is updated before anything is logged.
+    pub(crate) async fn carry_out(
         &mut self,
-        mut changes: Vec<SourceRecordsUpdate>,
+        actions: &mut ContainerInventoryActions,
     ) -> Result<(), EngineDisconnectReason> {
-        self.inherited.forget(&changes, &self.config);
-        self.checks.apply(&mut changes, &self.inventory);
-        self.send_checked(changes).await
+        let changes = self.take_changes(actions);
+        self.send(changes).await?;
+        if actions.has_changed {
+            self.changes.send_replace(());
+        }
+        if !self.inventory.mirror.has_refusals() {
+            self.reporter.retain(INSPECTION_FAILS, |_| false);
+        }
+        if let Some(problem) = &self.remote_engine {
+            let is_used = self.inventory.totals.host_users > 0;
+            self.reporter
+                .replace(REMOTE_ENGINE, is_used.then(|| problem.clone()));
+        }
+        // The containers of the first sync are logged as a summary.
+        let notices = self
+            .inventory
+            .filter_notices(std::mem::take(&mut actions.notices));
+        self.sink.log_notices(notices, !self.was_synced);
+        self.sink
+            .update_gauges(self.synced_at.is_some(), &self.inventory);
+        Ok(())
     }
 
     /// Sends the desired records and table changes that complete the first sync.
@@ -335,11 +356,7 @@ impl EngineWatcher {
         &mut self,
         actions: &mut ContainerInventoryActions,
     ) -> Result<(), EngineDisconnectReason> {
-        self.sink.send_desired(&mut actions.desired);
-        let mut changes = std::mem::take(&mut actions.changes);
-        self.inherited.forget(&changes, &self.config);
-        self.checks.apply(&mut changes, &self.inventory);
-        changes.extend(self.inherited.settle(&self.inventory, &self.config, now()));
+        let changes = self.take_changes(actions);
         tokio::select! {
             biased;
             () = self.tasks.cancelled() => Err(EngineDisconnectReason::Stopped),
@@ -348,20 +365,26 @@ impl EngineWatcher {
     }
 
     /// Sends `changes` to the record table. They must already reflect the results of health checks.
-    pub(crate) async fn send_checked(
+    pub(crate) async fn send(
         &self,
-        mut changes: Vec<SourceRecordsUpdate>,
+        changes: Vec<SourceRecordsUpdate>,
     ) -> Result<(), EngineDisconnectReason> {
-        if self.is_holding {
-            for change in &mut changes {
-                change.hold(HoldReason::EngineAway);
-            }
-        }
         tokio::select! {
             biased;
             () = self.tasks.cancelled() => Err(EngineDisconnectReason::Stopped),
             sent = self.sink.send(changes) => Ok(sent?),
         }
+    }
+
+    /// Passes the desired records to the publishers, and returns the changes with the results of health checks.
+    fn take_changes(
+        &mut self,
+        actions: &mut ContainerInventoryActions,
+    ) -> Vec<SourceRecordsUpdate> {
+        self.sink.send_desired(&mut actions.desired);
+        let mut changes = std::mem::take(&mut actions.changes);
+        self.checks.apply(&mut changes, &self.inventory);
+        changes
     }
 }
 

@@ -1,7 +1,5 @@
 //! Starts the watcher of one container engine.
 
-use std::sync::Arc;
-
 use portolan_docker as docker;
 use portolan_docker::InitialSyncState;
 use portolan_host_network::HostAddressReporter;
@@ -17,52 +15,36 @@ pub(super) async fn start(
     config: docker::DockerConfig,
     families: &docker::DockerMetrics,
     context: &RecordSourceContext<'_>,
-) -> (
-    SourceLoadProgress,
-    ContainerEngineHandle,
-    docker::DockerHandle,
-) {
+) -> (SourceLoadProgress, ContainerEngineHandle) {
     let tasks = &context.tasks;
-    let (name, endpoint) = (Arc::clone(&config.member), config.endpoint.clone());
-    let detects_host = config.settings.host.detect;
     let report = HostAddressReporter::new(config.host_users.subscribe());
-    let failing = config.failing.subscribe();
-    let addresses = docker::ContainerAddressReader::new(&config, tasks);
-    let inherited = match context.predecessor.and_then(|source| source.engine(&name)) {
-        Some(previous) => previous.rows().await.unwrap_or_default(),
-        None => docker::InheritedRows::default(),
+    let previous = match context
+        .predecessor
+        .and_then(|source| source.engine(&config.member))
+    {
+        Some(previous) => previous.snapshot().await,
+        None => None,
     };
-    let engine = docker::DockerTask::spawn(
-        config,
-        inherited,
-        context.parts.builder.batches(),
-        families.clone(),
-        tasks,
-    );
-    if detects_host {
+    let batches = context.parts.builder.batches();
+    let engine = docker::DockerHandle::spawn(config, previous, batches, families.clone(), tasks);
+    if engine.config.settings.host.detect {
         let found = context.parts.network.addresses();
-        let check =
-            docker::warn_of_container_address(found, endpoint, engine.ready.clone(), report);
-        tasks.spawn(check);
+        tasks.spawn(docker::warn_of_container_address(
+            found,
+            engine.clone(),
+            report,
+        ));
     }
     let (finished, is_finished) = watch::channel(false);
     let (complete, is_complete) = watch::channel(false);
     let first = note_first_sync(engine.ready.clone(), finished, complete);
     tasks.spawn(first);
-    let handle = ContainerEngineHandle::new(
-        name,
-        engine.explainer.clone(),
-        addresses,
-        failing,
-        engine.connected.clone(),
-        tasks,
-    );
     let load = SourceLoadProgress {
         is_finished,
         is_complete,
         reachable: Some(engine.connected.clone()),
     };
-    (load, handle, engine)
+    (load, ContainerEngineHandle::new(engine, tasks))
 }
 
 /// Signals `finished` when the first listing of the Docker engine's containers is served or has

@@ -524,6 +524,16 @@ impl QueryFactCollector<'_> {
             ContainerMatchReason::RuleNotRead => {
                 UnservedNameReason::RuleNotRead { written: docker()? }
             }
+            ContainerMatchReason::SiteNotRead => UnservedNameReason::LeftOut {
+                cause: "wrong_label",
+                why: "the labels of Caddy are not read".to_owned(),
+                remedy: "Add \"names_of caddy\" to docker-cluster.",
+            },
+            ContainerMatchReason::Pending => UnservedNameReason::LeftOut {
+                cause: "no_address",
+                why: "the engine has not told its health or its address".to_owned(),
+                remedy: "Check that `docker inspect` works for it, also through a socket proxy.",
+            },
             ContainerMatchReason::NotSelected(labels) => UnservedNameReason::NotSelected {
                 written: docker()?,
                 labels: labels.clone(),

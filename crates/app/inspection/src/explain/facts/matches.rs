@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_docker::{ContainerMatchReason, ContainerNameMatch};
+use portolan_docker::{ContainerMatchReason, ContainerNameMatch, EngineSnapshot};
 use portolan_files::HostsFileConfig;
 use portolan_files::hosts::{HostsLineMatch, lines_with};
 use portolan_files::traefik::router_with;
@@ -64,10 +64,13 @@ impl NameSearchMatches {
             match &source.inspector {
                 RecordSourceInspector::Engines(engines) => {
                     for engine in engines {
-                        let (explainer, name) = (engine.explainer.clone(), name.clone());
-                        let reply = async move { explainer.find_matches(&name).await };
+                        let (watcher, name) = (engine.watcher.clone(), name.clone());
                         searches.spawn(async move {
-                            Ok(NameSearchReply::Containers(layer, reply.await))
+                            let snapshot =
+                                watcher.snapshot().await.filter(EngineSnapshot::is_current);
+                            let find =
+                                move || snapshot.map(|snapshot| snapshot.find_matches(&name));
+                            Ok(NameSearchReply::Containers(layer, scan::run(find).await?))
                         });
                     }
                 }

@@ -1,6 +1,7 @@
 //! Tests of names that point to the container's own address.
 
 use super::*;
+use crate::verdict::location::ContainerAddressProblem;
 
 #[test]
 fn a_network_of_compose_is_found_by_the_name_in_the_compose_file() {
@@ -111,11 +112,6 @@ fn address_reassigned_to_another_container_is_no_longer_served() {
         assert!(!world.is_served("c1"), "{names} {target:?}");
         world.start_with_address("c1", "web.example", None, "192.0.2.12");
         assert!(world.is_served("c1"), "{names} {target:?}");
-        // No container is inspected without a reason.
-        let mut start = started("c4", "d.example");
-        let target = (crate::TARGET_LABEL.to_owned(), "host".to_owned());
-        start.labels.extend([target]);
-        assert_eq!(world.event(start).inspect, []);
         world.check();
     }
 }
@@ -142,8 +138,8 @@ impl InventoryFixture {
         let target = target.map(|it| (crate::TARGET_LABEL.to_owned(), it.to_owned()));
         start.labels.extend(target);
         let networks = json!({"Networks": {"lan": {"IPAddress": address}}});
-        let found = ObservedContainer {
-            labels: start.labels.clone(),
+        let found = ContainerFacts {
+            labels: Some(Arc::new(start.labels.clone())),
             networks: Some(ContainerNetworks::parse(&networks.to_string())),
             ..observed(id, names)
         };
@@ -158,7 +154,7 @@ impl InventoryFixture {
 
     /// Applies a container list with these JSON entries.
     fn listed(&mut self, containers: &[serde_json::Value]) -> ContainerInventoryActions {
-        self.inventory.begin_list(self.now);
+        self.inventory.mirror.begin_list(self.now);
         let list = serde_json::Value::from(containers).to_string();
         let list = crate::engine::list::parse(&list);
         let actions = self.inventory.handle_list(list, self.now);

@@ -4,6 +4,7 @@ use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
 
 use super::*;
 use crate::naming::pattern::NamePatternConfig;
+use crate::verdict::MAX_FORMER_NAMES;
 
 /// An inventory together with the names that it has emitted to both layers.
 struct PatternFixture {
@@ -23,7 +24,7 @@ fn a_renamed_container_has_its_new_name_at_once_and_the_old_one_lingers() {
     assert_eq!(table.derived(), ["a.lan.", "b.lan."]);
     table.advance(1);
     assert_eq!(table.derived(), ["b.lan."]);
-    assert_eq!(table.inventory.name_count(), 2);
+    assert_eq!(table.inventory.totals.names, 2);
 }
 
 #[test]
@@ -36,18 +37,18 @@ fn a_name_that_comes_back_is_not_withdrawn() {
     assert_eq!(table.derived(), ["a.lan.", "b.lan."]);
     table.advance(10_000);
     assert_eq!(table.derived(), ["a.lan."]);
-    table.event("a", ContainerEventAction::Die);
+    table.event("a", ContainerEventAction::Destroy);
     table.advance(5_000);
     assert!(table.rows.is_empty());
-    assert!(table.inventory.containers.is_empty() && table.inventory.deadlines.is_empty());
+    assert!(table.inventory.verdicts.is_empty() && table.inventory.deadlines.is_empty());
 }
 
 #[test]
 fn former_names_are_limited_and_removed_with_their_container() {
     let mut table = PatternFixture::new(NamePatternPlaceholder::Container);
     table.event("a", ContainerEventAction::Start);
-    for name in 'b'..='z' {
-        table.event(&name.to_string(), ContainerEventAction::Rename);
+    for number in 0..2 * MAX_FORMER_NAMES {
+        table.event(&format!("n{number}"), ContainerEventAction::Rename);
     }
     assert_eq!(table.derived().len(), MAX_FORMER_NAMES + 1);
     table.event("z", ContainerEventAction::Destroy);
@@ -77,8 +78,8 @@ fn a_container_without_labels_is_inspected_for_its_name() {
     let [ticket] = &actions.inspect[..] else {
         panic!("{actions:?}");
     };
-    let found = ObservedContainer {
-        name: "plain".to_owned(),
+    let found = ContainerFacts {
+        name: "plain".into(),
         ..observed("c1", "")
     };
     let found = ContainerInspectResult::Found(found);
@@ -95,8 +96,8 @@ fn aliases_are_inspected_when_they_may_have_changed() {
             aliases: aliases.iter().map(|&alias| alias.to_owned()).collect(),
             ..ContainerDetails::default()
         };
-        ContainerInspectResult::Found(ObservedContainer {
-            name: "a".to_owned(),
+        ContainerInspectResult::Found(ContainerFacts {
+            name: "a".into(),
             details: Some(Arc::new(details)),
             ..observed("c1", "app.example")
         })
@@ -119,7 +120,7 @@ fn aliases_are_inspected_when_they_may_have_changed() {
         assert_eq!(table.derived(), expected);
     }
     // A new connection may have missed events.
-    table.inventory.forget_requests();
+    table.inventory.mirror.forget_requests();
     assert_eq!(table.event("a", ContainerEventAction::Unpause).len(), 1);
 }
 
@@ -174,7 +175,7 @@ fn derived_names_follow_the_host_addresses() {
     let mut table = PatternFixture::new(NamePatternPlaceholder::Container);
     table.event("a", ContainerEventAction::Start);
     table.event("b", ContainerEventAction::Rename);
-    let actions = table.inventory.handle_host_ips(Vec::new());
+    let actions = table.inventory.handle_host_ips(Vec::new(), table.now);
     let rows = actions.changes.iter().flat_map(|change| &change.rows);
     assert_eq!(
         Vec::from_iter(rows.map(RecordRow::is_placeholder)),
@@ -182,7 +183,7 @@ fn derived_names_follow_the_host_addresses() {
     );
     table.apply(actions);
     let host_ips = vec!["192.0.2.7".parse().unwrap()];
-    let actions = table.inventory.handle_host_ips(host_ips);
+    let actions = table.inventory.handle_host_ips(host_ips, table.now);
     table.apply(actions);
     assert_eq!(table.derived(), ["a.lan.", "b.lan."]);
 }
@@ -230,8 +231,9 @@ impl PatternFixture {
 
     fn advance(&mut self, millis: u64) {
         self.now += Duration::from_millis(millis);
-        let mut actions = self.inventory.handle_timeout(self.now);
-        self.inventory.handle_list_response(self.now, &mut actions);
+        let actions = respond(&mut self.inventory, self.now);
+        self.apply(actions);
+        let actions = self.inventory.handle_timeout(self.now);
         self.apply(actions);
     }
 

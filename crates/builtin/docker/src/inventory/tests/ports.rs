@@ -81,18 +81,15 @@ fn a_new_container_never_has_the_first_address_while_its_ports_are_unknown() {
 }
 
 #[test]
-fn a_container_in_a_shared_network_is_served_even_if_it_cannot_be_inspected() {
+fn a_container_in_a_shared_network_has_the_ports_of_its_owner_without_an_inspection() {
     let mut sidecar = entry("c1", "a.example", &[]);
     sidecar["HostConfig"] = json!({ "NetworkMode": "container:c2" });
     let mut host = TwoAddresses::new(|_| {});
-    let ticket = host.list(&[sidecar.clone()]).inspect.remove(0);
-    let refused = ContainerInspectResult::Refused;
-    assert!(
-        host.run(|it, now| it.handle_inspect(&ticket, refused, now))
-            .relist
+    let listed = host.list(&[sidecar, entry("c2", "b.example", &[SECOND])]);
+    assert_eq!(
+        (host.addresses("a.example."), listed.inspect),
+        (vec![SECOND.to_owned()], Vec::new())
     );
-    host.list(&[sidecar]);
-    assert_eq!(host.addresses("a.example."), [FIRST]);
 }
 
 #[test]
@@ -129,10 +126,9 @@ fn a_stopped_container_at_the_second_address_yields_to_a_running_one() {
 fn names_follow_an_address_that_comes_late_and_stay_when_it_moves_away() {
     let mut host = TwoAddresses::new(|_| {});
     host.set_second_ips(&[]);
-    let start = host.run(|it, now| it.handle_event(started("c1", "a.example"), now));
-    assert!(start.inspect.is_empty());
-    assert!(host.set_second_ips(&[SECOND]).relist);
     host.list(&[entry("c1", "a.example", &[SECOND])]);
+    assert_eq!(host.addresses("a.example."), [FIRST]);
+    host.set_second_ips(&[SECOND]);
     assert_eq!(host.addresses("a.example."), [SECOND]);
     host.set_second_ips(&[]);
     assert_eq!(host.addresses("a.example."), [SECOND]);
@@ -184,15 +180,15 @@ impl TwoAddresses {
     }
 
     fn list(&mut self, entries: &[Value]) -> ContainerInventoryActions {
-        self.inventory.begin_list(self.now);
+        self.inventory.mirror.begin_list(self.now);
         let list = crate::engine::list::parse(&json!(entries).to_string());
         self.run(|inventory, now| inventory.handle_list(list, now))
     }
 
-    fn set_second_ips(&mut self, texts: &[&str]) -> ContainerInventoryActions {
+    fn set_second_ips(&mut self, texts: &[&str]) {
         self.second_ips
             .send_replace(texts.iter().copied().map(ip).collect());
-        self.run(|inventory, _| inventory.handle_host_ips(vec![ip(FIRST)]))
+        self.run(|inventory, now| inventory.handle_host_ips(vec![ip(FIRST)], now));
     }
 
     fn addresses(&self, name: &str) -> Vec<String> {
@@ -216,6 +212,7 @@ fn entry(id: &str, names: &str, published: &[&str]) -> Value {
         "Labels": labels(names),
         "Ports": published.iter().map(port).collect::<Value>(),
         "NetworkSettings": {},
+        "State": "running",
     })
 }
 

@@ -39,7 +39,7 @@ fn refusals_are_forgotten_with_their_containers() {
     assert_eq!(world.inventory.poll_timeout(), None);
     // Another connection may have another proxy.
     let mut world = refusing(&["c1"]);
-    world.inventory.forget_requests();
+    world.inventory.mirror.forget_requests();
     assert_eq!(world.inventory.poll_timeout(), None);
     assert_eq!(
         world

@@ -1,7 +1,7 @@
 //! Tests of containers whose replacement has been created, but has not started.
 
 use super::*;
-use crate::inventory::replacements::START_TIMEOUT;
+use crate::verdict::START_TIMEOUT;
 
 const OLD: [&str; 1] = ["old web.example."];
 
@@ -34,12 +34,12 @@ fn a_replacement_without_labels_is_recognized_when_it_takes_the_containers_name(
 fn a_listed_replacement_that_never_starts_holds_the_name_for_a_limited_time() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("old", "web.example"));
-    let list = [ObservedContainer {
+    let list = [ContainerFacts {
         process: ProcessState::Created,
         ..observed("new", "web.example")
     }];
     for _ in 0..START_TIMEOUT.as_secs() / 60 {
-        world.inventory.handle_list(listing(&list), world.now);
+        world.inventory.handle_list(list.to_vec(), world.now);
         assert_eq!(world.served(), OLD);
         world.advance(60_000);
     }

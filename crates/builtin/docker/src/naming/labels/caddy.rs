@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use portolan_text::words;
 
 use super::problems::MAX_LABEL_TEXT;
-use crate::facts::{ContainerNamingInputs, Labels};
+use crate::facts::ContainerNamingInputs;
 
 /// The hosts found in one Caddy label.
 #[derive(Debug, PartialEq, Eq)]
@@ -29,12 +29,6 @@ enum CaddyLabelKind {
     Hosts,
     /// A named matcher, which may be a host matcher.
     Matcher,
-}
-
-/// Returns whether the labels define a Caddy site.
-pub(super) fn has_site(labels: &Labels, prefix: &str) -> bool {
-    let mut keys = labels.keys();
-    keys.any(|key| kind(key, prefix) == Some(CaddyLabelKind::Site))
 }
 
 /// Returns the hosts of all sites whose labels begin with `prefix`, sorted by label key.
@@ -257,7 +251,7 @@ mod tests {
     /// Returns the hosts and the number of unresolved words.
     fn found(labels: &[(&str, &str)]) -> (Vec<String>, usize) {
         let labels = labels.iter();
-        let labels: Labels = labels
+        let labels: crate::facts::Labels = labels
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
             .collect();
         let facts = ContainerNamingInputs {

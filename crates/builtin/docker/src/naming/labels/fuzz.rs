@@ -12,8 +12,7 @@ use crate::facts::details::ContainerDetails;
 use crate::facts::{ContainerNamingInputs, Labels};
 use crate::naming::labels::problems::MAX_PROBLEMS;
 use crate::naming::labels::{
-    ContainerDnsTarget, LabelParseOptions, MAX_TARGETS, MAX_TTL, ParsedContainerLabels, has_names,
-    read,
+    ContainerDnsTarget, LabelParseOptions, MAX_TARGETS, MAX_TTL, ParsedContainerLabels, read,
 };
 use crate::naming::pattern::NamePatternConfig;
 
@@ -86,25 +85,17 @@ fn read_lines(lines: &[String]) -> ParsedContainerLabels {
         patterns: placeholders.map(pattern).into(),
         node: "node".into(),
     };
-    let labels_only = LabelParseOptions {
+    let options = LabelParseOptions {
         keys: &["coredns.host.name".to_owned()],
         rules: true,
         caddy: &["caddy".to_owned()],
+        nginx_proxy: true,
+        derived: Some(&derived),
         max_names: MAX_NAMES,
         publishes: true,
         ..LabelParseOptions::default()
     };
-    if has_names(&labels, labels_only) {
-        let everything = LabelParseOptions {
-            nginx_proxy: true,
-            derived: Some(&derived),
-            ..labels_only
-        };
-        return read(facts, everything);
-    }
-    let request = read(facts, labels_only);
-    assert!(request.published.is_none());
-    request
+    read(facts, options)
 }
 
 fn check_name(name: &Name) {

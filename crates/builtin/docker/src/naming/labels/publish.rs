@@ -46,11 +46,6 @@ pub(crate) struct ExternalDnsName {
     pub(crate) rtype: Option<Rtype>,
 }
 
-/// Returns whether the container has any label about publishing.
-pub(super) fn has_publish_labels(labels: &Labels) -> bool {
-    labels.contains_key(PUBLISH_LABEL) || labels.keys().any(|key| parse_hostname_key(key).is_some())
-}
-
 /// Returns whether `portolan.publish=false` forbids publishing.
 pub(super) fn is_disabled(labels: &Labels) -> bool {
     labels

@@ -4,11 +4,6 @@ use portolan_text::unquoted;
 
 use crate::facts::Labels;
 
-/// Returns whether the labels contain a router rule and Traefik is not disabled.
-pub(super) fn has_rules(labels: &Labels) -> bool {
-    !is_off(labels) && labels.keys().any(|key| is_rule(key))
-}
-
 /// Returns the rules of all routers sorted by label key, or none if Traefik is disabled for the
 /// container.
 pub(crate) fn rules(labels: &Labels) -> Vec<(&str, &str)> {
@@ -98,7 +93,6 @@ mod tests {
                 ),
                 (key.to_owned(), value.to_owned()),
             ]);
-            assert_eq!(has_rules(&labels), expected, "{key}={value}");
             assert_eq!(rules(&labels).len(), usize::from(expected), "{key}={value}");
         }
     }

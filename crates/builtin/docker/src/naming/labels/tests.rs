@@ -89,8 +89,6 @@ fn labels_are_read_in_the_order_configured() {
         texts(&read(&labels, options(&keys)).names),
         ["a.example.", "b.example."]
     );
-    assert!(has_names(&labels, options(&keys)));
-    assert!(!has_names(&labels, options(&["third".to_owned()])));
 }
 
 #[test]
@@ -120,8 +118,6 @@ fn rules_add_names_when_enabled() {
         ["a.example.", "b.example.", "c.example.", "z.example."]
     );
     assert_eq!(request.problems, IgnoredLabelValues::default());
-    assert!(has_names(&labels, LabelParseOptions { keys: &[], ..with }));
-    assert!(!has_names(&labels, options(&[])));
 }
 
 #[test]
@@ -412,7 +408,6 @@ fn sites_of_caddy_name_a_container() {
         ("caddy", "a.lan {$DOMAIN} b!.lan"),
         ("caddy.tls", "internal"),
     ]);
-    assert!(has_names(&sites, with) && !has_names(&sites, options(&[])));
     let request = read(&sites, with);
     assert_eq!(texts(&request.names), ["a.lan."]);
     assert_eq!((request.explicit_count, request.problems.count), (1, 2));

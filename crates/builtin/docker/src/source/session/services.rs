@@ -2,10 +2,10 @@
 
 use portolan_runtime::clock::now;
 
-use super::service_lists::{ServiceListOutcome, ServiceListScheduler};
 use crate::engine::error::EngineError;
-use crate::engine::swarm::SwarmService;
-use crate::inventory::ContainerInventoryActions;
+use crate::engine::requests::service_lists::{ServiceListOutcome, ServiceListScheduler};
+use crate::facts::ContainerFacts;
+use crate::inventory::actions::ContainerInventoryActions;
 use crate::reports::problems::{
     PLUGIN, SWARM_FAILS, {self},
 };
@@ -16,7 +16,7 @@ impl EngineWatcher {
     /// manager has no services; after any other error, the known services stay.
     pub(super) async fn on_services(
         &mut self,
-        list: Result<Vec<SwarmService>, EngineError>,
+        list: Result<Vec<ContainerFacts>, EngineError>,
         lists: &mut ServiceListScheduler,
     ) -> Result<ContainerInventoryActions, EngineDisconnectReason> {
         let (services, error) = match list {
@@ -30,16 +30,12 @@ impl EngineWatcher {
             ServiceListOutcome::Listed | ServiceListOutcome::NotManager
         );
         if is_known {
-            actions = self.inventory.handle_services(&services, now());
-            self.explain_requests.services.send_replace(services);
+            actions = self.inventory.handle_services(services, now());
         } else {
             self.sink.count_error();
         }
         let is_new = lists.handle_outcome(outcome, !actions.changes.is_empty(), now());
         self.report(error.as_ref(), is_new);
-        if is_known && let Some(due) = self.inventory.services_due() {
-            lists.list_by(due);
-        }
         // Do not complete the sync without the services: publishers would remove their records.
         if !is_known {
             self.sink.first_attempt_failed();

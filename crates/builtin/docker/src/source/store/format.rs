@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::DockerConfig;
 use crate::facts::WorkloadKind;
 use crate::naming::screening::is_outside;
-use crate::source::inherited::{RowKind, RowsBySource};
+use crate::verdict::rows::{RowKind, RowsBySource};
 
 /// The names of all directives, by the identity of their server blocks.
 #[derive(Debug, Default, Serialize, Deserialize)]

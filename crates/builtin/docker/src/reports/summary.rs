@@ -2,21 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use portolan_proto::Name;
 use serde::{Deserialize, Serialize};
 
-use super::missing_name::{MissingName, label_fault};
-use crate::config::DockerConfig;
+use super::missing_name::{LabelReport, MissingName};
 use crate::escape::escape_for_log;
-use crate::facts::details::ContainerDetails;
 use crate::facts::ports::PortMapping;
-use crate::facts::{ContainerNamingInputs, HealthStatus, ObservedContainer, ProcessState};
+use crate::facts::{HealthStatus, ProcessState, WorkloadKind};
 use crate::naming::labels::web;
-use crate::naming::pattern::{is_infra, is_one_off, project};
-use crate::naming::records::ContainerRecords;
-use crate::naming::screening;
+use crate::naming::pattern::{self, is_infra, is_one_off, is_task, project};
+use crate::snapshot::EngineSnapshot;
+use crate::verdict::Verdict;
 
 /// A container or a Swarm service as its engine lists it. Members send it to each other as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +39,8 @@ pub struct WorkloadSummary {
     pub missing: Option<MissingName>,
     /// The fault in a label of a container that has other names.
     pub warning: Option<String>,
+    /// The first names that a reverse proxy serves for it, and that `names_of` would add to `names`.
+    pub proxy_names: Vec<String>,
 }
 
 /// The port of a web application.
@@ -93,74 +92,117 @@ const NON_WEB_PORTS: [u16; 24] = [
     8554, 8883, 9092, 11211, 22000, 25565, 27017, 51413,
 ];
 
-impl WorkloadSummary {
-    /// Summarizes a container. Returns `None` for one that is not expected to have a name, such as
-    /// that of a finished `docker run`.
-    pub(super) fn new(
-        observed: &ObservedContainer,
-        details: Option<&Arc<ContainerDetails>>,
-        config: &DockerConfig,
-    ) -> Option<Self> {
-        let facts = ContainerNamingInputs {
-            details: details.or(observed.details.as_ref()),
-            ..observed.facts()
-        };
-        let (request, project) = (screening::read(facts, config), project(facts.labels));
-        let is_expected = match (observed.is_alive(), request.names.is_empty()) {
-            (true, true) => !is_one_off(facts.labels) && !is_infra(&facts),
+impl EngineSnapshot {
+    /// Returns a summary of each container and service. `zone` is that of the server block.
+    ///
+    /// A container that was created to replace one that still has rows is not listed apart from it.
+    pub fn summaries(&self, zone: &Name) -> Vec<WorkloadSummary> {
+        let started = self
+            .verdicts
+            .iter()
+            .filter(|verdict| verdict.process() != ProcessState::Created);
+        let served = started
+            .filter(|verdict| verdict.served.is_some() && verdict.kind == WorkloadKind::Container);
+        let served = BTreeMap::from_iter(served.map(|verdict| (own_name(verdict), verdict)));
+        let has_services = self.has_services();
+        let summaries = self.verdicts.iter().filter_map(|verdict| {
+            let mut summary = self.summarize(verdict, zone)?;
+            if let Some(replaced) = served
+                .get(own_name(verdict))
+                .filter(|_| verdict.process() == ProcessState::Created)
+            {
+                if replaced.facts.is_some() {
+                    return None;
+                }
+                (summary.id, summary.name) = (short_id(replaced), replaced.name.to_string());
+            }
+            // The names of a task are usually those of its service.
+            let has_service = has_services && is_task(verdict.facts.as_ref()?.labels.as_ref()?);
+            (!has_service || summary.missing.is_none()).then_some(summary)
+        });
+        summaries.collect()
+    }
+
+    /// Returns `None` for a container that is not expected to have a name, such as that of a finished
+    /// `docker run`.
+    fn summarize(&self, verdict: &Verdict, zone: &Name) -> Option<WorkloadSummary> {
+        let (config, facts, records) = (
+            &*self.config,
+            verdict.facts.as_ref()?,
+            verdict.records.as_ref()?,
+        );
+        let inputs = facts.naming_inputs()?;
+        let project = project(inputs.labels);
+        let is_expected = match (facts.is_alive(), verdict.lacks_names()) {
+            (true, true) => !is_one_off(inputs.labels) && !is_infra(&inputs),
             (true, false) => true,
             (false, true) => false,
             (false, false) => {
                 config.settings.keeps_stopped
-                    || !request.is_one_off && (request.explicit_count > 0 || project.is_some())
+                    || !records.is_one_off()
+                        && (records.written().next().is_some() || project.is_some())
             }
         };
         if !is_expected {
             return None;
         }
-        let state = match (observed.process, observed.health) {
-            _ if observed.is_paused => ContainerState::Paused,
+        let state = match (facts.process, facts.health) {
+            _ if facts.is_paused => ContainerState::Paused,
             (ProcessState::Running, HealthStatus::Starting) => ContainerState::Waiting,
             (ProcessState::Running, HealthStatus::Unhealthy) => ContainerState::Unhealthy,
             (ProcessState::Running, _) => ContainerState::Running,
             (ProcessState::Restarting, _) => ContainerState::Restarting,
             _ => ContainerState::Stopped,
         };
-        let (sites, records) = (
-            web::sites(facts, config.label_options()),
-            ContainerRecords::new(&request),
+        let (sites, report) = (
+            web::sites(inputs, config.label_options()),
+            LabelReport::new(verdict, inputs, config),
         );
-        let names = || request.names.iter().take(MAX_LISTED);
-        Some(Self {
-            id: observed.id.chars().take(12).collect(),
-            name: observed.name.clone(),
+        let names = || records.names().iter().take(MAX_LISTED);
+        let site = |name: Name| {
+            let is_https = *sites.get(&name)?;
+            let number = if is_https { 443 } else { 80 };
+            Some((
+                name.to_string(),
+                WebPort {
+                    number,
+                    is_https,
+                    address: None,
+                },
+            ))
+        };
+        Some(WorkloadSummary {
+            id: short_id(verdict),
+            name: verdict.name.to_string(),
             project: project.map(escape_for_log),
             state,
-            names: names().map(Name::to_string).collect(),
-            sites: names()
-                .filter_map(|name| {
-                    let is_https = *sites.get(name)?;
-                    let number = if is_https { 443 } else { 80 };
-                    Some((
-                        name.to_string(),
-                        WebPort {
-                            number,
-                            is_https,
-                            address: None,
-                        },
-                    ))
-                })
-                .collect(),
-            web_port: web_port(&observed.ports, records.own_networks(config).is_some())
+            names: names().map(|name| name.to_string()).collect(),
+            sites: names().filter_map(site).collect(),
+            web_port: web_port(&facts.ports, records.own_networks(config).is_some())
                 .filter(|_| records.follows_host()),
-            ports: describe_ports(&observed.ports),
-            warning: label_fault(observed, &request, config).map(|(fault, _)| fault),
-            missing: match request.names.is_empty() {
-                true => Some(MissingName::from_labels(observed, &request, config)),
-                false => MissingName::from_state(state, observed, config),
-            },
+            ports: describe_ports(&facts.ports),
+            missing: report.missing(zone),
+            warning: report.fault(),
+            proxy_names: report
+                .proxy_names()
+                .take(MAX_LISTED)
+                .map(Name::to_string)
+                .collect(),
         })
     }
+}
+
+/// Returns a container's name without the prefix that Compose adds while it replaces one.
+fn own_name(verdict: &Verdict) -> &str {
+    let inputs = verdict
+        .facts
+        .as_ref()
+        .and_then(|facts| facts.naming_inputs());
+    inputs.map_or(&verdict.name, |inputs| pattern::container(&inputs))
+}
+
+fn short_id(verdict: &Verdict) -> String {
+    verdict.id.chars().take(12).collect()
 }
 
 /// Chooses the port for a link. With `is_direct`, the names point to the container instead of its host.

@@ -8,20 +8,20 @@ use futures_util::stream::FuturesUnordered;
 
 use crate::engine::client::EngineClient;
 use crate::engine::error::EngineError;
+use crate::engine::mirror::ContainerInspectRequest;
 use crate::facts::{ContainerId, ContainerInspectResult};
-use crate::inventory::ContainerInspectRequest;
 
 /// A queue that runs one connection's inspections with limited concurrency.
-pub(super) struct ContainerInspectQueue {
+pub(crate) struct ContainerInspectQueue {
     client: EngineClient,
     /// The requests in flight.
     pending: FuturesUnordered<BoxFuture<'static, CompletedInspection>>,
-    /// The queued requests, at most one per container.
-    waiting: BTreeMap<ContainerId, ContainerInspectRequest>,
+    /// The queued requests, at most one per container, with those in the background last.
+    waiting: BTreeMap<(bool, ContainerId), ContainerInspectRequest>,
 }
 
 /// A finished inspection: its request, result and error.
-pub(super) type CompletedInspection = (
+pub(crate) type CompletedInspection = (
     ContainerInspectRequest,
     ContainerInspectResult,
     Option<EngineError>,
@@ -31,7 +31,7 @@ pub(super) type CompletedInspection = (
 const MAX_INSPECTIONS: usize = 8;
 
 impl ContainerInspectQueue {
-    pub(super) fn new(client: EngineClient) -> Self {
+    pub(crate) fn new(client: EngineClient) -> Self {
         Self {
             client,
             pending: FuturesUnordered::new(),
@@ -40,9 +40,12 @@ impl ContainerInspectQueue {
     }
 
     /// Queues inspections and starts as many as the limit allows.
-    pub(super) fn add(&mut self, tickets: Vec<ContainerInspectRequest>) {
+    pub(crate) fn add(&mut self, tickets: Vec<ContainerInspectRequest>) {
         for ticket in tickets {
-            self.waiting.insert(ContainerId::clone(&ticket.id), ticket);
+            self.waiting.insert(
+                (ticket.is_background, ContainerId::clone(&ticket.id)),
+                ticket,
+            );
         }
         // A request that waits for its turn in the client would use up its timeout there.
         let limit = match self.client.connection().is_sequential() {
@@ -61,13 +64,8 @@ impl ContainerInspectQueue {
         }
     }
 
-    /// Returns whether no inspection is in flight.
-    pub(super) fn is_idle(&self) -> bool {
-        self.pending.is_empty()
-    }
-
     /// Waits for the next inspection to finish. Cancel safe.
-    pub(super) async fn next(&mut self) -> CompletedInspection {
+    pub(crate) async fn next(&mut self) -> CompletedInspection {
         match self.pending.next().await {
             Some(done) => {
                 self.add(Vec::new());

@@ -11,15 +11,15 @@ use portolan_runtime::clock::sleep_until;
 use super::lists::RELIST_DELAY;
 use crate::engine::client::EngineClient;
 use crate::engine::error::EngineError;
-use crate::engine::swarm::SwarmService;
-use crate::facts::{ContainerEvent, ContainerEventAction};
+use crate::facts::ContainerFacts;
+use crate::facts::event::{ContainerEvent, ContainerEventAction};
 use crate::naming::pattern::is_task;
 
 /// The scheduler of requests for the Swarm service list on one engine connection. Only one request
 /// is in flight at a time.
-pub(super) struct ServiceListScheduler {
+pub(crate) struct ServiceListScheduler {
     /// The request in flight.
-    pending: Option<BoxFuture<'static, Result<Vec<SwarmService>, EngineError>>>,
+    pending: Option<BoxFuture<'static, Result<Vec<ContainerFacts>, EngineError>>>,
     /// The time of the next request.
     due: Instant,
     /// The time of the last change.
@@ -30,7 +30,7 @@ pub(super) struct ServiceListScheduler {
 
 /// The outcome of a request for the list of Swarm services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ServiceListOutcome {
+pub(crate) enum ServiceListOutcome {
     /// The engine returned the list.
     Listed,
     /// The engine is a worker, or in no swarm.
@@ -53,7 +53,7 @@ const WORKER_POLL_INTERVAL: Duration = Duration::from_mins(1);
 
 impl ServiceListScheduler {
     /// Creates a scheduler whose first list is due immediately.
-    pub(super) fn new(now: Instant) -> Self {
+    pub(crate) fn new(now: Instant) -> Self {
         Self {
             pending: None,
             due: now,
@@ -63,7 +63,7 @@ impl ServiceListScheduler {
     }
 
     /// Schedules a list shortly if the event concerns a service, node or task.
-    pub(super) fn handle_event(&mut self, event: &ContainerEvent, now: Instant) {
+    pub(crate) fn handle_event(&mut self, event: &ContainerEvent, now: Instant) {
         let is_of_task = matches!(
             event.action,
             ContainerEventAction::Start
@@ -80,7 +80,7 @@ impl ServiceListScheduler {
 
     /// Schedules the next request for the service list. Returns whether the outcome of the last
     /// request differs from the one before.
-    pub(super) fn handle_outcome(
+    pub(crate) fn handle_outcome(
         &mut self,
         outcome: ServiceListOutcome,
         has_changed: bool,
@@ -99,15 +99,15 @@ impl ServiceListScheduler {
     }
 
     /// Schedules the next request for the service list no later than `time`.
-    pub(super) fn list_by(&mut self, time: Instant) {
+    pub(crate) fn list_by(&mut self, time: Instant) {
         self.due = self.due.min(time);
     }
 
     /// Waits until the next list is due and fetches it. Cancel safe.
-    pub(super) async fn next(
+    pub(crate) async fn next(
         &mut self,
         client: &EngineClient,
-    ) -> Result<Vec<SwarmService>, EngineError> {
+    ) -> Result<Vec<ContainerFacts>, EngineError> {
         if self.pending.is_none() {
             sleep_until(Some(self.due)).await;
         }
@@ -123,7 +123,7 @@ impl ServiceListScheduler {
 
 impl ServiceListOutcome {
     /// Classifies a request by its error, if any.
-    pub(super) fn from_error(error: Option<&EngineError>) -> Self {
+    pub(crate) fn from_error(error: Option<&EngineError>) -> Self {
         match error {
             None => Self::Listed,
             Some(error) if error.is_not_swarm_manager() => Self::NotManager,

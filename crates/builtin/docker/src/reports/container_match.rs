@@ -35,6 +35,8 @@ pub enum ContainerMatchReason {
     Stopped,
     /// The container has the name but is not healthy.
     Unhealthy,
+    /// The container has the name, but the engine has not told its health or its address.
+    Pending,
     /// The name is in a container label that this server does not read (first field). The second
     /// field is the most similar label that it does read.
     WrongLabel(String, String),
@@ -42,6 +44,8 @@ pub enum ContainerMatchReason {
     BadName(String),
     /// The name is in a Traefik rule, but reading rules is not enabled.
     RuleNotRead,
+    /// The name is in a label of Caddy, but reading those is not enabled.
+    SiteNotRead,
     /// The container would have the name if the `only` selectors, which use these labels, matched
     /// it.
     NotSelected(Vec<String>),

@@ -1,0 +1,12 @@
+//! Schedules the lists and inspections of one connection.
+
+pub(crate) mod inspections;
+pub(crate) mod lists;
+pub(crate) mod service_lists;
+
+/// The schedulers of all requests other than that for events.
+pub(crate) struct EngineRequests {
+    pub(crate) lists: lists::ContainerListScheduler,
+    pub(crate) inspections: inspections::ContainerInspectQueue,
+    pub(crate) services: service_lists::ServiceListScheduler,
+}

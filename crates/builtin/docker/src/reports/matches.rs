@@ -1,0 +1,148 @@
+//! Finds the containers that have a name or nearly have it, for `explain`.
+
+use std::sync::Arc;
+
+use portolan_proto::Name;
+use portolan_text::words;
+
+use super::container_match::{ContainerMatchReason, ContainerNameMatch};
+use super::near_miss::{MAX_SEARCHED_LEN, near_misses};
+use crate::facts::{ContainerNamingInputs, WorkloadKind};
+use crate::naming::labels::{self, TARGET_LABEL};
+use crate::naming::names::covers;
+use crate::naming::pattern::is_task;
+use crate::snapshot::EngineSnapshot;
+use crate::verdict::{Reason, Verdict};
+
+/// Maximum number of containers that are reported for one name.
+const MAX_MATCHES: usize = 16;
+
+impl EngineSnapshot {
+    /// Returns the containers and services that have the DNS name `name`, or would have it but for
+    /// a problem such as a wrong label. Without any, returns a hint where else it may be.
+    pub fn find_matches(&self, name: &Name) -> Vec<ContainerNameMatch> {
+        let known = self
+            .verdicts
+            .iter()
+            .filter_map(|verdict| Some((verdict, verdict.facts.as_ref()?.naming_inputs()?)));
+        let found = known.clone().filter_map(|(verdict, inputs)| {
+            let reason = self.match_reason(verdict, inputs, name)?;
+            let networks = verdict.facts.as_ref()?.networks.as_ref();
+            let is_implicit = matches!(reason, ContainerMatchReason::Served(_))
+                && !inputs.labels.contains_key(TARGET_LABEL);
+            Some(ContainerNameMatch {
+                unpublished: self
+                    .unpublished(inputs, name)
+                    .filter(|_| verdict.is_alive()),
+                lan_address: networks
+                    .filter(|_| is_implicit)
+                    .and_then(|networks| networks.lan_address(&self.lan_networks)),
+                ..new_match(verdict, reason)
+            })
+        });
+        let mut matches = Vec::from_iter(found.take(MAX_MATCHES));
+        if matches.is_empty() {
+            let has_services = self.has_services();
+            let alive = known.filter(|(verdict, _)| {
+                verdict.kind == WorkloadKind::Container && verdict.is_alive()
+            });
+            let hints = alive.filter_map(|(verdict, inputs)| {
+                Some(new_match(verdict, self.hint(inputs, name, has_services)?))
+            });
+            matches.extend(
+                hints.min_by_key(|hint| hint.reason != ContainerMatchReason::SameContainerName),
+            );
+        }
+        matches
+    }
+
+    /// Returns why a container or service does or does not serve `name`, or `None` if it is unrelated.
+    fn match_reason(
+        &self,
+        verdict: &Verdict,
+        inputs: ContainerNamingInputs<'_>,
+        name: &Name,
+    ) -> Option<ContainerMatchReason> {
+        let wildcard = name.parent().and_then(|parent| parent.wildcard_child());
+        let is_meant = |own: &Name| own == name || Some(own) == wildcard.as_ref();
+        if !verdict
+            .records
+            .as_ref()?
+            .names()
+            .iter()
+            .any(|own| is_meant(&own))
+        {
+            let mut misses = near_misses(verdict, inputs, &self.config, |_| true).into_iter();
+            return misses
+                .find(|miss| covers(&miss.name, name))
+                .map(|miss| miss.reason);
+        }
+        let has_name = |key: &&String| {
+            let text = inputs.labels.get(*key).map_or("", String::as_str);
+            words(text).any(|word| Name::from_host(word).is_ok_and(|own| is_meant(&own)))
+        };
+        Some(match verdict.reason {
+            Reason::NoHostAddress => ContainerMatchReason::NoAddress,
+            Reason::NotRunning if verdict.served.is_none() => ContainerMatchReason::Stopped,
+            Reason::Unhealthy if verdict.served.is_none() => ContainerMatchReason::Unhealthy,
+            Reason::Pending if verdict.served.is_none() => ContainerMatchReason::Pending,
+            _ => ContainerMatchReason::Served(
+                self.config.settings.labels.iter().find(has_name).cloned(),
+            ),
+        })
+    }
+
+    /// Returns a hint if a container is called like `name`, or shows a source of names that is not read.
+    fn hint(
+        &self,
+        inputs: ContainerNamingInputs<'_>,
+        name: &Name,
+        has_services: bool,
+    ) -> Option<ContainerMatchReason> {
+        let is_nginx_proxy = inputs
+            .image
+            .split(['/', ':', '@'])
+            .any(|part| part == "nginx-proxy");
+        if name
+            .labels()
+            .next()?
+            .eq_ignore_ascii_case(inputs.name.as_bytes())
+        {
+            Some(ContainerMatchReason::SameContainerName)
+        } else if is_nginx_proxy && !self.config.settings.nginx_proxy {
+            Some(ContainerMatchReason::VariablesNotRead)
+        } else {
+            (is_task(inputs.labels) && !has_services)
+                .then_some(ContainerMatchReason::ServicesNotRead)
+        }
+    }
+
+    /// Describes the errors in external-dns labels that keep `name` from being published.
+    fn unpublished(&self, inputs: ContainerNamingInputs<'_>, name: &Name) -> Option<String> {
+        inputs.labels.iter().find(|(key, text)| {
+            key.starts_with("external-dns.io/hostname")
+                && text.len() <= MAX_SEARCHED_LEN
+                && words(text).any(|word| Name::from_host(word).is_ok_and(|own| own == *name))
+        })?;
+        let request = labels::read(inputs, self.config.label_options());
+        let mut records = request
+            .published
+            .iter()
+            .flat_map(|published| &published.records);
+        let mut problems = request.problems.descriptions;
+        problems.retain(|problem| problem.starts_with("external-dns.io/"));
+        (!records.any(|record| record.name == *name) && !problems.is_empty())
+            .then(|| problems.join("; "))
+    }
+}
+
+fn new_match(verdict: &Verdict, reason: ContainerMatchReason) -> ContainerNameMatch {
+    ContainerNameMatch {
+        kind: verdict.kind,
+        id: Arc::clone(&verdict.id),
+        container: verdict.name.to_string(),
+        reason,
+        unpublished: None,
+        lan_address: None,
+    }
+}

@@ -1,0 +1,177 @@
+//! Says in the list of containers why one has no DNS name, or lacks one that its labels mention.
+
+use portolan_proto::Name;
+use serde::{Deserialize, Serialize};
+
+use super::container_match::ContainerMatchReason;
+use super::near_miss::{NearMiss, near_misses, resembles};
+use crate::config::DockerConfig;
+use crate::facts::ContainerNamingInputs;
+use crate::naming::labels::is_opted_out;
+use crate::naming::pattern::is_task;
+use crate::naming::screening;
+use crate::verdict::{Reason, Verdict};
+
+/// The reason why a container has no DNS name, and the remedy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MissingName {
+    /// One or more sentences.
+    pub reason: String,
+    /// The label that would give it a name, as `KEY=VALUE`.
+    pub label: Option<String>,
+}
+
+/// The labels of one container, with the names that they mention in vain.
+pub(super) struct LabelReport<'a> {
+    verdict: &'a Verdict,
+    inputs: ContainerNamingInputs<'a>,
+    config: &'a DockerConfig,
+    misses: Vec<NearMiss>,
+}
+
+/// The words in the key of a label that suggest that it was meant to name its container.
+const NAMING_WORDS: [&str; 5] = ["dns", "domain", "fqdn", "host", "hostname"];
+
+impl<'a> LabelReport<'a> {
+    pub(super) fn new(
+        verdict: &'a Verdict,
+        inputs: ContainerNamingInputs<'a>,
+        config: &'a DockerConfig,
+    ) -> Self {
+        // Other programs have such labels too, so they count only for a container without any name.
+        let is_searched = |key: &str| {
+            let is_naming = |word: &str| {
+                NAMING_WORDS
+                    .iter()
+                    .any(|known| word.eq_ignore_ascii_case(known))
+            };
+            config
+                .settings
+                .labels
+                .iter()
+                .any(|read| resembles(key, read))
+                || verdict.lacks_names() && key.split(['.', '-', '_', '/']).any(is_naming)
+        };
+        Self {
+            verdict,
+            inputs,
+            config,
+            misses: near_misses(verdict, inputs, config, is_searched),
+        }
+    }
+
+    /// Explains why the container does not have names, if there is a reason. A suggested name is in
+    /// `zone`, unless that is the root.
+    pub(super) fn missing(&self, zone: &Name) -> Option<MissingName> {
+        let reason = match self.verdict.reason {
+            Reason::Pending => {
+                "The engine has not told its labels, health or address. The status may say why."
+            }
+            _ if self.verdict.lacks_names() => return Some(self.unnamed(zone)),
+            Reason::NotRunning => "It gets its name when it runs.",
+            Reason::Unhealthy => {
+                "It gets its name when its health check passes, because of healthy_only."
+            }
+            Reason::NoHostAddress => {
+                "The address of its host is unknown. Set HOSTIP to that address."
+            }
+            Reason::Running | Reason::Unnamed => return None,
+        };
+        Some(MissingName {
+            reason: reason.to_owned(),
+            label: None,
+        })
+    }
+
+    /// Describes the first fault in the labels that are read, or in the key of one that should be.
+    pub(super) fn fault(&self) -> Option<String> {
+        let first = self.misses.first().map(|miss| &miss.reason);
+        if let Some(ContainerMatchReason::NotAllowed { why, remedy }) = first {
+            return Some(format!("{why}. {remedy}"));
+        }
+        if let Some(problem) = self
+            .verdict
+            .diagnostics
+            .as_ref()
+            .and_then(|faults| faults.ignored.first_of_labels())
+        {
+            return Some(format!("A label is invalid: {problem}."));
+        }
+        match (
+            self.config
+                .settings
+                .labels
+                .iter()
+                .find(|key| self.inputs.labels.contains_key(*key)),
+            first,
+        ) {
+            (Some(key), _) => {
+                let has_none = self.verdict.records.as_ref()?.written().next().is_none();
+                has_none.then(|| format!("Its label {key} is empty."))
+            }
+            (None, Some(ContainerMatchReason::WrongLabel(key, read))) => {
+                Some(format!("Its label {key} is not read, but {read} would be."))
+            }
+            (None, _) => None,
+        }
+    }
+
+    /// Returns the names that a reverse proxy serves for the container, and that are not read.
+    pub(super) fn proxy_names(&self) -> impl Iterator<Item = &Name> {
+        let is_unread = |miss: &&NearMiss| {
+            matches!(
+                miss.reason,
+                ContainerMatchReason::RuleNotRead | ContainerMatchReason::SiteNotRead
+            )
+        };
+        self.misses
+            .iter()
+            .filter(is_unread)
+            .filter(|_| !is_opted_out(self.inputs.labels))
+            .map(|miss| &miss.name)
+    }
+
+    fn unnamed(&self, zone: &Name) -> MissingName {
+        let (settings, miss) = (&self.config.settings, self.misses.first());
+        let reason = self.fault().unwrap_or_else(|| {
+            let sentence = match miss.map(|miss| &miss.reason) {
+                _ if is_opted_out(self.inputs.labels) => "It has the label portolan.names=off.",
+                Some(ContainerMatchReason::NotSelected(_)) => "It does not match \"only\" in docker-cluster.",
+                Some(ContainerMatchReason::RuleNotRead | ContainerMatchReason::SiteNotRead) => {
+                    "Its name is in the labels of a proxy, which are read only with \"names_of\" in docker-cluster."
+                }
+                _ if is_task(self.inputs.labels) => {
+                    "It is a Swarm task. Labels of services are read only on a manager, with \"swarm\" in docker-cluster."
+                }
+                _ => "It has no label with a name.",
+            };
+            sentence.to_owned()
+        });
+        let is_allowed = |miss: &&NearMiss| {
+            !matches!(miss.reason, ContainerMatchReason::NotAllowed { .. })
+                && !screening::is_outside(&miss.name, &settings.allowed_zones)
+        };
+        let name = miss
+            .filter(is_allowed)
+            .map(|miss| miss.name.clone())
+            .or_else(|| {
+                let zone = settings
+                    .allowed_zones
+                    .iter()
+                    .chain([zone])
+                    .find(|zone| !zone.is_root());
+                let zone = zone.map_or_else(|| "home.arpa".to_owned(), Name::to_string);
+                let host = self.inputs.name.replace(['.', '_'], "-");
+                Name::from_host(&format!("{:.63}.{zone}", host.trim_matches('-'))).ok()
+            });
+        let key = match miss.map(|miss| &miss.reason) {
+            Some(ContainerMatchReason::WrongLabel(_, read)) => Some(read),
+            _ => settings.labels.first(),
+        };
+        let label = key
+            .zip(name)
+            .map(|(key, name)| format!("{key}={}", name.to_string().trim_end_matches('.')));
+        MissingName { reason, label }
+    }
+}

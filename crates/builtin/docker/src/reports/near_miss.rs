@@ -1,0 +1,169 @@
+//! Finds the names that a container's labels mention although it does not ask for them, and the reasons.
+
+use portolan_proto::Name;
+use portolan_text::words;
+
+use super::container_match::ContainerMatchReason;
+use crate::config::DockerConfig;
+use crate::escape::escape_for_log;
+use crate::facts::ContainerNamingInputs;
+use crate::naming::labels::{self, LabelParseOptions};
+use crate::verdict::Verdict;
+
+/// A name that a container would have but for a mistake or a setting.
+pub(super) struct NearMiss {
+    pub(super) name: Name,
+    pub(super) reason: ContainerMatchReason,
+}
+
+/// Maximum length in octets of an unrelated label that is searched for a name.
+pub(super) const MAX_SEARCHED_LEN: usize = 4_096;
+
+/// The number of edits by which a label may differ from one that is read, and count as misspelled.
+const MAX_TYPOS: usize = 3;
+
+/// Returns the near misses of a container, the most certain first. Of the labels that nothing reads,
+/// it searches those whose key `is_searched`.
+pub(super) fn near_misses(
+    verdict: &Verdict,
+    inputs: ContainerNamingInputs<'_>,
+    config: &DockerConfig,
+    is_searched: impl Fn(&str) -> bool,
+) -> Vec<NearMiss> {
+    let (keys, mut misses) = (&config.settings.labels, Vec::new());
+    let mut add = |name: Name, reason: &ContainerMatchReason| {
+        if verdict
+            .records
+            .as_ref()
+            .is_none_or(|records| !records.names().contains(&name))
+        {
+            misses.push(NearMiss {
+                name,
+                reason: reason.clone(),
+            });
+        }
+    };
+    for flagged in verdict
+        .diagnostics
+        .iter()
+        .flat_map(|faults| &faults.flagged)
+    {
+        if let Some((cause, remedy)) = flagged.verdict.refusal() {
+            let why = format!("{} is rejected because {cause}", flagged.text());
+            add(
+                flagged.name.clone(),
+                &ContainerMatchReason::NotAllowed { why, remedy },
+            );
+        }
+    }
+    let own_words = keys
+        .iter()
+        .filter_map(|key| inputs.labels.get(key))
+        .flat_map(|text| words(text));
+    for word in own_words.filter(|word| Name::from_host(word).is_err()) {
+        if let Some(name) = host_of(word) {
+            add(name, &ContainerMatchReason::BadName(escape_for_log(word)));
+        }
+    }
+    add_unread(inputs, config.label_options(), &mut add);
+    let mut others = Vec::from_iter(inputs.labels.iter().filter(|(key, text)| {
+        text.len() <= MAX_SEARCHED_LEN
+            && !keys.contains(key)
+            && !key.starts_with("portolan.")
+            && is_searched(key)
+    }));
+    others.sort_unstable();
+    for (key, text) in others {
+        let names = words(text).filter_map(|word| Name::from_host(word).ok());
+        for (name, right) in names.filter_map(|name| Some((name, closest(key, keys)?))) {
+            add(
+                name,
+                &ContainerMatchReason::WrongLabel(escape_for_log(key), right.clone()),
+            );
+        }
+    }
+    misses
+}
+
+/// Adds the names that a container would have with other settings for `only` and `names_of`.
+fn add_unread(
+    inputs: ContainerNamingInputs<'_>,
+    options: LabelParseOptions<'_>,
+    mut add: impl FnMut(Name, &ContainerMatchReason),
+) {
+    if !options.only.is_empty() {
+        let mut labels = Vec::from_iter(
+            options
+                .only
+                .iter()
+                .flat_map(|selector| selector.keys())
+                .map(str::to_owned),
+        );
+        labels.sort_unstable();
+        labels.dedup();
+        let reason = ContainerMatchReason::NotSelected(labels);
+        for name in labels::read(
+            inputs,
+            LabelParseOptions {
+                only: &[],
+                ..options
+            },
+        )
+        .names
+        {
+            add(name, &reason);
+        }
+    }
+    let unread = LabelParseOptions {
+        max_names: options.max_names,
+        ..LabelParseOptions::default()
+    };
+    if !options.rules {
+        for name in labels::names_of_proxies(
+            inputs,
+            LabelParseOptions {
+                rules: true,
+                ..unread
+            },
+        ) {
+            add(name, &ContainerMatchReason::RuleNotRead);
+        }
+    }
+    let caddy = ["caddy".to_owned()];
+    if !options.caddy.contains(&caddy[0]) {
+        for name in labels::names_of_proxies(
+            inputs,
+            LabelParseOptions {
+                caddy: &caddy,
+                ..unread
+            },
+        ) {
+            add(name, &ContainerMatchReason::SiteNotRead);
+        }
+    }
+}
+
+/// Returns whether the key of a label is probably a typo of one that is `read`.
+pub(super) fn resembles(key: &str, read: &str) -> bool {
+    key.len().abs_diff(read.len()) <= MAX_TYPOS
+        && strsim::osa_distance(&key.to_lowercase(), read) <= MAX_TYPOS.min(read.len() / 4)
+}
+
+/// Returns the label that is `read` and resembles `key`, or else the first that shares the longest prefix with it.
+fn closest<'l>(key: &str, read: &'l [String]) -> Option<&'l String> {
+    read.iter().rev().max_by_key(|read| {
+        let common = read
+            .chars()
+            .zip(key.chars())
+            .take_while(|(left, right)| left == right);
+        (resembles(key, read), common.count())
+    })
+}
+
+/// Extracts the host from a word that may be a URL or a host with a port.
+fn host_of(word: &str) -> Option<Name> {
+    let rest = word.split_once("://").map_or(word, |(_, rest)| rest);
+    let host = rest.split(['/', '?', '#']).next()?;
+    let host = host.rsplit_once('@').map_or(host, |(_, host)| host);
+    Name::from_host(host.split(':').next()?).ok()
+}
