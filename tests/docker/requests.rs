@@ -22,15 +22,12 @@ fn a_start_costs_one_inspection_and_no_reader_costs_a_request() -> anyhow::Resul
             ".:@dns {{\nclients\ndocker-cluster {{\n{socket}\nhost_ip 192.168.16.61\nlabel NAMES_LABEL\nfallthrough\n{properties}\n}}\n}}"
         ))?;
         server.await_host("first.example.org")?;
-        let mut expected = Vec::from(
-            [
-                "/_ping",
-                "/version",
-                "/events",
-                "/containers/json",
-                "/networks",
-            ]
-            .map(str::to_owned),
+        let mut expected =
+            Vec::from(["/_ping", "/version", "/events", "/containers/json"].map(str::to_owned));
+        expected.extend(
+            properties
+                .starts_with("names ")
+                .then(|| "/networks".to_owned()),
         );
         let at = format!("portolan/{}", server.ports.dns);
         for id in ["a", "b", "c"] {

@@ -137,6 +137,7 @@ impl DockerConfig {
                 .is_some_and(NamePatternConfig::has_aliases),
             health: self.settings.healthy_only,
             bindings: self.shares_ports(),
+            lan_networks: self.follows_lan_networks(),
         }
     }
 

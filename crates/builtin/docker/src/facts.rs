@@ -245,7 +245,8 @@ impl ContainerFacts {
         }
         (self.process, self.is_paused, self.ports) = (seen.process, seen.is_paused, seen.ports);
         self.networks = seen.networks.or_else(|| self.networks.take());
-        if seen.health != HealthStatus::Unknown {
+        // An engine shows no health check before the container has started.
+        if seen.health != HealthStatus::Unknown && self.is_alive() {
             self.health = seen.health;
         }
     }

@@ -12,17 +12,21 @@ pub(crate) mod store;
 mod watcher;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use portolan_proto::Name;
 use portolan_runtime::Tasks;
 use portolan_table::RecordChangeBatch;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::timeout;
 
 use self::metrics::DockerMetrics;
 use self::sink::{DockerRecordSink, InitialSyncState};
 use self::watcher::{EngineWatcher, WatcherRequest};
 use crate::config::DockerConfig;
+use crate::engine::client::EngineClient;
 use crate::snapshot::EngineSnapshot;
 
 /// A handle to the task that keeps DNS records in sync with the containers of one engine.
@@ -37,9 +41,13 @@ pub struct DockerHandle {
     /// The signal that a snapshot may differ from the last one. It comes at least once a minute.
     changes: watch::Receiver<()>,
     requests: mpsc::Sender<WatcherRequest>,
+    tasks: Tasks,
 }
 
 const MAX_PENDING_REQUESTS: usize = 16;
+
+/// The time for which an explanation waits for the engine's networks, which only add a hint to it.
+const NETWORKS_WAIT: Duration = Duration::from_millis(500);
 
 impl DockerHandle {
     /// Follows the engine of `config` until `tasks` are cancelled or the receiver of `batches` is
@@ -68,12 +76,37 @@ impl DockerHandle {
             connected,
             changes,
             requests,
+            tasks: tasks.clone(),
         }
     }
 
     /// Returns what is known about the engine's containers, or `None` if the task has ended.
     pub async fn snapshot(&self) -> Option<EngineSnapshot> {
         self.call(WatcherRequest::Snapshot).await
+    }
+
+    /// Returns a current snapshot for explaining `name`. The mirror lacks the kinds of networks unless
+    /// names depend on them, so they are fetched if the container with the name has an address.
+    pub async fn snapshot_for(&self, name: &Name) -> Option<EngineSnapshot> {
+        let mut snapshot = self.snapshot().await.filter(EngineSnapshot::is_current)?;
+        let has_address = snapshot.verdicts.iter().any(|verdict| {
+            verdict
+                .records
+                .as_ref()
+                .is_some_and(|records| records.names().contains(name))
+                && verdict
+                    .facts
+                    .as_ref()
+                    .is_some_and(|facts| !facts.addresses().is_empty())
+        });
+        if has_address && !self.config.follows_lan_networks() {
+            let client = EngineClient::new(&self.config.endpoint, &self.tasks).ok()?;
+            let networks = timeout(NETWORKS_WAIT, client.lan_networks()).await;
+            snapshot
+                .lan_networks
+                .add(networks.into_iter().flatten().flatten());
+        }
+        Some(snapshot)
     }
 
     /// Waits until the snapshot of one of the `engines` may have changed. Cancel safe.

@@ -48,7 +48,7 @@ pub(crate) struct EngineMirror {
     pub(crate) first_ignored: BTreeMap<WorkloadKind, Arc<str>>,
 }
 
-/// The facts that are worth an inspection of a container that a list has shown.
+/// The facts that are worth a request, beyond those that the list of containers shows.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct MirrorNeeds {
     /// The variables, host names and aliases of running containers. Otherwise they are not kept.
@@ -61,6 +61,8 @@ pub(crate) struct MirrorNeeds {
     pub(crate) health: bool,
     /// The ports that stopped containers take when they start.
     pub(crate) bindings: bool,
+    /// The macvlan and ipvlan networks.
+    pub(crate) lan_networks: bool,
 }
 
 /// The result of an input to the mirror.

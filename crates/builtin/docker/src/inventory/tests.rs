@@ -319,6 +319,23 @@ fn healthy_only_serves_a_container_without_a_check_when_it_runs() {
 }
 
 #[test]
+fn an_inspection_before_the_start_says_nothing_about_a_health_check() {
+    let mut world = InventoryFixture::new(|config| config.settings.healthy_only = true);
+    let request = world
+        .event(event("c1", ContainerEventAction::Create))
+        .inspect
+        .remove(0);
+    let created = ContainerFacts {
+        process: ProcessState::Created,
+        health: HealthStatus::Unchecked,
+        ..observed("c1", "web.example")
+    };
+    world.inspected(&request, ContainerInspectResult::Found(created));
+    world.event(started("c1", "web.example"));
+    assert!(world.served().is_empty());
+}
+
+#[test]
 fn a_late_health_event_does_not_bring_a_container_back() {
     let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));

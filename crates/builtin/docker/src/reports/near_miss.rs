@@ -82,6 +82,11 @@ pub(super) fn near_misses(
             );
         }
     }
+    misses.sort_by_key(|miss| match &miss.reason {
+        ContainerMatchReason::NotAllowed { .. } | ContainerMatchReason::BadName(_) => 0,
+        ContainerMatchReason::WrongLabel(key, read) if resembles(key, read) => 1,
+        _ => 2,
+    });
     misses
 }
 

@@ -250,8 +250,7 @@ impl EngineWatcher {
             .lan_networks
             .as_ref()
             .is_err_and(|error| error.status() == Some(403));
-        let problem = (is_refused && self.config.follows_lan_networks())
-            .then(|| problems::networks_refused(&self.config.endpoint));
+        let problem = is_refused.then(|| problems::networks_refused(&self.config.endpoint));
         self.reporter.replace(problems::NETWORKS_REFUSED, problem);
         self.inventory
             .mirror

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_docker::{ContainerMatchReason, ContainerNameMatch, EngineSnapshot};
+use portolan_docker::{ContainerMatchReason, ContainerNameMatch};
 use portolan_files::HostsFileConfig;
 use portolan_files::hosts::{HostsLineMatch, lines_with};
 use portolan_files::traefik::router_with;
@@ -66,8 +66,7 @@ impl NameSearchMatches {
                     for engine in engines {
                         let (watcher, name) = (engine.watcher.clone(), name.clone());
                         searches.spawn(async move {
-                            let snapshot =
-                                watcher.snapshot().await.filter(EngineSnapshot::is_current);
+                            let snapshot = watcher.snapshot_for(&name).await;
                             let find =
                                 move || snapshot.map(|snapshot| snapshot.find_matches(&name));
                             Ok(NameSearchReply::Containers(layer, scan::run(find).await?))

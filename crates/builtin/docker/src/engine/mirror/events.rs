@@ -36,8 +36,11 @@ impl EngineMirror {
         match event.action {
             // A `start` event came before this one, but a `die` may have come in between.
             ContainerEventAction::Restart => update.relist = !is_running,
-            ContainerEventAction::LanNetwork => self.lan_networks.add([id.to_string()]),
+            ContainerEventAction::LanNetwork if self.needs.lan_networks => {
+                self.lan_networks.add([id.to_string()]);
+            }
             ContainerEventAction::Kill
+            | ContainerEventAction::LanNetwork
             | ContainerEventAction::Swarm
             | ContainerEventAction::Other => {}
             // These events may arrive late, and must not revive a container.

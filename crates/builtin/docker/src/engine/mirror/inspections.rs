@@ -64,7 +64,7 @@ impl EngineMirror {
                     }
                     facts.merge(found, is_current);
                     // No check has a result yet, and none has failed.
-                    if is_current && facts.health == HealthStatus::Unknown {
+                    if is_current && facts.is_running() && facts.health == HealthStatus::Unknown {
                         facts.health = HealthStatus::Healthy;
                     }
                 }

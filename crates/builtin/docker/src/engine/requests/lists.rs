@@ -12,9 +12,8 @@ use crate::facts::ContainerFacts;
 /// The scheduler of container list requests on one engine connection. Only one request is in flight
 /// at a time.
 pub(crate) struct ContainerListScheduler {
-    /// Whether the networks are listed each time, rather than only at first.
-    follows_networks: bool,
-    is_first: bool,
+    /// Whether the networks are listed too.
+    with_networks: bool,
     /// The request in flight.
     pending: Option<BoxFuture<'static, Result<EngineList, EngineError>>>,
     /// The time at which the request in flight is reported as overdue, unless that has happened.
@@ -42,10 +41,9 @@ pub(crate) const RELIST_DELAY: Duration = Duration::from_millis(100);
 const LIST_OVERDUE_AFTER: Duration = Duration::from_secs(10);
 
 impl ContainerListScheduler {
-    pub(crate) fn new(follows_networks: bool) -> Self {
+    pub(crate) fn new(with_networks: bool) -> Self {
         Self {
-            follows_networks,
-            is_first: true,
+            with_networks,
             pending: None,
             overdue: None,
             due: now(),
@@ -57,8 +55,7 @@ impl ContainerListScheduler {
 
     /// Starts a list request.
     pub(crate) fn begin(&mut self, client: &EngineClient) {
-        let client = client.clone();
-        let with_networks = std::mem::take(&mut self.is_first) || self.follows_networks;
+        let (client, with_networks) = (client.clone(), self.with_networks);
         self.pending = Some(Box::pin(async move {
             let containers = client.list().await?;
             let lan_networks = match with_networks {

@@ -5,7 +5,7 @@ use super::*;
 /// Returns an inventory with the default linger time of 5 s, whose container has just stopped.
 fn with_stopped_container() -> InventoryFixture {
     let mut world = InventoryFixture::new(|_| {});
-    world.event(started("c1", "web.example"));
+    world.run(observed("c1", "web.example"));
     world.event(event("c1", ContainerEventAction::Stop));
     world
 }
