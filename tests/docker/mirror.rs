@@ -76,15 +76,15 @@ fn the_name_of_a_proxy_is_mentioned_until_it_is_served() -> anyhow::Result<()> {
         "Host(`cloud.shop.example.org`)",
     ));
     let server = start(&engine, patterns, "")?;
-    let hint = "Its proxy's labels name cloud.shop.example.org, which is not served. Set NAMES_OF, or \"names_of\" in docker-cluster, to traefik or caddy.";
-    await_rows(&server, &["reason"], &json!([[hint]]))?;
+    let hint = "To serve cloud.shop.example.org too, add traefik to NAMES_OF, or to \"names_of\" in docker-cluster.";
+    await_rows(&server, &["hint"], &json!([[hint]]))?;
     await_rows(
         &start(&engine, patterns, "traefik")?,
-        &["reason"],
+        &["hint"],
         &json!([[null]]),
     )?;
     control.run(FakeContainer::new("proxy", LABEL, "*.shop.example.org"));
-    await_rows(&server, &["reason"], &json!([[null], [null]]))
+    await_rows(&server, &["hint"], &json!([[null], [null]]))
 }
 
 #[test]
@@ -102,6 +102,8 @@ fn a_name_from_a_pattern_takes_over_one_that_is_held_for_an_absent_engine() -> a
     server.await_host("name-b.example.org")?;
     old.end();
     server.await_addresses("name-b.example.org", &["192.0.2.2"])?;
+    let explanation = command(&server, &["explain", "name-b.example.org"])?;
+    ensure!(!explanation.contains("shadowed"), "{explanation}");
     old.restart()?;
     server.await_host("name-b.example.org")
 }

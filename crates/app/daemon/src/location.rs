@@ -78,23 +78,34 @@ impl ListenerConfigLocations {
         let remedy = match &error {
             AdminBindError::Listen { addr, source } => {
                 let port = addr.rsplit(':').next().unwrap_or_default();
-                let variable = match &**addr {
-                    ":8080" => {
-                        " (the built-in configuration and deploy/home take it from CONSOLE_PORT)"
-                    }
-                    _ => "",
-                };
-                remedy(
-                    source.kind(),
-                    port,
-                    &format!("by changing the argument of the directive{variable}{CorefileAdvice}"),
-                )
+                remedy(source.kind(), port, &another_admin_port(addr))
             }
             _ => String::new(),
         };
         let error = anyhow::Error::from(error);
         located_error(location.as_ref(), format_args!("{error:#}"), &remedy)
     }
+
+    /// Describes an admin address that is left to a container.
+    pub(crate) fn reserved_error(&self, addr: &str, container: &str) -> anyhow::Error {
+        let remedy = format!(
+            "\nUse another port {}. If the container no longer has the port, run portolan reload",
+            another_admin_port(addr)
+        );
+        let error = format_args!(
+            "cannot listen on {addr}: address in use by the container {container:?}, now or lately"
+        );
+        located_error(self.endpoints.get(addr), error, &remedy)
+    }
+}
+
+/// Returns a phrase that says how to move the admin endpoint at `addr`.
+fn another_admin_port(addr: &str) -> String {
+    let variable = match addr {
+        ":8080" => " (the built-in configuration and deploy/home take it from CONSOLE_PORT)",
+        _ => "",
+    };
+    format!("by changing the argument of the directive{variable}{CorefileAdvice}")
 }
 
 /// Formats an error with its location before it and its remedy after it.

@@ -114,7 +114,7 @@ impl ActiveConfigSnapshot {
         for engine in self.engines() {
             if let Ok(Some(snapshot)) =
                 timeout(ENGINE_REPLY_TIMEOUT, engine.watcher.snapshot()).await
-                && let Some(left) = snapshot.lingers(id, now())
+                && let Some(left) = snapshot.remaining_linger(id, now())
             {
                 return Some(left);
             }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use portolan_docker::{EngineSnapshot, WorkloadSummary};
 use portolan_proto::{Name, Rtype};
+use portolan_runtime::clock::now;
 use portolan_table::{
     HiddenRecordReason, LayerLookupResult, RecordSource, TableRecordListing, TableSnapshot,
     is_reverse,
@@ -50,7 +51,7 @@ impl ServerView {
             for ContainerEngineHandle { watcher, .. } in engines(&source.inspector) {
                 let zone = block.map_or_else(Name::root, |block| block.zone.clone());
                 let snapshot = watcher.snapshot().await.filter(EngineSnapshot::is_current);
-                let summarize = move || snapshot.map(|snapshot| snapshot.summaries(&zone));
+                let summarize = move || snapshot.map(|snapshot| snapshot.summaries(&zone, now()));
                 all.push(EngineContainers {
                     host: engine_host(&config, &watcher.config.member, &self.host()),
                     containers: scan::run(summarize).await.ok().flatten(),
@@ -85,7 +86,7 @@ impl ServerView {
         let items = scan::run(move || {
             for engine in engines {
                 for mut summary in engine.containers.into_iter().flatten() {
-                    summary.proxy_names.retain(|name| {
+                    summary.proxy_names.retain(|name, _| {
                         name.parse()
                             .is_ok_and(|name| !is_local(&name, &table, &config))
                     });

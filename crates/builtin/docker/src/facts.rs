@@ -252,6 +252,13 @@ impl ContainerFacts {
     }
 }
 
+impl ContainerInspectResult {
+    /// Returns whether the engine itself has answered, rather than a proxy.
+    pub(crate) fn is_response(&self) -> bool {
+        matches!(self, Self::Found(_) | Self::Gone)
+    }
+}
+
 impl ProcessState {
     /// Parses a container state. Returns `None` if it is empty.
     pub(crate) fn parse(state: &str) -> Option<Self> {

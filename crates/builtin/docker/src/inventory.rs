@@ -44,7 +44,7 @@ pub(crate) struct ContainerInventory {
     host: HostState,
     /// The verdicts of all that the mirror has, and of the containers whose rows outlive them.
     verdicts: BTreeMap<ContainerId, Arc<Verdict>>,
-    /// The kinds of which the engine has told all that names depend on.
+    /// The kinds of which the engine has reported all that names depend on.
     listed: BTreeSet<WorkloadKind>,
     is_away: bool,
     deadlines: BTreeSet<(Instant, ContainerId)>,
@@ -175,10 +175,7 @@ impl ContainerInventory {
         outcome: ContainerInspectResult,
         now: Instant,
     ) -> ContainerInventoryActions {
-        let has_responded = matches!(
-            outcome,
-            ContainerInspectResult::Found(_) | ContainerInspectResult::Gone
-        );
+        let has_responded = outcome.is_response();
         let mut update = self.mirror.handle_inspect(request, outcome, now);
         if has_responded
             && self

@@ -61,13 +61,10 @@ impl EngineSnapshot {
         (self.is_listed || self.is_away).then(|| named.collect())
     }
 
-    /// Returns the ports that containers take from this process, or `None` before the first list. The
-    /// flag says whether those of all stopped containers are known.
-    pub fn ports(&self) -> Option<(Vec<ContainerPort>, bool)> {
-        let (mut found, mut is_complete) = (Vec::new(), true);
-        let is_isolated = self.contains_this_process();
+    /// Returns the ports that containers take from this process, as far as they are known.
+    pub fn ports(&self) -> Vec<ContainerPort> {
+        let (mut found, is_isolated) = (Vec::new(), self.contains_this_process());
         for facts in self.containers().filter(|_| !is_isolated) {
-            is_complete &= facts.is_running() || facts.bindings.is_some();
             let addresses = ports::tcp_bindings(&facts.ports)
                 .into_iter()
                 .chain(facts.bindings.iter().flatten().copied());
@@ -77,16 +74,24 @@ impl EngineSnapshot {
                 is_running: facts.is_alive(),
             }));
         }
-        self.is_listed.then_some((found, is_complete))
+        found
+    }
+
+    /// Returns whether the ports of all containers are known, also of the stopped ones.
+    pub fn has_all_ports(&self) -> bool {
+        self.is_listed
+            && self
+                .containers()
+                .all(|facts| facts.is_running() || facts.bindings.is_some())
     }
 
     /// Returns the time for which the stopped container or service `id` still keeps its names. No such
     /// time runs while the engine is away, or while a replacement is expected.
-    pub fn lingers(&self, id: &str, now: Instant) -> Option<Duration> {
+    pub fn remaining_linger(&self, id: &str, now: Instant) -> Option<Duration> {
         let verdict = self
             .verdicts
             .iter()
-            .find(|verdict| *verdict.id == *id && !verdict.has_names())?;
+            .find(|verdict| *verdict.id == *id && !verdict.is_eligible())?;
         let hold = verdict
             .hold()
             .filter(|hold| hold.reason == HoldReason::Stopped && !self.is_away)?;

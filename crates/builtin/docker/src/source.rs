@@ -27,6 +27,7 @@ use self::sink::{DockerRecordSink, InitialSyncState};
 use self::watcher::{EngineWatcher, WatcherRequest};
 use crate::config::DockerConfig;
 use crate::engine::client::EngineClient;
+use crate::naming::names::covers;
 use crate::snapshot::EngineSnapshot;
 
 /// A handle to the task that keeps DNS records in sync with the containers of one engine.
@@ -93,14 +94,16 @@ impl DockerHandle {
             verdict
                 .records
                 .as_ref()
-                .is_some_and(|records| records.names().contains(name))
+                .is_some_and(|records| records.names().iter().any(|own| covers(&own, name)))
                 && verdict
                     .facts
                     .as_ref()
                     .is_some_and(|facts| !facts.addresses().is_empty())
         });
-        if has_address && !self.config.follows_lan_networks() {
-            let client = EngineClient::new(&self.config.endpoint, &self.tasks).ok()?;
+        if has_address
+            && !self.config.follows_lan_networks()
+            && let Ok(client) = EngineClient::new(&self.config.endpoint, &self.tasks)
+        {
             let networks = timeout(NETWORKS_WAIT, client.lan_networks()).await;
             snapshot
                 .lan_networks

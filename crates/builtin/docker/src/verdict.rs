@@ -67,7 +67,7 @@ pub(crate) enum Reason {
     NotRunning,
     /// `healthy_only` is set, and its health check has not passed.
     Unhealthy,
-    /// The engine has not told its labels, its health or its address.
+    /// The engine has not reported its labels, its health or its address.
     Pending,
 }
 
@@ -102,7 +102,7 @@ pub(crate) struct VerdictContext<'a> {
 /// What is known about the engine.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct EngineState {
-    /// Whether it has ever told all that names depend on.
+    /// Whether it has ever reported all that names depend on.
     pub(crate) is_listed: bool,
     pub(crate) is_away: bool,
     pub(crate) responded_at: Option<Instant>,
@@ -159,7 +159,7 @@ impl Verdict {
             _ => None,
         };
         // The rows of the previous watcher or run stay until the engine has said enough to replace them.
-        let is_complete = next.has_names() && !next.lacks_details(config);
+        let is_complete = next.is_eligible() && !next.lacks_details(config);
         let kept = last.filter(|last| last.is_inherited && !engine.is_listed && !is_complete);
         let mut served = kept
             .cloned()
@@ -172,12 +172,12 @@ impl Verdict {
     }
 
     /// Returns whether the container earns its names, rather than just keeping them.
-    pub(crate) fn has_names(&self) -> bool {
+    pub(crate) fn is_eligible(&self) -> bool {
         matches!(self.reason, Reason::Running | Reason::NoHostAddress)
     }
 
     /// Returns whether its labels and the patterns give it no DNS name.
-    pub(crate) fn lacks_names(&self) -> bool {
+    pub(crate) fn requests_no_name(&self) -> bool {
         self.records
             .as_ref()
             .is_none_or(|records| records.names().len() == 0)
@@ -264,77 +264,77 @@ impl Verdict {
         }
     }
 
-    /// Decides whether the container has rows, and sets the deadline. `location` is `None` while it is
-    /// unknown where its names point.
+    /// Returns the container's rows, if it has earned them or had some before. `location` is `None`
+    /// while it is unknown where its names point.
+    fn build_rows(
+        &self,
+        before: &Self,
+        location: Option<Location>,
+        context: &VerdictContext<'_>,
+    ) -> Option<Served> {
+        let last = before.served.as_deref();
+        let health = self.facts.as_ref().map(|facts| facts.health);
+        let health = health.or_else(|| Some(last?.health)).unwrap_or_default();
+        let (Some(records), Some(location)) = (&self.records, location) else {
+            return Some(Served {
+                former_names: Vec::new(),
+                health,
+                ..last?.clone()
+            });
+        };
+        let former_names = self.former_names(before, context);
+        Some(Served {
+            rows: WorkloadRows::new(records, &former_names, &location, context),
+            location,
+            former_names,
+            health,
+            ..Served::default()
+        })
+    }
+
+    /// Decides whether the container has rows and how they are marked, and sets the deadline.
     fn serve(
         &mut self,
         before: &Self,
         location: Option<Location>,
         context: &VerdictContext<'_>,
     ) -> Option<Served> {
-        let (config, now, last) = (context.config, context.now, before.served.as_deref());
-        let health = self.facts.as_ref().map(|facts| facts.health);
-        let health = health.or_else(|| Some(last?.health)).unwrap_or_default();
-        let is_kept = location
+        let (last, is_eligible) = (before.served.as_deref(), self.is_eligible());
+        let stays_on_standby = location
             .as_ref()
-            .is_some_and(|location| self.is_kept(location, config));
-        let former_names = self.former_names(before, context);
-        let mut served = match (&self.records, location) {
-            _ if self.reason == Reason::Unnamed
-                || last.is_none() && !self.has_names() && !is_kept =>
-            {
-                return None;
-            }
-            (Some(records), Some(location)) => Served {
-                rows: WorkloadRows::new(records, &former_names, &location, context),
-                location,
-                former_names,
-                health,
-                ..Served::default()
-            },
-            _ => Served {
-                former_names: Vec::new(),
-                health,
-                ..last?.clone()
-            },
-        };
-        // The engine may give the address of a stopped container to another one.
-        let has_left = self.process() != ProcessState::Running
-            && (self.kind == WorkloadKind::Service || !served.location.own_addresses().is_empty());
-        let was_active = last.is_some_and(|last| !last.is_standby) && !has_left;
-        let hold = last
-            .filter(|_| !self.has_names() && (!is_kept || was_active))
-            .and_then(|last| {
-                hold::decide(
-                    last.hold,
-                    health,
-                    || (context.has_replacement)(before),
-                    context,
-                )
-            });
-        match (last, hold) {
-            (Some(last), Some(hold)) => {
-                (served.hold, served.is_standby) = (Some(hold), last.is_standby || has_left);
-                served.is_inherited = last.is_inherited;
-                self.is_overdue = hold.until <= now;
-            }
-            // It has restarted, and may not have its old address.
-            (Some(last), None) if self.has_names() && served.location.is_stale => {
-                (served.hold, served.is_standby) = (last.hold, last.is_standby);
-            }
-            _ if self.has_names() || is_kept => served.is_standby = is_kept,
-            _ => return None,
+            .is_some_and(|location| self.stays_on_standby(location, context.config));
+        if self.reason == Reason::Unnamed || last.is_none() && !is_eligible && !stays_on_standby {
+            return None;
         }
+        let mut served = self.build_rows(before, location, context)?;
+        let may_lose_address = self.process() != ProcessState::Running
+            && (self.kind == WorkloadKind::Service || !served.location.own_addresses().is_empty());
+        let is_standby = last.is_none_or(|last| last.is_standby) || may_lose_address;
+        let held = last.filter(|_| !(is_eligible || stays_on_standby && is_standby));
+        let has_replacement = || (context.has_replacement)(before);
+        let hold =
+            held.and_then(|last| hold::decide(last.hold, served.health, has_replacement, context));
+        (served.hold, served.is_standby) = match (last, hold) {
+            (_, Some(_)) => (hold, is_standby),
+            // It has restarted, and may not have its old address.
+            (Some(last), None) if is_eligible && served.location.is_stale => {
+                (last.hold, last.is_standby)
+            }
+            _ if is_eligible || stays_on_standby => (None, stays_on_standby),
+            _ => return None,
+        };
+        served.is_inherited = hold.is_some() && last.is_some_and(|last| last.is_inherited);
+        self.is_overdue = hold.is_some_and(|hold| hold.until <= context.now);
         let ends = served.former_names.iter().map(|(_, until)| *until);
         self.deadline = ends
             .chain(hold.map(|hold| hold.until))
-            .filter(|at| *at > now)
+            .filter(|at| *at > context.now)
             .min();
         Some(served)
     }
 
     /// Returns whether a container that does not run has its rows on standby.
-    fn is_kept(&self, location: &Location, config: &DockerConfig) -> bool {
+    fn stays_on_standby(&self, location: &Location, config: &DockerConfig) -> bool {
         match self
             .facts
             .as_deref()

@@ -48,6 +48,23 @@ pub(crate) enum RecordPriority {
     Placeholder,
 }
 
+impl RecordPriority {
+    /// Returns the priority with this number.
+    #[inline]
+    pub(crate) fn read(number: u8) -> Self {
+        let all = [
+            Self::Active,
+            Self::Held,
+            Self::EngineAway,
+            Self::Down,
+            Self::Standby,
+        ];
+        all.get(usize::from(number))
+            .copied()
+            .unwrap_or(Self::Placeholder)
+    }
+}
+
 impl<'a> SourcedRecord<'a> {
     pub(crate) fn rdata(&self) -> Option<Rdata> {
         let name = || Name::from_wire(self.value).ok();

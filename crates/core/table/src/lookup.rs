@@ -44,7 +44,7 @@ impl NameEntries<'_> {
     pub fn is_superseded(&self, layer: TableLayerId, other: TableLayerId) -> bool {
         let has = |layer, priority: RecordPriority| {
             let mut own = self.0.of_kind(ShardEntryKind::Own);
-            own.any(|entry| entry.layer == layer && entry.priority == priority as u8)
+            own.any(|entry| entry.layer == layer && entry.priority == priority)
         };
         (has(layer, RecordPriority::Held) || has(layer, RecordPriority::EngineAway))
             && has(other, RecordPriority::Active)

@@ -26,14 +26,13 @@ pub(crate) fn merge(
     let priority = visible
         .first()
         .map_or(RecordPriority::Placeholder, SourcedRecord::rank);
-    let kind = (ShardEntryKind::Own, priority as u8);
     for of_kind in visible.chunk_by(|left, right| left.kind == right.kind) {
-        write_entry(entries, layer, kind, |out| {
+        write_entry(entries, layer, ShardEntryKind::Own, priority, |out| {
             encode(of_kind, out);
         });
     }
     if let ([], [placeholder, ..]) = (&visible[..], claims) {
-        write_entry(entries, layer, kind, |out| {
+        write_entry(entries, layer, ShardEntryKind::Own, priority, |out| {
             Rrset::write_record(
                 out,
                 Rtype::HINFO,

@@ -24,6 +24,7 @@ pub(crate) use edit::ShardEdit;
 use portolan_proto::{RrsetRef, are_equal};
 
 use crate::TableLayerId;
+use crate::claim::RecordPriority;
 
 /// A read-only view of one encoded shard of the record table.
 #[derive(Clone, Copy, Debug, Default)]
@@ -38,8 +39,8 @@ pub(crate) struct ShardEntrySlice<'a>(&'a [u8]);
 pub(crate) struct ShardEntry<'a> {
     pub(crate) layer: TableLayerId,
     pub(crate) kind: ShardEntryKind,
-    /// The [`RecordPriority`](crate::claim::RecordPriority) of the owner's records, as a number.
-    pub(crate) priority: u8,
+    /// The priority of the records, which matters only for the owner's own ones.
+    pub(crate) priority: RecordPriority,
     /// The RRset, which has no records for [`ShardEntryKind::Empty`].
     pub(crate) rrset: RrsetRef<'a>,
 }
@@ -305,7 +306,7 @@ impl<'a> ShardEntrySlice<'a> {
             Some(ShardEntry {
                 layer,
                 kind: ShardEntryKind::read(octet & ((1 << KIND_BITS) - 1)),
-                priority: octet >> KIND_BITS,
+                priority: RecordPriority::read(octet >> KIND_BITS),
                 rrset: RrsetRef::from_wire(entry.get(ENTRY_HEADER_LEN..)?),
             })
         })
@@ -367,11 +368,12 @@ pub(crate) fn touch(record: &[u8]) -> u8 {
 pub(crate) fn write_entry(
     entries: &mut Vec<u8>,
     layer: TableLayerId,
-    (kind, priority): (ShardEntryKind, u8),
+    kind: ShardEntryKind,
+    priority: RecordPriority,
     write: impl FnOnce(&mut Vec<u8>),
 ) {
     entries.extend_from_slice(&layer.0.to_le_bytes());
-    entries.extend_from_slice(&[kind.octet() | priority << KIND_BITS, 0, 0]);
+    entries.extend_from_slice(&[kind.octet() | (priority as u8) << KIND_BITS, 0, 0]);
     let start = entries.len();
     write(entries);
     let length = u16::try_from(entries.len() - start).expect("an RRset fits a message");

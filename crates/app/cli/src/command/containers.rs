@@ -34,7 +34,13 @@ pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Res
     let mut lines = table(&Vec::from_iter(
         [head].into_iter().chain(items.iter().map(cells)),
     ));
-    for remark in items.iter().filter_map(describe_fault).chain(notes) {
+    let hints = items.iter().filter_map(describe_hint);
+    for remark in items
+        .iter()
+        .filter_map(describe_fault)
+        .chain(hints)
+        .chain(notes)
+    {
         lines.extend([String::new(), remark]);
     }
     show(&args.server, &body, lines);
@@ -61,6 +67,15 @@ fn cells(item: &ContainerItem) -> [String; 7] {
         &ports,
     ]
     .map(|cell| if cell.is_empty() { "-" } else { cell }.to_owned())
+}
+
+fn describe_hint(item: &ContainerItem) -> Option<String> {
+    Some(format!(
+        "{} on {} is behind a proxy. {}",
+        item.container,
+        item.host,
+        item.hint.as_ref()?
+    ))
 }
 
 fn describe_fault(item: &ContainerItem) -> Option<String> {

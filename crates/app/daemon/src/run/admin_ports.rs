@@ -152,15 +152,21 @@ impl Supervisor {
         let mut addresses = Vec::new();
         for error in admin.waiting_errors() {
             let address = error.addr().unwrap_or_default().to_owned();
-            let error = self.admin_plan.locations.admin_error(error);
             let mut endpoints = self
                 .admin_plan
                 .requested
                 .iter()
                 .filter(|endpoint| endpoint.addr == address);
             let container =
-                endpoints.find_map(|endpoint| self.container_ports.reserved.publisher(endpoint));
-            let problem = problems::admin_port_unavailable(&address, &error, container);
+                endpoints.find_map(|endpoint| self.container_ports.reserved.user(endpoint, now()));
+            let error = match container {
+                Some(container) => self
+                    .admin_plan
+                    .locations
+                    .reserved_error(&address, &container),
+                None => self.admin_plan.locations.admin_error(error),
+            };
+            let problem = problems::admin_port_unavailable(&address, &error);
             self.problems.raise_with(problem, |problem| {
                 let (error, problem) = (error.to_string().replace('\n', "; "), problem.kind.code);
                 tracing::error!(

@@ -84,6 +84,12 @@ impl ReservedPorts {
         ports.find_map(|(address, port)| endpoint.overlaps(*address).then_some(&*port.container))
     }
 
+    /// Returns the name of a container that has lately run with the port of `endpoint`.
+    pub(super) fn user(&self, endpoint: &AdminEndpoint, now: Instant) -> Option<String> {
+        let mut used = self.stored(now).into_iter();
+        used.find_map(|(address, port)| endpoint.overlaps(address).then_some(port.container))
+    }
+
     /// Returns the addresses of the containers that have run lately.
     pub(super) fn in_use(&self, now: Instant) -> Vec<SocketAddr> {
         self.stored(now).into_keys().collect()
@@ -98,33 +104,30 @@ impl ReservedPorts {
         reserved: watch::Sender<Self>,
     ) {
         let mut stored = self.stored(now());
-        let expires = now() + RESERVATION_TIME.saturating_sub(uptime().unwrap_or(Duration::MAX));
+        let uptime_of_engines = uptime().filter(|_| !engines.is_empty());
+        let expires =
+            now() + RESERVATION_TIME.saturating_sub(uptime_of_engines.unwrap_or(Duration::MAX));
         self.ports
             .values_mut()
             .for_each(|port| port.expires = expires);
         self.is_known = false;
         loop {
             let is_booting = uptime().is_some_and(|time| time < ENGINE_BOOT_TIME);
-            let (mut found, mut is_listed, mut is_known) = (Vec::new(), true, true);
+            let (mut found, mut is_complete, mut is_known) = (Vec::new(), true, true);
             for engine in &engines {
                 let Some(snapshot) = engine.snapshot().await else {
                     return;
                 };
-                let ports = snapshot.ports();
-                is_listed &= ports.as_ref().is_some_and(|(_, is_complete)| *is_complete);
-                is_known &= ports
-                    .as_ref()
-                    .map_or(snapshot.is_missing && !is_booting, |(_, is_complete)| {
-                        *is_complete
-                    });
-                found.extend(ports.into_iter().flat_map(|(ports, _)| ports));
+                is_complete &= snapshot.has_all_ports();
+                is_known &= snapshot.has_all_ports() || snapshot.is_missing && !is_booting;
+                found.extend(snapshot.ports());
             }
             found.retain(|port| {
                 endpoints
                     .iter()
                     .any(|endpoint| endpoint.overlaps(port.address))
             });
-            self.update(found, is_listed, now());
+            self.update(found, is_complete, now());
             self.is_known |= is_known;
             if self.is_known {
                 reserved.send_replace(self.clone());

@@ -132,22 +132,16 @@ pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Probl
 }
 
 /// Describes an admin endpoint that is retried until its address is available.
-pub(super) fn admin_port_unavailable(
-    address: &str,
-    error: &anyhow::Error,
-    container: Option<&str>,
-) -> Problem {
+pub(super) fn admin_port_unavailable(address: &str, error: &anyhow::Error) -> Problem {
     let error = error.to_string();
     let (cause, remedy) = error
         .split_once('\n')
         .unwrap_or((&error, "Change the address"));
     let title = format!("The HTTP endpoint at {address} is not available.");
-    let outlook = match container {
-        Some(container) => format!("the port is left to the container {container:?}"),
-        None => "the address is retried unless a container publishes it".to_owned(),
-    };
     Problem::new(ADMIN_PORT_UNAVAILABLE, address, title)
-        .with_detail(format!("{cause}. DNS is not affected, and {outlook}."))
+        .with_detail(format!(
+            "{cause}. DNS is not affected, and the address is retried unless a container uses it."
+        ))
         .with_remedy(format!("{remedy}."))
 }
 

@@ -46,6 +46,9 @@ pub struct ContainerItem {
     pub url: Option<String>,
     /// The reason why it has no name, or a fault in the labels of one that has. Only authorized requests receive it.
     pub reason: Option<String>,
+    /// The names that its reverse proxy serves and this server does not, with the remedy. Only authorized requests receive it.
+    #[serde(default)]
+    pub hint: Option<String>,
     /// The label that would give it a name, as `KEY=VALUE`.
     pub label: Option<String>,
 }
@@ -155,16 +158,7 @@ impl ContainerFacts {
         let (reason, label) = missing
             .map(|missing| (missing.reason, missing.label))
             .unzip();
-        let unserved = Vec::from_iter(summary.proxy_names.iter().map(without_dot)).join(", ");
-        let proxy_hint = (!unserved.is_empty()).then(|| {
-            format!("Its proxy's labels name {unserved}, which is not served. Set NAMES_OF, or \"names_of\" in docker-cluster, to traefik or caddy.")
-        });
-        let warning = summary
-            .warning
-            .take()
-            .into_iter()
-            .chain(proxy_hint)
-            .reduce(|fault, hint| format!("{fault} {hint}"));
+        let hint = proxy_hint(&summary.proxy_names).filter(|_| !names.is_empty());
         let values = names.iter().take(1).flat_map(|(_, served)| &served.values);
         let addresses = Vec::from_iter(values.map(|(_, value)| without_dot(value)));
         ContainerItem {
@@ -179,10 +173,21 @@ impl ContainerFacts {
             addresses,
             project: summary.project,
             ports: summary.ports,
-            reason: reason.or(warning),
+            reason: reason.or(summary.warning),
+            hint,
             label: label.flatten(),
         }
     }
+}
+
+/// Says how to serve the names of a container's proxies, if any are left.
+fn proxy_hint(names: &BTreeMap<String, String>) -> Option<String> {
+    let proxy = names.values().next()?;
+    let of_proxy = names.iter().filter(|(_, other)| *other == proxy);
+    let names = Vec::from_iter(of_proxy.map(|(name, _)| name.trim_end_matches('.'))).join(", ");
+    Some(format!(
+        "To serve {names} too, add {proxy} to NAMES_OF, or to \"names_of\" in docker-cluster."
+    ))
 }
 
 /// Builds a link from a valid host name and a number, so that neither a label nor a member can put anything else into it.

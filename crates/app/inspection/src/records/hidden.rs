@@ -8,6 +8,7 @@ use portolan_zone::Zone;
 
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
+use crate::derived;
 use crate::sources::zones::{ZoneState, state_at};
 
 pub(crate) const NOT_ASKED: &str = "not_asked";
@@ -61,6 +62,10 @@ impl TableRecordsOfName<'_> {
         }
         if running.intercepts(qname, rtype) {
             return Some(EARLIER_STAGE);
+        }
+        let entries = self.snapshot.find(self.owner.as_wire());
+        if entries.is_superseded(row.layer, derived(row.layer)) {
+            return Some("held");
         }
         let is_owner = qname == self.owner;
         if let Some(zone) = block.zones.enclosing(qname)

@@ -7,7 +7,8 @@
 //! same holds for inspections.
 //!
 //! Events mention neither ports nor networks, and none announces a restart. So a container is
-//! inspected when it has started and when it has exited. If that fails, a list takes its place.
+//! inspected when it has started and when it has exited. A list takes the place of inspections that
+//! fail, and of those for a burst of starts.
 
 mod container;
 mod events;
@@ -37,6 +38,8 @@ pub(crate) struct EngineMirror {
     sharing: BTreeSet<ContainerId>,
     /// The times at which containers may need an inspection.
     deadlines: BTreeSet<(Instant, ContainerId)>,
+    /// The times of the first and the latest inspection that was deferred, while any is.
+    deferred: Option<(Instant, Instant)>,
     refusals: RefusedInspectionBackoff,
     /// The number of events so far.
     generation: u64,
@@ -151,6 +154,9 @@ impl EngineMirror {
         update
             .inspect
             .extend(container.update(facts, self.needs, now));
+        if container.inspection == InspectionState::Deferred {
+            self.deferred.get_or_insert((now, now)).1 = now;
+        }
         if !Arc::ptr_eq(&before, &container.facts) {
             update.changed.insert(Arc::clone(&before.id));
         }

@@ -68,7 +68,7 @@ const EVENT_ATTRIBUTES: [&str; 9] = [
 
 impl ContainerEvent {
     /// Adds what the event tells about its container to `facts`, where nothing better is known.
-    pub(crate) fn complete(mut self, facts: &mut ContainerFacts) {
+    pub(crate) fn fill_missing_facts(mut self, facts: &mut ContainerFacts) {
         if let Some(name) = self.name.filter(|name| !name.is_empty())
             && (facts.name.is_empty() || self.action == ContainerEventAction::Rename)
         {

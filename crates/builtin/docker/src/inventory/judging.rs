@@ -12,7 +12,7 @@ use crate::engine::mirror::{MAX_CONTAINERS, MirrorUpdate};
 use crate::facts::ports::PublishedPorts;
 use crate::facts::{ContainerId, WorkloadKind};
 use crate::verdict::location::Placement;
-use crate::verdict::{EngineState, Verdict, VerdictContext};
+use crate::verdict::{EngineState, Reason, Verdict, VerdictContext};
 
 impl ContainerInventory {
     /// Judges the containers that have changed in the mirror.
@@ -33,12 +33,12 @@ impl ContainerInventory {
             ..ContainerInventoryActions::default()
         };
         // A container that has ended may find its replacement among the new ones.
-        let (known, new): (Vec<_>, Vec<_>) = update.changed.iter().partition(|id| {
+        let (served, unserved): (Vec<_>, Vec<_>) = update.changed.iter().partition(|id| {
             self.verdicts
                 .get(*id)
                 .is_some_and(|verdict| verdict.served.is_some())
         });
-        for id in new.into_iter().chain(known) {
+        for id in unserved.into_iter().chain(served) {
             self.judge(id, now, &mut actions);
         }
         for id in &update.changed {
@@ -105,6 +105,16 @@ impl ContainerInventory {
         }
         self.index(&before, &next);
         let (is_overdue, claim) = (next.is_overdue, self.claim(&next));
+        // Names wait for its address, or may point to it although they belong to another container.
+        let is_awaited = next.reason == Reason::Pending
+            || !self.released.is_empty()
+            || next
+                .served
+                .as_ref()
+                .is_some_and(|served| served.location.is_stale || served.location.own.is_some());
+        if is_awaited {
+            actions.inspect.extend(self.mirror.hurry(id, now).inspect);
+        }
         if next.facts.is_some() || next.served.is_some() {
             self.verdicts.insert(Arc::clone(id), Arc::new(next));
         }

@@ -253,8 +253,46 @@ fn a_failed_inspection_is_tried_again_until_the_container_is_gone() {
         tickets = world.advance(10_000).inspect;
         assert_eq!(tickets.len(), 1);
     }
-    world.inspected(&tickets[0], ContainerInspectResult::Gone);
+    assert!(
+        world
+            .inspected(&tickets[0], ContainerInspectResult::Gone)
+            .relist
+    );
+    world.list(&[]);
     assert!(world.inventory.verdicts.is_empty());
+}
+
+#[test]
+fn a_proxy_that_answers_inspections_with_404_takes_no_name() {
+    let mut world = InventoryFixture::new(|_| {});
+    world.event(started("c1", "c1.example"));
+    let request = world.advance(50).inspect.remove(0);
+    assert!(
+        world
+            .inspected(&request, ContainerInspectResult::Gone)
+            .relist
+    );
+    world.list(&["c1"]);
+    assert_eq!(world.advance(60_000).inspect, []);
+    assert_eq!(world.served(), ["c1 c1.example."]);
+}
+
+#[test]
+fn a_few_starts_cause_inspections_and_a_burst_causes_one_list() {
+    for (count, expected) in [(3, (3, false)), (100, (0, true))] {
+        let mut world = InventoryFixture::new(|_| {});
+        for number in 0..count {
+            assert_eq!(
+                world
+                    .event(started(&format!("c{number}"), "a.example"))
+                    .inspect,
+                []
+            );
+            assert!(!world.advance(10).relist);
+        }
+        let actions = world.advance(40);
+        assert_eq!((actions.inspect.len(), actions.relist), expected);
+    }
 }
 
 #[test]
@@ -663,7 +701,12 @@ impl InventoryFixture {
             labels: Labels::clone(found.labels.as_ref().unwrap()),
             ..event(&found.id, ContainerEventAction::Start)
         };
-        let request = self.event(start).inspect.remove(0);
+        let request = self
+            .event(start)
+            .inspect
+            .pop()
+            .or_else(|| self.advance(50).inspect.pop())
+            .unwrap();
         self.inspected(&request, ContainerInspectResult::Found(found));
     }
 

@@ -65,7 +65,10 @@ impl ContainerRecords {
     }
 
     /// Returns these records with further names from patterns.
-    pub(crate) fn with_derived(&self, names: impl Iterator<Item = Name>) -> Self {
+    pub(crate) fn with_derived(&self, names: impl ExactSizeIterator<Item = Name>) -> Self {
+        if names.len() == 0 {
+            return self.clone();
+        }
         Self {
             names: PackedNames::new(&Vec::from_iter(self.names.iter().chain(names))),
             ..self.clone()

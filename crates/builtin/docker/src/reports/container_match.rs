@@ -35,7 +35,7 @@ pub enum ContainerMatchReason {
     Stopped,
     /// The container has the name but is not healthy.
     Unhealthy,
-    /// The container has the name, but the engine has not told its health or its address.
+    /// The container has the name, but the engine has not reported its health or its address.
     Pending,
     /// The name is in a container label that this server does not read (first field). The second
     /// field is the most similar label that it does read.

@@ -51,7 +51,7 @@ impl<'a> LabelReport<'a> {
                 .labels
                 .iter()
                 .any(|read| resembles(key, read))
-                || verdict.lacks_names() && key.split(['.', '-', '_', '/']).any(is_naming)
+                || verdict.requests_no_name() && key.split(['.', '-', '_', '/']).any(is_naming)
         };
         Self {
             verdict,
@@ -66,9 +66,9 @@ impl<'a> LabelReport<'a> {
     pub(super) fn missing(&self, zone: &Name) -> Option<MissingName> {
         let reason = match self.verdict.reason {
             Reason::Pending => {
-                "The engine has not told its labels, health or address. The status may say why."
+                "The engine has not reported its labels, health or address. The status may say why."
             }
-            _ if self.verdict.lacks_names() => return Some(self.unnamed(zone)),
+            _ if self.verdict.requests_no_name() => return Some(self.unnamed(zone)),
             Reason::NotRunning => "It gets its name when it runs.",
             Reason::Unhealthy => {
                 "It gets its name when its health check passes, because of healthy_only."
@@ -117,19 +117,17 @@ impl<'a> LabelReport<'a> {
         }
     }
 
-    /// Returns the names that a reverse proxy serves for the container, and that are not read.
-    pub(super) fn proxy_names(&self) -> impl Iterator<Item = &Name> {
-        let is_unread = |miss: &&NearMiss| {
-            matches!(
-                miss.reason,
-                ContainerMatchReason::RuleNotRead | ContainerMatchReason::SiteNotRead
-            )
-        };
-        self.misses
-            .iter()
-            .filter(is_unread)
-            .filter(|_| !is_opted_out(self.inputs.labels))
-            .map(|miss| &miss.name)
+    /// Returns the names that a reverse proxy serves for the container and that are not read, each with
+    /// the word for that proxy in `names_of`.
+    pub(super) fn proxy_names(&self) -> impl Iterator<Item = (String, String)> {
+        self.misses.iter().filter_map(|miss| {
+            let proxy = match miss.reason {
+                ContainerMatchReason::RuleNotRead => "traefik",
+                ContainerMatchReason::SiteNotRead => "caddy",
+                _ => return None,
+            };
+            Some((miss.name.to_string(), proxy.to_owned()))
+        })
     }
 
     fn unnamed(&self, zone: &Name) -> MissingName {

@@ -65,7 +65,9 @@ pub(super) fn near_misses(
             add(name, &ContainerMatchReason::BadName(escape_for_log(word)));
         }
     }
-    add_unread(inputs, config.label_options(), &mut add);
+    if !labels::is_opted_out(inputs.labels) {
+        add_unread(inputs, config.label_options(), &mut add);
+    }
     let mut others = Vec::from_iter(inputs.labels.iter().filter(|(key, text)| {
         text.len() <= MAX_SEARCHED_LEN
             && !keys.contains(key)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Instant;
 
 use portolan_proto::Name;
 use serde::{Deserialize, Serialize};
@@ -39,8 +40,8 @@ pub struct WorkloadSummary {
     pub missing: Option<MissingName>,
     /// The fault in a label of a container that has other names.
     pub warning: Option<String>,
-    /// The first names that a reverse proxy serves for it, and that `names_of` would add to `names`.
-    pub proxy_names: Vec<String>,
+    /// The first names that a reverse proxy serves for it, and the word in `names_of` that would add each to `names`.
+    pub proxy_names: BTreeMap<String, String>,
 }
 
 /// The port of a web application.
@@ -96,7 +97,7 @@ impl EngineSnapshot {
     /// Returns a summary of each container and service. `zone` is that of the server block.
     ///
     /// A container that was created to replace one that still has rows is not listed apart from it.
-    pub fn summaries(&self, zone: &Name) -> Vec<WorkloadSummary> {
+    pub fn summaries(&self, zone: &Name, now: Instant) -> Vec<WorkloadSummary> {
         let started = self
             .verdicts
             .iter()
@@ -107,10 +108,9 @@ impl EngineSnapshot {
         let has_services = self.has_services();
         let summaries = self.verdicts.iter().filter_map(|verdict| {
             let mut summary = self.summarize(verdict, zone)?;
-            if let Some(replaced) = served
-                .get(own_name(verdict))
-                .filter(|_| verdict.process() == ProcessState::Created)
-            {
+            if let Some(replaced) = served.get(own_name(verdict)).filter(|served| {
+                verdict.process() == ProcessState::Created && verdict.replaces(served, now)
+            }) {
                 if replaced.facts.is_some() {
                     return None;
                 }
@@ -133,7 +133,7 @@ impl EngineSnapshot {
         );
         let inputs = facts.naming_inputs()?;
         let project = project(inputs.labels);
-        let is_expected = match (facts.is_alive(), verdict.lacks_names()) {
+        let is_expected = match (facts.is_alive(), verdict.requests_no_name()) {
             (true, true) => !is_one_off(inputs.labels) && !is_infra(&inputs),
             (true, false) => true,
             (false, true) => false,
@@ -183,11 +183,7 @@ impl EngineSnapshot {
             ports: describe_ports(&facts.ports),
             missing: report.missing(zone),
             warning: report.fault(),
-            proxy_names: report
-                .proxy_names()
-                .take(MAX_LISTED)
-                .map(Name::to_string)
-                .collect(),
+            proxy_names: report.proxy_names().take(MAX_LISTED).collect(),
         })
     }
 }

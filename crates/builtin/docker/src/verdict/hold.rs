@@ -57,7 +57,7 @@ pub(super) fn decide(
     (!(has_responded || hold.is_stored() || config.linger().is_zero())).then_some(hold)
 }
 
-/// Returns the mark of rows in the table. A written `linger` serves them unchanged.
+/// Returns the mark of rows in the table. An explicit `linger` serves them unchanged.
 pub(super) fn mark(hold: Option<Hold>, context: &VerdictContext<'_>) -> Option<HoldReason> {
     let is_marked = |hold: &Hold| hold.is_stored() || !context.config.settings.is_linger_explicit;
     match context.engine.is_away {

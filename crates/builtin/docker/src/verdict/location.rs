@@ -37,7 +37,7 @@ pub(crate) struct Location {
     /// Its published ports, if they are known and may decide the address of its names.
     pub(crate) ports: Option<PublishedPorts>,
     /// Whether it has addresses of its own, which may have changed.
-    pub(super) is_stale: bool,
+    pub(crate) is_stale: bool,
     pub(super) fault: Option<Box<ContainerAddressProblem>>,
 }
 

@@ -5,7 +5,9 @@ use portolan_proto::{Name, RrsetRef};
 use super::TableBuilder;
 use super::layer::TableLayerState;
 use crate::change_log::ChangeLog;
-use crate::claim::{SourcedRecord, SourcedRecords, claims_at, claims_of, encode_provenance};
+use crate::claim::{
+    RecordPriority, SourcedRecord, SourcedRecords, claims_at, claims_of, encode_provenance,
+};
 use crate::counts::is_reverse;
 use crate::merge::{hidden_reasons, merge};
 use crate::packed::{PackedRow, PackedRows};
@@ -210,7 +212,7 @@ impl TableBuilder {
             });
         let mut run = Vec::new();
         for entry in own {
-            write_entry(&mut run, id, (entry.kind, entry.priority), |out| {
+            write_entry(&mut run, id, entry.kind, entry.priority, |out| {
                 out.extend_from_slice(entry.rrset.as_wire());
             });
         }
@@ -463,7 +465,7 @@ fn of_layer<'a, 'c>(
 
 /// Appends an RRset to a buffer of encoded entries.
 fn push(run: &mut Vec<u8>, layer: TableLayerId, slot: ShardEntryKind, rrset: RrsetRef<'_>) {
-    write_entry(run, layer, (slot, 0), |out| {
+    write_entry(run, layer, slot, RecordPriority::Active, |out| {
         out.extend_from_slice(rrset.as_wire());
     });
 }

@@ -260,7 +260,8 @@ fn edit(tag: u16, owner: &str, layers: &[u16]) -> ShardEdit {
         write_entry(
             &mut entries,
             TableLayerId(*layer),
-            (ShardEntryKind::Own, 0),
+            ShardEntryKind::Own,
+            RecordPriority::Active,
             |out| {
                 out.extend_from_slice(set.borrowed().as_wire());
             },

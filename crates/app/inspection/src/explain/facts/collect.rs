@@ -400,6 +400,7 @@ impl QueryFactCollector<'_> {
         let is_shadowed = |entry: &&RecordWithProvenance| {
             let RecordServingStatus { layer, rdata, .. } = &entry.row;
             *layer != decider
+                && entry.row.held.is_none()
                 && block.has_layer(*layer)
                 && self.matches_qtype(&entry.row)
                 && !answered.contains(&rdata)
@@ -531,7 +532,7 @@ impl QueryFactCollector<'_> {
             },
             ContainerMatchReason::Pending => UnservedNameReason::LeftOut {
                 cause: "no_address",
-                why: "the engine has not told its health or its address".to_owned(),
+                why: "the engine has not reported its health or its address".to_owned(),
                 remedy: "Check that `docker inspect` works for it, also through a socket proxy.",
             },
             ContainerMatchReason::NotSelected(labels) => UnservedNameReason::NotSelected {

@@ -28,6 +28,8 @@ pub(super) struct MirroredContainer {
 pub(super) enum InspectionState {
     #[default]
     Idle,
+    /// Only its networks and ports are unknown, which may be fetched together with those of others.
+    Deferred,
     /// A request is in flight, since the container's event with this generation.
     InFlight {
         failures: u32,
@@ -36,7 +38,7 @@ pub(super) enum InspectionState {
     },
     /// The request was refused, and is retried in turn with the other refused ones.
     Refused,
-    /// The request failed, and is retried at this time.
+    /// The next request is due at this time.
     Waiting { failures: u32, at: Instant },
 }
 
@@ -53,7 +55,7 @@ impl InspectionState {
     fn failures(self) -> u32 {
         match self {
             Self::InFlight { failures, .. } | Self::Waiting { failures, .. } => failures,
-            Self::Idle | Self::Refused => 0,
+            Self::Idle | Self::Deferred | Self::Refused => 0,
         }
     }
 }
@@ -63,6 +65,16 @@ impl MirroredContainer {
         Self {
             facts: Arc::new(ContainerFacts::removed(id)),
             ..Self::default()
+        }
+    }
+
+    /// Makes a deferred inspection due.
+    pub(super) fn hurry(&mut self, now: Instant) {
+        if self.inspection == InspectionState::Deferred {
+            self.inspection = InspectionState::Waiting {
+                failures: 0,
+                at: now,
+            };
         }
     }
 
@@ -112,12 +124,17 @@ impl MirroredContainer {
             ),
         };
         let is_background = !(is_urgent || self.is_stale || facts.lacks_listed_facts());
+        let can_wait = facts.is_running() && facts.labels.is_some() && !is_urgent && !self.is_stale;
         let failures = match self.inspection {
             _ if is_background && !lacks_bindings => {
                 self.inspection = InspectionState::Idle;
                 return None;
             }
-            InspectionState::Idle => 0,
+            InspectionState::Idle | InspectionState::Deferred if can_wait => {
+                self.inspection = InspectionState::Deferred;
+                return None;
+            }
+            InspectionState::Idle | InspectionState::Deferred => 0,
             InspectionState::Waiting { failures, at } if at <= now => failures,
             _ => return None,
         };

@@ -62,7 +62,7 @@ impl EngineMirror {
                         facts.process = ProcessState::Stopped;
                     }
                     container.apply(&event, facts, needs, now);
-                    event.complete(facts);
+                    event.fill_missing_facts(facts);
                 });
                 self.share_networks(now, &mut update);
             }

@@ -13,7 +13,29 @@ const INITIAL_INSPECT_BACKOFF: Duration = Duration::from_millis(100);
 
 const MAX_INSPECT_BACKOFF: Duration = Duration::from_secs(10);
 
+const MAX_BACKGROUND_RETRIES: u32 = 3;
+
+/// The time without a start after which deferred inspections are sent, and their longest delay.
+const QUIET_TIME: Duration = Duration::from_millis(50);
+const MAX_DEFERRAL: Duration = Duration::from_secs(2);
+
+/// The number of containers in a list that cost as much as one inspection.
+const LISTED_PER_INSPECTION: usize = 8;
+
 impl EngineMirror {
+    /// Requests the deferred inspection of a container at once, because a name waits for it.
+    pub(crate) fn hurry(&mut self, id: &ContainerId, now: Instant) -> MirrorUpdate {
+        let mut update = MirrorUpdate::default();
+        if self
+            .containers
+            .get(id)
+            .is_some_and(|container| container.inspection == InspectionState::Deferred)
+        {
+            self.edit(id, now, &mut update, |container, _| container.hurry(now));
+        }
+        update
+    }
+
     /// Asks the engine about a container, to find out whether the engine still responds.
     pub(crate) fn confirm(&mut self, id: &ContainerId, now: Instant) -> MirrorUpdate {
         let (mut update, mut relist) = (MirrorUpdate::default(), true);
@@ -49,7 +71,7 @@ impl EngineMirror {
             return update;
         }
         let is_found = matches!(outcome, ContainerInspectResult::Found(_));
-        if is_found || matches!(outcome, ContainerInspectResult::Gone) {
+        if outcome.is_response() {
             self.responded_at.insert(WorkloadKind::Container, now);
         }
         let (mut relist, mut due) = (false, None);
@@ -68,9 +90,23 @@ impl EngineMirror {
                         facts.health = HealthStatus::Healthy;
                     }
                 }
-                ContainerInspectResult::Gone if is_current => facts.process = ProcessState::Removed,
-                ContainerInspectResult::Gone => {}
-                _ if request.is_background => return facts.bindings = Some(Vec::new()),
+                // Some proxies answer 404 too, so only an event or a list removes a container.
+                ContainerInspectResult::Gone if !request.is_background => {
+                    if is_current && facts.process == ProcessState::Ended {
+                        facts.process = ProcessState::Stopped;
+                    }
+                    relist = is_current && facts.lacks_listed_facts();
+                    container.inspection = after_failure(&outcome, failures, now);
+                }
+                // An engine may never be able to inspect a broken container that has stopped.
+                failure
+                    if request.is_background
+                        && (failures >= MAX_BACKGROUND_RETRIES
+                            || !matches!(failure, ContainerInspectResult::Failed)) =>
+                {
+                    facts.bindings = Some(Vec::new());
+                    return;
+                }
                 failure => {
                     // A proxy may still allow the list.
                     relist = container.is_stale || facts.lacks_listed_facts();
@@ -91,7 +127,8 @@ impl EngineMirror {
         }
         self.deadlines.extend(due.map(|at| (at, Arc::clone(id))));
         if is_found && self.refusals.on_success(id) {
-            for id in Vec::from_iter(refused(&self.containers).cloned()) {
+            for id in Vec::from_iter(in_state(&self.containers, InspectionState::Refused).cloned())
+            {
                 self.retry_refused(&id, now, &mut update);
             }
         }
@@ -102,7 +139,10 @@ impl EngineMirror {
     /// Returns the time at which [`EngineMirror::handle_timeout`] must be called next.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let next = self.deadlines.first().map(|(at, _)| *at);
-        next.into_iter().chain(self.refusals.due()).min()
+        [next, self.refusals.due(), self.deferred_until()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Requests the inspections that have become due.
@@ -113,7 +153,21 @@ impl EngineMirror {
         {
             self.edit(&id, now, &mut update, |_, _| {});
         }
-        if let Some(id) = self.refusals.retry(now, refused(&self.containers)) {
+        if self.deferred_until().is_some_and(|at| at <= now) {
+            self.deferred = None;
+            let deferred =
+                Vec::from_iter(in_state(&self.containers, InspectionState::Deferred).cloned());
+            update.relist = deferred.len()
+                > LISTED_PER_INSPECTION.max(self.containers.len() / LISTED_PER_INSPECTION);
+            let inspected = if update.relist { Vec::new() } else { deferred };
+            for id in &inspected {
+                update.inspect.extend(self.hurry(id, now).inspect);
+            }
+        }
+        if let Some(id) = self
+            .refusals
+            .retry(now, in_state(&self.containers, InspectionState::Refused))
+        {
             self.retry_refused(&id, now, &mut update);
         }
         update
@@ -137,9 +191,17 @@ impl EngineMirror {
         self.refusals.due().is_some()
     }
 
+    fn deferred_until(&self) -> Option<Instant> {
+        self.deferred
+            .map(|(first, latest)| (latest + QUIET_TIME).min(first + MAX_DEFERRAL))
+    }
+
     fn retry_refused(&mut self, id: &ContainerId, now: Instant, update: &mut MirrorUpdate) {
         self.edit(id, now, update, |container, _| {
-            container.inspection = InspectionState::Idle;
+            container.inspection = InspectionState::Waiting {
+                failures: 0,
+                at: now,
+            };
         });
     }
 }
@@ -158,12 +220,12 @@ fn after_failure(outcome: &ContainerInspectResult, failures: u32, now: Instant) 
     }
 }
 
-/// Returns the containers whose inspection was refused, ordered by ID.
-fn refused(
+/// Returns the containers whose inspection is in this state, ordered by ID.
+fn in_state(
     containers: &BTreeMap<ContainerId, MirroredContainer>,
+    state: InspectionState,
 ) -> impl Iterator<Item = &ContainerId> + Clone {
-    let all = containers.iter();
-    all.filter_map(|(id, container)| {
-        (container.inspection == InspectionState::Refused).then_some(id)
-    })
+    containers
+        .iter()
+        .filter_map(move |(id, container)| (container.inspection == state).then_some(id))
 }

@@ -54,6 +54,7 @@ impl EngineMirror {
                         has_missed_start |= facts.is_running() && !was_running;
                         // The engine's clock may have been set back.
                         container.last_event = 0;
+                        container.hurry(now);
                         container.is_stale &= facts.is_running();
                         // Neither a list nor an inspection shows its networks.
                         if container.inspection.has_failed() {

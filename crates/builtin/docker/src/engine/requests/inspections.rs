@@ -16,7 +16,7 @@ pub(crate) struct ContainerInspectQueue {
     client: EngineClient,
     /// The requests in flight.
     pending: FuturesUnordered<BoxFuture<'static, CompletedInspection>>,
-    /// The queued requests, at most one per container, with those in the background last.
+    /// The queued requests, at most one of each kind per container, with those in the background last.
     waiting: BTreeMap<(bool, ContainerId), ContainerInspectRequest>,
 }
 
@@ -52,10 +52,11 @@ impl ContainerInspectQueue {
             true => 1,
             false => MAX_INSPECTIONS,
         };
-        while self.pending.len() < limit {
-            let Some((_, ticket)) = self.waiting.pop_first() else {
-                break;
-            };
+        // Those in the background leave room for the others, even if they hang.
+        while let Some(next) = self.waiting.first_entry()
+            && self.pending.len() < limit.div_ceil(if next.get().is_background { 2 } else { 1 })
+        {
+            let ticket = next.remove();
             let client = self.client.clone();
             self.pending.push(Box::pin(async move {
                 let (outcome, error) = client.inspect(&ticket.id).await;

@@ -160,7 +160,7 @@ impl Simulation {
     fn check(&self) {
         self.world.check();
         let snapshot = self.world.inventory.snapshot();
-        for summary in snapshot.summaries(&Name::root()) {
+        for summary in snapshot.summaries(&Name::root(), self.world.now) {
             let name: Name = format!("{}.example", summary.id).parse().unwrap();
             let is_served = self
                 .world
@@ -175,7 +175,7 @@ impl Simulation {
                 ContainerMatchReason::Served(_) => None,
                 ContainerMatchReason::Stopped => Some("when it runs"),
                 ContainerMatchReason::Unhealthy => Some("when its health check passes"),
-                ContainerMatchReason::Pending => Some("has not told"),
+                ContainerMatchReason::Pending => Some("has not reported"),
                 other => panic!("{other:?}"),
             };
             assert_eq!(is_served, words.is_none(), "{name}: {missing}");
