@@ -6,6 +6,7 @@
 mod item;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use portolan_docker::{EngineSnapshot, WorkloadSummary};
 use portolan_proto::{Name, Rtype};
@@ -48,10 +49,16 @@ impl ServerView {
                 .blocks
                 .iter()
                 .find(|block| block.has_layer(source.layer));
-            for ContainerEngineHandle { watcher, .. } in engines(&source.inspector) {
+            for ContainerEngineHandle {
+                watcher, summaries, ..
+            } in engines(&source.inspector)
+            {
                 let zone = block.map_or_else(Name::root, |block| block.zone.clone());
                 let snapshot = watcher.snapshot().await.filter(EngineSnapshot::is_current);
-                let summarize = move || snapshot.map(|snapshot| snapshot.summaries(&zone, now()));
+                let cache = Arc::clone(summaries);
+                let summarize = move || {
+                    snapshot.map(|snapshot| snapshot.summaries(&zone, &mut cache.lock(), now()))
+                };
                 all.push(EngineContainers {
                     host: engine_host(&config, &watcher.config.member, &self.host()),
                     containers: scan::run(summarize).await.ok().flatten(),

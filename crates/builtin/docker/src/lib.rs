@@ -38,7 +38,7 @@ pub use naming::labels::{MAX_TTL, NAMES_LABEL, TARGET_LABEL, TTL_LABEL};
 pub use naming::pattern::NamePatternConfig;
 pub use reports::container_match::{ContainerMatchReason, ContainerNameMatch};
 pub use reports::missing_name::MissingName;
-pub use reports::summary::{ContainerState, WebPort, WorkloadSummary};
+pub use reports::summary::{ContainerState, SummaryCache, WebPort, WorkloadSummary};
 pub use snapshot::{ContainerPort, EngineSnapshot};
 pub use source::DockerHandle;
 pub use source::container_warning::warn_of_container_address;

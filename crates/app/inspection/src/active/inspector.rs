@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use parking_lot::Mutex;
 use portolan_custom_records::CustomRecordSource;
 use portolan_docker as docker;
 use portolan_files as files;
@@ -51,6 +52,7 @@ pub enum RecordSourceInspector {
 pub struct ContainerEngineHandle {
     /// The task that follows the engine.
     pub watcher: docker::DockerHandle,
+    pub(crate) summaries: Arc<Mutex<docker::SummaryCache>>,
     /// The time since which the engine has been unreachable, or `None` while it is connected.
     pub unreachable_since: watch::Receiver<Option<SystemTime>>,
 }
@@ -124,6 +126,7 @@ impl ContainerEngineHandle {
         tasks.spawn(track_connection(watcher.connected.clone(), sender));
         Self {
             watcher,
+            summaries: Arc::default(),
             unreachable_since,
         }
     }

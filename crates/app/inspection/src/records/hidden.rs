@@ -63,8 +63,12 @@ impl TableRecordsOfName<'_> {
         if running.intercepts(qname, rtype) {
             return Some(EARLIER_STAGE);
         }
-        let entries = self.snapshot.find(self.owner.as_wire());
-        if entries.is_superseded(row.layer, derived(row.layer)) {
+        if row.held.is_some()
+            && self
+                .snapshot
+                .find(self.owner.as_wire())
+                .is_superseded(row.layer, derived(row.layer))
+        {
             return Some("held");
         }
         let is_owner = qname == self.owner;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use portolan_proto::Name;
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::missing_name::{LabelReport, MissingName};
 use crate::escape::escape_for_log;
 use crate::facts::ports::PortMapping;
-use crate::facts::{HealthStatus, ProcessState, WorkloadKind};
+use crate::facts::{ContainerId, HealthStatus, ProcessState, WorkloadKind};
 use crate::naming::labels::web;
 use crate::naming::pattern::{self, is_infra, is_one_off, is_task, project};
 use crate::snapshot::EngineSnapshot;
@@ -78,6 +79,13 @@ pub enum ContainerState {
     Unknown,
 }
 
+/// The summaries that were last built for a zone, each with the verdict that it is about.
+#[derive(Debug, Default)]
+pub struct SummaryCache {
+    zone: Option<Name>,
+    summaries: BTreeMap<ContainerId, (Weak<Verdict>, Option<WorkloadSummary>)>,
+}
+
 /// The number of names and of ranges of ports in a summary.
 const MAX_LISTED: usize = 16;
 
@@ -97,7 +105,14 @@ impl EngineSnapshot {
     /// Returns a summary of each container and service. `zone` is that of the server block.
     ///
     /// A container that was created to replace one that still has rows is not listed apart from it.
-    pub fn summaries(&self, zone: &Name, now: Instant) -> Vec<WorkloadSummary> {
+    pub fn summaries(
+        &self,
+        zone: &Name,
+        cache: &mut SummaryCache,
+        now: Instant,
+    ) -> Vec<WorkloadSummary> {
+        let is_same_zone = cache.zone.replace(zone.clone()).as_ref() == Some(zone);
+        let mut earlier = std::mem::take(&mut cache.summaries);
         let started = self
             .verdicts
             .iter()
@@ -107,7 +122,16 @@ impl EngineSnapshot {
         let served = BTreeMap::from_iter(served.map(|verdict| (own_name(verdict), verdict)));
         let has_services = self.has_services();
         let summaries = self.verdicts.iter().filter_map(|verdict| {
-            let mut summary = self.summarize(verdict, zone)?;
+            let weak = Arc::downgrade(verdict);
+            let known = earlier
+                .remove(&verdict.id)
+                .filter(|(of, _)| is_same_zone && of.ptr_eq(&weak));
+            let summary =
+                known.map_or_else(|| self.summarize(verdict, zone), |(_, summary)| summary);
+            cache
+                .summaries
+                .insert(Arc::clone(&verdict.id), (weak, summary.clone()));
+            let mut summary = summary?;
             if let Some(replaced) = served.get(own_name(verdict)).filter(|served| {
                 verdict.process() == ProcessState::Created && verdict.replaces(served, now)
             }) {

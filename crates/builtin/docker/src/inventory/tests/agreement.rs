@@ -160,7 +160,11 @@ impl Simulation {
     fn check(&self) {
         self.world.check();
         let snapshot = self.world.inventory.snapshot();
-        for summary in snapshot.summaries(&Name::root(), self.world.now) {
+        for summary in snapshot.summaries(
+            &Name::root(),
+            &mut crate::SummaryCache::default(),
+            self.world.now,
+        ) {
             let name: Name = format!("{}.example", summary.id).parse().unwrap();
             let is_served = self
                 .world
