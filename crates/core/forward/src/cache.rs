@@ -588,7 +588,10 @@ impl UsableCacheEntry {
 
     /// Returns whether a new answer is about to replace this one, even if an earlier refresh failed.
     fn expects_refresh(&self, name: NameForwardingState, now: Instant) -> bool {
-        name.is_resolvable && !self.is_outdated && self.entry.may_refresh(now)
+        name.is_resolvable
+            && !self.is_outdated
+            && self.entry.may_refresh(now)
+            && !self.entry.has_just_failed(now)
     }
 }
 

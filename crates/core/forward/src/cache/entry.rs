@@ -38,8 +38,8 @@ struct CacheEntryUsage {
     last_hit: Option<Instant>,
     /// Whether the entry is being refreshed.
     refreshing: bool,
-    /// Whether the last finished refresh failed.
-    has_failed: bool,
+    /// The time at which the last finished refresh failed, if it did.
+    failed_at: Option<Instant>,
     /// The earliest time for the next refresh, after one that failed or is slow.
     not_before: Option<Instant>,
     /// Whether a newer entry has replaced this one.
@@ -151,6 +151,16 @@ impl CacheEntry {
         self.usage.lock().may_refresh(now)
     }
 
+    /// Returns whether a refresh has failed so recently that the next will probably fail too, as it
+    /// does if only the name's own servers are down.
+    pub(super) fn has_just_failed(&self, now: Instant) -> bool {
+        const RECENT: Duration = Duration::from_secs(5);
+        self.usage
+            .lock()
+            .failed_at
+            .is_some_and(|at| now < at + RECENT)
+    }
+
     /// Claims the refresh of the entry. Returns `false` if one is already running or has failed
     /// recently.
     pub(crate) fn begin_refresh(&self, now: Instant) -> bool {
@@ -164,7 +174,7 @@ impl CacheEntry {
     pub(crate) fn end_refresh(&self, success: bool, now: Instant, recheck: Duration) {
         let mut usage = self.usage.lock();
         usage.refreshing = false;
-        usage.has_failed = !success;
+        usage.failed_at = (!success).then_some(now);
         usage.not_before = (!success).then(|| now + recheck);
     }
 
@@ -176,7 +186,7 @@ impl CacheEntry {
     /// Returns the TTL for a stale answer, in seconds. It is longer after a failed refresh, so that
     /// clients do not retry immediately, unless the next refresh is expected to succeed.
     pub(super) fn stale_ttl(&self, expects_refresh: bool) -> u32 {
-        if !expects_refresh && self.usage.lock().has_failed {
+        if !expects_refresh && self.usage.lock().failed_at.is_some() {
             STALE_TTL
         } else {
             REFRESHING_TTL

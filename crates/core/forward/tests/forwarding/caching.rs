@@ -184,6 +184,7 @@ async fn an_old_address_has_a_long_ttl_only_while_the_outage_lasts() {
     assert_eq!(ttl(&setup, &house).await, 30);
     mute.store(false, Ordering::Relaxed);
     setup.ask("other.example").await;
+    sleep_ms(5_000).await;
     assert_eq!(ttl(&setup, &house).await, 1);
 }
 
