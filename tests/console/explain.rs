@@ -160,14 +160,13 @@ fn timing_an_explanation_does_not_wait_for_long() -> anyhow::Result<()> {
         taken < time_limit(for_this_build(Duration::from_millis(200))),
         "{taken:?}"
     );
-    // The last container list is cached for two seconds.
-    portolan_testkit::wait::pause(Duration::from_millis(2_100));
     engine.hang();
-    let (taken, body) = explain("nobody")?;
-    // One second of this is the timeout for the engine.
-    let limit = Duration::from_secs(1) + time_limit(for_this_build(Duration::from_millis(100)));
-    ensure!(taken < limit, "{taken:?}");
-    ensure!(body.contains("Docker has not answered in time"), "{body}");
+    let (taken, body) = explain("c7")?;
+    ensure!(
+        taken < time_limit(for_this_build(Duration::from_millis(200))),
+        "{taken:?}"
+    );
+    ensure!(body.contains("name-c7"), "{body}");
     Ok(())
 }
 

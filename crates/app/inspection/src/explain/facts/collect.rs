@@ -150,7 +150,7 @@ impl CollectedQueryFacts {
     pub(crate) fn incomplete_note(&self) -> Option<SecondaryAnswerCause> {
         self.is_incomplete.then(|| SecondaryAnswerCause {
             cause: "missing".to_owned(),
-            text: "Docker has not answered in time, so stopped containers may be missing."
+            text: "A source has not been searched in time, so some hints may be missing."
                 .to_owned(),
             remedy: None,
         })
