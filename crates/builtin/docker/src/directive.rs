@@ -2,7 +2,6 @@
 //!
 //! As in Joyride, environment variables override the file.
 
-pub(crate) mod engines;
 mod environment;
 mod names;
 mod occurrences;

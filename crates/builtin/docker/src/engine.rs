@@ -11,6 +11,7 @@ pub(crate) mod list;
 pub(crate) mod mirror;
 pub(crate) mod relay;
 pub(crate) mod requests;
+pub(crate) mod settings;
 pub(crate) mod socket_watch;
 pub(crate) mod ssh;
 pub(crate) mod swarm;

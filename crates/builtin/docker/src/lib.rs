@@ -28,8 +28,8 @@ mod source;
 mod verdict;
 
 pub use config::{DEFAULT_RECONCILE, DockerConfig};
-pub use directive::engines::EngineSettingError;
 pub use engine::endpoint::{EndpointError, EngineEndpoint};
+pub use engine::settings::EngineSettingError;
 pub use engine::ssh::{SshEngine, SshUrlError};
 pub use facts::WorkloadKind;
 #[cfg(any(test, fuzzing))]

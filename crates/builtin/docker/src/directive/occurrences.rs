@@ -7,7 +7,7 @@ use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::{RawDirective, RawProperty};
 
 use super::{DockerEndpoint, NO_ENGINE};
-use crate::directive::engines::DEFAULT_ENDPOINT;
+use crate::engine::settings::DEFAULT_ENDPOINT;
 
 /// The properties that apply only to the engines of their own directive. The others concern
 /// queries, the cluster or a restriction of the whole block.
