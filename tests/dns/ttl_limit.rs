@@ -1,9 +1,10 @@
-//! Forwarded answers about names that may soon be local have a short TTL.
+//! Answers about names that may soon be local have a short TTL.
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::DnsClient;
+use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
@@ -154,4 +155,80 @@ fn a_zone_files_denial_or_wildcard_is_limited_for_a_name_that_was_local() -> any
     await_ttl("other.example.org", 3_600)?;
     await_ttl("old.example.org", 20)?;
     await_ttl("old.apps.example.org", 20)
+}
+
+#[test]
+fn wildcards_expected_names_and_denials_in_home_arpa_are_limited() -> anyhow::Result<()> {
+    let (upstream, engine) = (upstream()?, EngineFixture::start()?);
+    engine.run("web", "old.example.org,old.example.net,*.proxy.example");
+    engine.run_with(
+        "alias",
+        &[
+            ("joyride.host.name", "*.example.net"),
+            ("portolan.target", "public.example.com"),
+        ],
+    );
+    engine.run_with(
+        "www",
+        &[
+            ("joyride.host.name", "www.example"),
+            ("portolan.target", "old.example.org"),
+        ],
+    );
+    engine.run("lights", "lights.example.org");
+    let created = FakeContainer::new(
+        "new",
+        "joyride.host.name",
+        "public-new.example.com,new.example.org",
+    );
+    engine.0.control().put(FakeContainer {
+        state: "created".to_owned(),
+        ..created
+    });
+    let zone = "$TTL 3600\n@ SOA ns mail 1 3600 600 86400 3600\n@ NS ns\nns A 192.0.2.1\n";
+    let lines = format!(
+        "custom-records\nfile db lab.home.arpa\nforward . {}\ncache 3600",
+        upstream.addr()
+    );
+    let site = engine.serve_with(PROPERTIES, &lines, &[("db", zone)])?;
+    site.await_output("record set *.example.org A 192.0.2.50 --ttl 300", &[])?;
+    site.ports
+        .await_address("old.example.org", [192, 0, 2, 10])?;
+    engine.0.control().stop(&EngineFixture::id("web"));
+    site.ports
+        .await_address("old.example.org", [192, 0, 2, 50])?;
+    // Neither a name nor a wildcard that has returned is another answer.
+    engine.run("proxy", "*.proxy.example");
+    engine.0.control().restart(&EngineFixture::id("lights"));
+    for (name, expected) in [
+        ("a.proxy.example", 60),
+        ("lights.example.org", 60),
+        ("other.example.org", 300),
+        ("ns.lab.home.arpa", 3_600),
+        ("old.example.org", 20),
+        ("old.example.net", 20),
+        ("www.example", 20),
+        ("new.example.org", 20),
+        ("public-new.example.com", 20),
+        ("web.shop.home.arpa", 20),
+        ("web.lab.home.arpa", 20),
+        ("web.shop.invalid", 10_800),
+    ] {
+        eventually(|| {
+            for client in site.both() {
+                let response = client.query(name, RecordType::A)?;
+                let first = response.answers.iter().chain(&response.authorities).next();
+                ensure!(
+                    first.is_some_and(|record| record.ttl == expected),
+                    "{response:?}"
+                );
+            }
+            Ok(())
+        })?;
+    }
+    site.await_output(
+        "explain old.example.org --json",
+        &["old.example.org. 20 IN A"],
+    )?;
+    Ok(())
 }

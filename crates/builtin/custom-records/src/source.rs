@@ -101,6 +101,7 @@ async fn publish(table: &mpsc::Sender<RecordChangeBatch>, update: SourceRecordsU
     let batch = RecordChangeBatch {
         changes: vec![update],
         published: Some(Box::new(move || drop(done))),
+        ..RecordChangeBatch::default()
     };
     drop(table.send(batch).await);
     let _: Result<_, _> = is_done.await;

@@ -90,7 +90,11 @@ impl FileRecordSink {
         if changes.is_empty() && published.is_none() {
             return Ok(());
         }
-        let batch = RecordChangeBatch { changes, published };
+        let batch = RecordChangeBatch {
+            changes,
+            published,
+            ..RecordChangeBatch::default()
+        };
         let sent = self.changes.send(batch).await;
         sent.map_err(|_| FileTaskError::NoReceiver)
     }

@@ -281,6 +281,7 @@ impl KubernetesTask {
         let batch = RecordChangeBatch {
             changes,
             published: Some(Box::new(move || drop(published))),
+            ..RecordChangeBatch::default()
         };
         if !batch.changes.is_empty() && sink.table.send(batch).await.is_ok() {
             drop(is_published.await);

@@ -129,6 +129,7 @@ impl PoolRegistry {
             let batch = RecordChangeBatch {
                 changes,
                 published: sink.loaded.take(),
+                ..RecordChangeBatch::default()
             };
             if !batch.changes.is_empty() && sink.table.send(batch).await.is_err() {
                 return;

@@ -23,7 +23,7 @@ use portolan_proto::{
 };
 use portolan_table::{NameEntries, TableSnapshot};
 
-use crate::local::ttl_limit::zone_ttl_limit;
+use crate::local::ttl_limit::{AnswerKind, ttl_limit};
 use crate::local::{CnameChainEnd, LocalLookupResult, LocalRecordLayer};
 use crate::metrics::tally::{QuerySample, WorkerMetrics};
 use crate::pipeline::outcome::QueryOutcome;
@@ -249,6 +249,12 @@ impl<'a> FastPathContext<'a> {
         );
         let head = authoritative_header(block);
         let (layer, rcode) = match &found {
+            LocalLookupResult::Known { layer, .. }
+                if !read.entries.has(layer.layer)
+                    && self.ttl_limit(read, block, AnswerKind::Table) < u32::MAX =>
+            {
+                return TableLookupResult::Fallback;
+            }
             LocalLookupResult::Known { layer, chain, end } if chain.is_empty() => match end {
                 CnameChainEnd::Answer(set)
                     if layer.serves_whole_set(*set) && self.write_answer(read, *set, head, out) =>
@@ -262,7 +268,13 @@ impl<'a> FastPathContext<'a> {
             },
             LocalLookupResult::Unknown { layer, exists } => match layer.negative_rcode(*exists) {
                 Some(rcode)
-                    if self.write_negative(read, layer, ResponseHeader { rcode, ..head }, out) =>
+                    if self.ttl_limit(read, block, AnswerKind::Denial) >= layer.negative_ttl
+                        && self.write_negative(
+                            read,
+                            layer,
+                            ResponseHeader { rcode, ..head },
+                            out,
+                        ) =>
                 {
                     (*layer, rcode)
                 }
@@ -284,11 +296,12 @@ impl<'a> FastPathContext<'a> {
     #[inline(never)]
     fn look_up_zones(
         &self,
-        ParsedQuery { query, qname, .. }: ParsedQuery<'_, '_, '_>,
+        read: ParsedQuery<'_, '_, '_>,
         block: &RuntimeServerBlock,
         out: &mut Vec<u8>,
     ) -> Option<TableLookupResult> {
-        if zone_ttl_limit(block.local(), self.snapshot, qname, query.qtype).is_some() {
+        let (ParsedQuery { query, qname, .. }, start) = (read, out.len());
+        if self.ttl_limit(read, block, AnswerKind::Zone) < u32::MAX {
             return Some(TableLookupResult::Fallback);
         }
         let simple = SimpleStageQuery {
@@ -301,11 +314,34 @@ impl<'a> FastPathContext<'a> {
         let mut stages = block.zones().iter();
         stages.find_map(|stage| match stage.answer_simple(&simple, out) {
             SimpleStageResult::Next => None,
+            SimpleStageResult::Response(Rcode::NXDOMAIN)
+                if self.ttl_limit(read, block, AnswerKind::Denial) < u32::MAX =>
+            {
+                out.truncate(start);
+                Some(TableLookupResult::Fallback)
+            }
             SimpleStageResult::Response(rcode) => {
                 Some(TableLookupResult::Response(stage.plugin(), rcode))
             }
             SimpleStageResult::Fallback => Some(TableLookupResult::Fallback),
         })
+    }
+
+    /// Returns the [`ttl_limit`] of an answer. The fast path is off while sources are loading.
+    #[inline(never)]
+    fn ttl_limit(
+        &self,
+        read: ParsedQuery<'_, '_, '_>,
+        block: &RuntimeServerBlock,
+        kind: AnswerKind,
+    ) -> u32 {
+        ttl_limit(
+            block.local(),
+            self.snapshot,
+            (read.qname, read.query.qtype),
+            kind,
+            false,
+        )
     }
 
     /// Reports the result of a local lookup to the block's lookup log, if it has one.

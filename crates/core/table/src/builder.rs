@@ -87,6 +87,13 @@ impl TableBuilder {
         }
     }
 
+    /// Tells the history of a layer about a name that it may soon have.
+    pub(crate) fn expect(&self, id: TableLayerId, name: &Name) {
+        if let Some(layer) = self.layers.get(&id) {
+            layer.history.record_removed(name);
+        }
+    }
+
     /// Removes a layer and all its records from the table.
     pub fn remove_layer(&mut self, id: TableLayerId) {
         let nothing = |source| (source, PackedRows::default());

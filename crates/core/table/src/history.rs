@@ -1,4 +1,4 @@
-//! Remembers the names that a layer has had, so that they can return without delay.
+//! Remembers the names that a layer has had or expects, so that they can appear without delay.
 //!
 //! While a container is stopped, queries for its name are forwarded. A router that caches the
 //! public answer keeps it long after the container is back, unless the TTL is short. The history
@@ -57,13 +57,14 @@ struct RecentNameSet<const N: usize> {
 }
 
 impl NameHistory {
-    /// Returns whether this name, or a wildcard that covered it, was recently removed from the
-    /// table layer.
+    /// Returns whether this name, or a wildcard that covered it, was recently removed from the layer
+    /// or is expected in it. `has_returned` rules out the wildcard below a parent.
     #[inline]
-    pub fn was_local(&self, name: &[u8]) -> bool {
+    pub fn was_local(&self, name: &[u8], has_returned: impl Fn(&[u8]) -> bool) -> bool {
         let wildcards = &self.removed_wildcards;
+        let had_wildcard = |parent| wildcards.contains(parent) && !has_returned(parent);
         self.removed.contains(name)
-            || !wildcards.is_empty() && wire::ancestors(name).any(|it| wildcards.contains(it))
+            || !wildcards.is_empty() && wire::ancestors(name).any(had_wildcard)
     }
 
     /// Returns whether this name is a sibling or the parent of a name that is, or recently was, in
@@ -166,7 +167,7 @@ mod tests {
             ("running.example.org", false),
             ("a.app.example.org", false),
         ] {
-            let was_local = history.was_local(name(query).as_wire());
+            let was_local = history.was_local(name(query).as_wire(), |_| false);
             assert_eq!(was_local, expected, "{query}");
         }
     }
@@ -201,10 +202,11 @@ mod tests {
             }
         }
         let kept = |numbers: std::ops::Range<usize>| {
-            let is_kept = |number: &usize| history.was_local(numbered(*number).as_wire());
+            let is_kept =
+                |number: &usize| history.was_local(numbered(*number).as_wire(), |_| false);
             numbers.filter(is_kept).count()
         };
-        assert!(history.was_local(regular.as_wire()));
+        assert!(history.was_local(regular.as_wire(), |_| false));
         assert_eq!(kept(total - 1_000..total), 1_000);
         assert!(kept(total - 10_000..total) >= 9_990);
         assert!(kept(0..10_000) <= 10);

@@ -35,6 +35,7 @@ pub enum LayerLookupResult<'a> {
 
 impl NameEntries<'_> {
     /// Returns whether the name has its own records in a table layer, excluding wildcard matches.
+    #[inline]
     pub fn has(&self, layer: TableLayerId) -> bool {
         let mut entries = self.0.entries();
         entries.any(|entry| entry.layer == layer && entry.kind == ShardEntryKind::Own)

@@ -129,6 +129,8 @@ pub struct SourceRecordsUpdate {
 pub struct RecordChangeBatch {
     /// The changes, in the order in which they are applied.
     pub changes: Vec<SourceRecordsUpdate>,
+    /// The names that a source may soon add, so that other answers for them get a short TTL.
+    pub expected: Vec<(TableLayerId, Name)>,
     /// Called once the changes are visible to every query that begins
     /// afterwards.
     pub published: Option<Box<dyn FnOnce() + Send>>,

@@ -347,6 +347,9 @@ impl TableBuilderTask {
             self.families.changes.inc();
             self.builder.apply(change);
         }
+        for (layer, name) in &batch.expected {
+            self.builder.expect(*layer, name);
+        }
         self.unpublished.extend(batch.published);
         self.applied = true;
     }
@@ -442,6 +445,7 @@ mod tests {
             published: Some(Box::new(move || {
                 published.fetch_add(1, Ordering::Relaxed);
             })),
+            ..RecordChangeBatch::default()
         }
     }
 

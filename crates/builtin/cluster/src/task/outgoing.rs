@@ -204,7 +204,7 @@ async fn send_to_table(to: &TableAttachmentState, changes: &[RemoteRecordChange]
     };
     let batch = RecordChangeBatch {
         changes: changes.iter().map(change).collect(),
-        published: None,
+        ..RecordChangeBatch::default()
     };
     // If the table is gone, no query needs the records.
     drop(to.table.send(batch).await);

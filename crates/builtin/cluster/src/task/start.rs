@@ -81,6 +81,7 @@ async fn await_table(layer: &TableAttachmentState, settling: Arc<StartupCompleti
     let batch = RecordChangeBatch {
         changes: Vec::new(),
         published: Some(Box::new(move || drop(settling))),
+        ..RecordChangeBatch::default()
     };
     // If the table is gone, no query needs the records.
     drop(layer.table.send(batch).await);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::{DesiredRecord, RecordRow, RecordSource, SourceRecordsUpdate};
+use portolan_table::{DesiredRecord, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
 
 use super::ContainerInventory;
 use crate::config::DockerConfig;
@@ -21,6 +21,8 @@ pub(crate) struct ContainerInventoryActions {
     /// The records to publish to external DNS servers, by source. An empty list withdraws a
     /// source's records.
     pub(crate) desired: Vec<(RecordSource, Vec<DesiredRecord>)>,
+    /// The names that containers without rows ask for.
+    pub(crate) expected: Vec<(TableLayerId, Name)>,
     pub(crate) inspect: Vec<ContainerInspectRequest>,
     pub(crate) notices: Vec<NameChangeNotice>,
     /// Whether to fetch the container list as soon as possible.
@@ -80,6 +82,13 @@ impl ContainerInventoryActions {
         });
         self.changes.extend(differing.map(|(_, update)| update));
 
+        if next.served.is_none() && before.records != next.records {
+            let names = next
+                .records
+                .iter()
+                .flat_map(|records| records.names().iter());
+            self.expected.extend(names.map(|name| (config.layer, name)));
+        }
         let desired = |verdict: &Verdict| {
             verdict
                 .served

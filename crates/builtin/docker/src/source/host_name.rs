@@ -47,7 +47,7 @@ pub async fn serve_host_names(
                 own.chain(servers).collect()
             },
         }],
-        published: None,
+        ..RecordChangeBatch::default()
     };
     let first = batch(&host_ips.borrow_and_update());
     // If the table builder has stopped, the process is exiting anyway.

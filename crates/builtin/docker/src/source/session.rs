@@ -100,7 +100,7 @@ impl EngineWatcher {
                     requests.lists.overdue = None;
                     self.report_failure(&EngineError::Timeout).await?;
                 }
-                changes = self.checks.changed() => self.send(changes).await?,
+                changes = self.checks.changed() => self.send(changes, Vec::new()).await?,
                 host_ips = self.addresses.changed() => {
                     let actions = self.inventory.handle_host_ips(host_ips, now());
                     self.apply_actions(actions, requests).await?;

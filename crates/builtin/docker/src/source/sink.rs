@@ -6,6 +6,7 @@ use portolan_metrics::gauge_value;
 use portolan_proto::Name;
 use portolan_table::{
     DesiredRecord, DesiredRecordStore, RecordChangeBatch, RecordSource, SourceRecordsUpdate,
+    TableLayerId,
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -105,7 +106,7 @@ impl DockerRecordSink {
         }
     }
 
-    /// Sends changes to the record table. Cancel safe: sends all of them or none.
+    /// Sends changes and expected names to the record table. Cancel safe: sends all of them or none.
     ///
     /// # Errors
     ///
@@ -113,15 +114,18 @@ impl DockerRecordSink {
     pub(crate) async fn send(
         &self,
         changes: Vec<SourceRecordsUpdate>,
+        expected: Vec<(TableLayerId, Name)>,
     ) -> Result<(), RecordTableClosed> {
-        if changes.is_empty() {
+        if changes.is_empty() && expected.is_empty() {
             return Ok(());
         }
+        let batch = RecordChangeBatch {
+            changes,
+            expected,
+            published: None,
+        };
         self.changes
-            .send(RecordChangeBatch {
-                changes,
-                published: None,
-            })
+            .send(batch)
             .await
             .map_err(|_| RecordTableClosed)
     }
@@ -142,6 +146,7 @@ impl DockerRecordSink {
         let batch = RecordChangeBatch {
             changes,
             published: Some(Box::new(move || published.send(()).unwrap_or_default())),
+            ..RecordChangeBatch::default()
         };
         let sent = self.changes.send(batch).await;
         sent.map_err(|_| RecordTableClosed)?;
@@ -165,6 +170,7 @@ impl DockerRecordSink {
         let batch = RecordChangeBatch {
             changes,
             published: Some(published),
+            ..RecordChangeBatch::default()
         };
         self.changes
             .send(batch)

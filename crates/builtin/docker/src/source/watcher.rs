@@ -11,9 +11,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_problems::{Problem, ProblemReporter};
+use portolan_proto::Name;
 use portolan_runtime::clock::{now, sleep_until};
 use portolan_runtime::{Backoff, Tasks};
-use portolan_table::SourceRecordsUpdate;
+use portolan_table::{SourceRecordsUpdate, TableLayerId};
 use portolan_target::PublicAddresses;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -312,7 +313,7 @@ impl EngineWatcher {
                     let mut actions = self.inventory.handle_timeout(now());
                     self.carry_out(&mut actions).await?;
                 }
-                changes = self.checks.changed() => self.send(changes).await?,
+                changes = self.checks.changed() => self.send(changes, Vec::new()).await?,
                 host_ips = self.addresses.changed() => {
                     let mut actions = self.inventory.handle_host_ips(host_ips, now());
                     self.carry_out(&mut actions).await?;
@@ -329,7 +330,8 @@ impl EngineWatcher {
         actions: &mut ContainerInventoryActions,
     ) -> Result<(), EngineDisconnectReason> {
         let changes = self.take_changes(actions);
-        self.send(changes).await?;
+        self.send(changes, std::mem::take(&mut actions.expected))
+            .await?;
         if actions.has_changed {
             self.changes.send_replace(());
         }
@@ -368,11 +370,12 @@ impl EngineWatcher {
     pub(crate) async fn send(
         &self,
         changes: Vec<SourceRecordsUpdate>,
+        expected: Vec<(TableLayerId, Name)>,
     ) -> Result<(), EngineDisconnectReason> {
         tokio::select! {
             biased;
             () = self.tasks.cancelled() => Err(EngineDisconnectReason::Stopped),
-            sent = self.sink.send(changes) => Ok(sent?),
+            sent = self.sink.send(changes, expected) => Ok(sent?),
         }
     }
 

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use portolan_proto::{HEADER_LEN, Message};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -43,9 +42,6 @@ const PARTIAL: u8 = 1;
 
 /// The final startup phase, in which all record sources have loaded.
 const OVER: u8 = 2;
-
-/// The maximum TTL of a response until all record sources have loaded, in seconds.
-const MAX_TTL: u32 = 5;
 
 /// The interval at which a waiting query looks up its name again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -104,13 +100,6 @@ impl SourceStartupProgress {
         drop(timeout(RETRY_INTERVAL, self.0.reported.cancelled()).await);
     }
 
-    /// Caps the TTLs of a response until the startup phase has ended.
-    pub(crate) fn shorten_ttls(&self, response: &mut [u8]) {
-        if !self.is_over() {
-            cap_ttls(response);
-        }
-    }
-
     fn with_stage(stage: u8, until: Instant) -> Self {
         Self(Arc::new(SourceStartupState {
             stage: AtomicU8::new(stage),
@@ -134,47 +123,9 @@ fn is_later(event: &OnceLock<Instant>, at: std::time::Instant) -> bool {
     event.get().is_some_and(|event| at < event.into_std())
 }
 
-/// Caps the TTLs of a response, because record sources that are still loading may make it obsolete.
-pub(crate) fn cap_ttls(response: &mut [u8]) {
-    cap_ttls_at(response, MAX_TTL);
-}
-
-/// Lowers the TTLs of a response to at most `max_ttl`.
-pub(crate) fn cap_ttls_at(response: &mut [u8], max_ttl: u32) {
-    // This server wrote the response, so it parses and any OPT record is last. The parsed copy
-    // omits the OPT record, and its header does not count it.
-    let Ok(mut message) = Message::parse(response.to_vec()) else {
-        return;
-    };
-    message.map_ttls(|ttl| ttl.min(max_ttl));
-    let records = response.iter_mut().zip(message.wire()).skip(HEADER_LEN);
-    for (octet, changed) in records {
-        *octet = *changed;
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn ttls_are_capped_until_startup_is_over() {
-        let startup = SourceStartupProgress::begin(Instant::now());
-        for (stage, ttls) in [
-            (WAITING, [5, 3, 300]),
-            (PARTIAL, [5, 3, 300]),
-            (OVER, [60, 3, 300]),
-        ] {
-            match stage {
-                WAITING => {}
-                PARTIAL => startup.report(),
-                _ => startup.finish(),
-            }
-            let mut response = response();
-            startup.shorten_ttls(&mut response);
-            assert_eq!(read_ttls(&response), ttls, "{stage}");
-        }
-    }
 
     #[tokio::test(start_paused = true)]
     async fn waiting_ends_as_soon_as_all_sources_have_reported() {
@@ -198,31 +149,5 @@ mod tests {
         startup.finish();
         startup.report();
         assert!(startup.is_over());
-    }
-
-    /// A response with a question, two records and an OPT.
-    fn response() -> Vec<u8> {
-        let mut message = vec![0, 1, 0x81, 0x80, 0, 1, 0, 1, 0, 1, 0, 1];
-        message.extend(b"\x01a\x04test\0\0\x01\0\x01");
-        for (owner, rtype, ttl) in [
-            (&b"\xc0\x0c"[..], 1, 60_u32),
-            (b"\x04test\0", 1, 3),
-            (b"\0", 41, 300),
-        ] {
-            message.extend(owner);
-            message.extend([0, rtype, 0, 1]);
-            message.extend(ttl.to_be_bytes());
-            message.extend([0, 4, 192, 0, 2, 1]);
-        }
-        message
-    }
-
-    /// Returns the TTLs of the three records in the test response.
-    fn read_ttls(message: &[u8]) -> [u32; 3] {
-        let at = |end: usize| {
-            let ttl = &message[message.len() - end..][..4];
-            u32::from_be_bytes(ttl.try_into().unwrap())
-        };
-        [at(15 + 20 + 10), at(15 + 10), at(10)]
     }
 }

@@ -12,13 +12,12 @@ use std::time::Duration;
 
 use portolan_forward::Question;
 use portolan_proto::{
-    Class, DecodedReply, ExtendedDnsError, Flags, Name, Query, Rcode, Rdata, ReplyRecord,
+    Class, DecodedReply, ExtendedDnsError, Flags, Name, Qname, Query, Rcode, Rdata, ReplyRecord,
     ResponseWriter, Rrset, Rtype, Section,
 };
 use portolan_table::TableSnapshot;
 
-use crate::block::startup::{cap_ttls, cap_ttls_at};
-use crate::local::ttl_limit::zone_ttl_limit;
+use crate::local::ttl_limit::{AnswerKind, ttl_limit};
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::may_redirect;
 use crate::pipeline::outcome::QueryOutcome;
@@ -27,7 +26,9 @@ use crate::pipeline::received::{ReceivedMessage, ServerState, response_params};
 use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::pipeline::writer::{NO_SIZE_LIMIT, ResponseParams};
 use crate::pipeline::{QueryContext, QueryProgress, writer};
-use crate::{QueryStage, QueryStageResult, ResponseRewriter, RuntimeServerBlock, local};
+use crate::{
+    PartialResponse, QueryStage, QueryStageResult, ResponseRewriter, RuntimeServerBlock, local,
+};
 
 /// A negative response that is sent only if no later directive has the queried name, with the
 /// directive that produced it.
@@ -160,7 +161,15 @@ impl<'a> QueryStageRunner<'a> {
         let are_zones = ptr::eq(stages, self.block.zones());
         stages.iter().find_map(|stage| {
             let plugin = stage.plugin();
-            match stage.answer(&request) {
+            let mut result = stage.answer(&request);
+            if are_zones
+                && let QueryStageResult::Reply(reply, _)
+                | QueryStageResult::Denied(reply)
+                | QueryStageResult::Chase(PartialResponse { reply, .. }) = &mut result
+            {
+                self.limit_zone_ttls(reply);
+            }
+            match result {
                 QueryStageResult::Next => None,
                 QueryStageResult::Reply(mut reply, ede) => {
                     // Zones include the names of the local layers, so select their addresses by
@@ -219,38 +228,65 @@ impl<'a> QueryStageRunner<'a> {
     }
 
     /// Answers from the server block's zones, which include the local names within them. Returns
-    /// `None` if the query goes on to the next stage. During startup, an NXDOMAIN is delayed or
-    /// gets a short TTL.
+    /// `None` if the query goes on to the next stage. During startup, an NXDOMAIN is delayed.
     fn run_zones(
         &self,
         denial: &mut FallbackNegativeReply,
         out: &mut Vec<u8>,
     ) -> Option<QueryProgress> {
-        let zones = self.block.zones();
-        let done = self.run_stages(zones, denial, out)?;
-        let is_denied = matches!(&done, Done(outcome) if outcome.rcode == Some(Rcode::NXDOMAIN));
-        let startup = self.block.startup();
-        let Query { qname, qtype, .. } = self.query;
-        if matches!(done, Done(_))
-            && let Some(limit) = zone_ttl_limit(self.block.local(), self.snapshot, qname, *qtype)
-        {
-            cap_ttls_at(out, limit);
-        }
+        let done = self.run_stages(self.block.zones(), denial, out)?;
+        let (startup, Query { qname, qtype, .. }) = (self.block.startup(), self.query);
         // Startup may have ended during the lookup, so its state before the lookup counts.
-        if !is_denied || startup.was_over(self.received.snapshot_time) {
-            return Some(done);
-        }
-        let mut layers = self.block.local().iter();
-        if startup.was_waiting(self.received.snapshot_time)
-            && layers.any(|layer| layer.serves(qname, *qtype))
+        if matches!(&done, Done(outcome) if outcome.rcode == Some(Rcode::NXDOMAIN))
+            && startup.was_waiting(self.received.snapshot_time)
+            && self
+                .block
+                .local()
+                .iter()
+                .any(|layer| layer.serves(qname, *qtype))
         {
             let pending = self.pending("", Vec::new(), None);
             return Some(Pending(
                 pending.retry_after(QueryWaitCondition::Sources(startup.clone())),
             ));
         }
-        cap_ttls(out);
         Some(done)
+    }
+
+    fn limit_zone_ttls(&self, reply: &mut DecodedReply) {
+        let kind = match reply.rcode {
+            Rcode::NXDOMAIN => AnswerKind::Denial,
+            _ => AnswerKind::Zone,
+        };
+        let aliases = reply
+            .records
+            .iter()
+            .filter(|record| record.rtype == Rtype::CNAME);
+        let targets =
+            aliases.filter_map(|alias| Some((&Name::from_wire(&alias.rdata).ok()?).into()));
+        let limit = self.ttl_limit(targets, kind);
+        for record in &mut reply.records {
+            record.ttl = record.ttl.min(limit);
+        }
+    }
+
+    /// Returns the [`ttl_limit`] of an answer about the queried name and the `targets` of its aliases.
+    #[inline]
+    fn ttl_limit(&self, targets: impl IntoIterator<Item = Qname>, kind: AnswerKind) -> u32 {
+        let is_starting = !self.block.startup().was_over(self.received.snapshot_time);
+        let limit = |name: &Qname| {
+            ttl_limit(
+                self.block.local(),
+                self.snapshot,
+                (name, self.query.qtype),
+                kind,
+                is_starting,
+            )
+        };
+        targets
+            .into_iter()
+            .map(|target| limit(&target))
+            .fold(limit(&self.query.qname), u32::min)
     }
 
     /// Rotates the addresses in the answer round-robin.

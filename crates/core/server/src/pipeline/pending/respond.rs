@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::PendingQuery;
 use crate::clock::now;
 use crate::local::describes_addresses;
-use crate::local::ttl_limit::ttl_limit;
+use crate::local::ttl_limit::{AnswerKind, ttl_limit};
 use crate::metrics::tally::WorkerMetrics;
 use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::other_types::ForwardedQuery;
@@ -206,7 +206,7 @@ impl PendingQuery {
                     };
                     forwarded.remove_contradictions(&mut outcome, out);
                 }
-                self.block.startup().shorten_ttls(out);
+
                 let summary = ResponseSummary {
                     outcome,
                     upstream: answer.upstream.as_deref(),
@@ -236,16 +236,20 @@ impl PendingQuery {
     /// Shortens the TTLs of an upstream's response if a local source, such as a container, may soon
     /// provide the queried name.
     fn limit_ttls(&self, shared: &ServerState, query: &Query<'_>, response: &mut Message) {
-        let layers = self.block.local();
-        if layers.is_empty() || self.delayed.is_some() {
+        if self.delayed.is_some() {
             return;
         }
         let qname = self.target.as_ref().map_or(query.qname, Into::into);
+        let (kind, is_starting) = (
+            AnswerKind::forwarded(response),
+            !self.block.startup().is_over(),
+        );
         let max_ttl = ttl_limit(
-            layers,
+            self.block.local(),
             &shared.table.load(),
             (&qname, query.qtype),
-            response,
+            kind,
+            is_starting,
         );
         response.map_ttls(|ttl| ttl.min(max_ttl));
     }

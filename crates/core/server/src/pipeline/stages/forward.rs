@@ -7,7 +7,7 @@ use portolan_proto::{ExtendedDnsError, Message, Query, Rcode};
 
 use super::QueryStageRunner;
 use crate::local::describes_addresses;
-use crate::local::ttl_limit::ttl_limit;
+use crate::local::ttl_limit::AnswerKind;
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::other_types::ForwardedQuery;
 use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
@@ -92,10 +92,7 @@ impl QueryStageRunner<'_> {
         let Some(known) = resolver.immediate_answer(question, self.received.now) else {
             return Pending(self.pending("forward", Vec::new(), None));
         };
-        let name_and_type = (&query.qname, query.qtype);
-        let limit = |message: &Message| {
-            ttl_limit(self.block.local(), self.snapshot, name_and_type, message)
-        };
+        let limit = |message: &Message| self.ttl_limit([], AnswerKind::forwarded(message));
         let (rcode, ede) = match known {
             ImmediateAnswer::Cached(kept) => {
                 let mut max_ttl = limit(kept.message());
@@ -118,7 +115,7 @@ impl QueryStageRunner<'_> {
                 (relay::write(out, query, &self.params, &message, ede), ede)
             }
         };
-        self.block.startup().shorten_ttls(out);
+
         Done(QueryOutcome {
             kind: QueryOutcomeKind::Cached,
             ..QueryOutcome::answered("cache", rcode).with_ede(ede)

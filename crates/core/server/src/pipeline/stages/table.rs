@@ -1,10 +1,10 @@
 //! Answers from the record table.
 
 use portolan_corefile::unknown_action::UnknownNameAction;
-use portolan_proto::{DecodedReply, Flags, Query, Rcode, Rrset, RrsetRef};
+use portolan_proto::{DecodedReply, Flags, Query, Rcode, Rdata, Rrset, RrsetRef};
 
 use super::QueryStageRunner;
-use crate::block::startup::cap_ttls;
+use crate::local::ttl_limit::{AnswerKind, cap_ttls};
 use crate::local::{CnameChainEnd, LocalLookupResult, LocalRecordLayer};
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::may_redirect;
@@ -56,7 +56,25 @@ impl QueryStageRunner<'_> {
         }
         match found {
             LocalLookupResult::Known { layer, chain, end } => {
-                Some(self.answer_known(layer.plugin, Some(layer), &chain, end, false, out))
+                let limit = self.ttl_limit(
+                    chain.iter().filter_map(|alias| alias.target()),
+                    AnswerKind::Table,
+                );
+                // The response may be written later, when the target of the aliases has been resolved.
+                let shorten = |alias: &RrsetRef<'_>| {
+                    Rrset::encode(
+                        [&Rdata::Cname(alias.target()?.to_name())],
+                        alias.ttl().min(limit),
+                    )
+                };
+                let chain = Vec::from_iter(chain.iter().filter_map(shorten));
+                let chain = Vec::from_iter(chain.iter().map(Rrset::borrowed));
+                let progress =
+                    self.answer_known(layer.plugin, Some(layer), &chain, end, false, out);
+                if matches!(progress, Done(_)) {
+                    cap_ttls(out, limit);
+                }
+                Some(progress)
             }
             // A CNAME target is resolved upstream regardless of `fallthrough`.
             LocalLookupResult::Unknown { .. } if self.received.aliases > 0 => None,
@@ -167,9 +185,7 @@ impl QueryStageRunner<'_> {
         let negative =
             NegativeSoaParams::for_name(&self.query.qname, layer, self.snapshot.serial());
         writer::negative(out, self.query, &self.params, rcode, &[], negative);
-        if !self.block.startup().was_over(self.received.snapshot_time) {
-            cap_ttls(out);
-        }
+        cap_ttls(out, self.ttl_limit([], AnswerKind::Denial));
         QueryOutcome::answered(layer.plugin, rcode)
     }
 }
