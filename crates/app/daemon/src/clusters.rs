@@ -173,7 +173,7 @@ pub(crate) fn gate_readiness(
         let settled = running.cluster.settled();
         // Losing contact with peers later does not affect readiness.
         let always = watch::channel(true).1;
-        readiness.hold(PLUGIN, &settled, always, tasks);
+        readiness.hold(PLUGIN, &settled, true, always, tasks);
     }
 }
 

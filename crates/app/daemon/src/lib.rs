@@ -56,6 +56,6 @@ pub use self::plugin::{
 };
 pub use self::privileges::container::has_marker_file as has_container_marker;
 pub use self::run::serve;
-pub use self::source::{RunningRecordSource, SourceLoadProgress};
+pub use self::source::RunningRecordSource;
 pub use self::standalone::{StandaloneServices, run_without_server};
 pub use self::version::lines as version_lines;

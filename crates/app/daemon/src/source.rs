@@ -20,7 +20,6 @@ use prometheus::Registry;
 pub(crate) use self::context::RecordSourceServices;
 pub(crate) use self::directive::RecordSourceConfig;
 use self::directive::RecordSourceDirective;
-pub use self::directive::SourceLoadProgress;
 pub(crate) use self::identity::RecordSourceIdentity;
 pub(crate) use self::layers::TableLayerIdAllocator;
 pub use self::running::RunningRecordSource;

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_problems::{MAX_PER_KIND, Problem, ProblemKind, ProblemReporter};
-use tokio::sync::watch;
 use tracing::{info, warn};
 
 use crate::paths::is_pattern;
@@ -240,12 +239,11 @@ pub async fn while_loading<T>(
 /// record table. If the task fails, raises a problem that lasts until this future is dropped.
 pub async fn supervise(
     target: Arc<FileMonitorConfig>,
-    mut ready: watch::Receiver<bool>,
+    first_load: impl Future<Output = ()>,
     task: impl Future<Output = FileTaskError>,
 ) {
-    let first_load = async move { ready.wait_for(|is_ready| *is_ready).await.is_ok() };
     let first_load = while_loading(&target, SLOW_FIRST_LOAD, first_load);
-    let (_, error) = tokio::join!(first_load, task);
+    let ((), error) = tokio::join!(first_load, task);
     report_stopped(target, error).await;
 }
 

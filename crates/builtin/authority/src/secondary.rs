@@ -106,7 +106,7 @@ impl SecondaryTasks {
                 let settled = running.zone_set.settled();
                 // Losing contact with a primary later does not affect readiness.
                 let always = watch::channel(true).1;
-                readiness.hold("secondary", &settled, always, &running.tasks);
+                readiness.hold("secondary", &settled, true, always, &running.tasks);
             }
         }
     }

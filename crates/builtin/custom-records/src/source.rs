@@ -6,7 +6,9 @@ use portolan_household::Household;
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::now;
 use portolan_state::SharedSettings;
-use portolan_table::{RecordChangeBatch, RecordSource, SourceRecordsUpdate, TableLayerId};
+use portolan_table::{
+    LoadState, RecordChangeBatch, RecordSource, SourceRecordsUpdate, TableLayerId,
+};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep_until;
 
@@ -18,10 +20,8 @@ pub struct CustomRecordSource {
     settings: SharedSettings,
     /// The version of the settings whose records are served.
     served: watch::Receiver<u64>,
-    /// Whether the records from the start are served.
-    pub is_loaded: watch::Receiver<bool>,
-    /// Whether those include the stored ones, which a server reads only after it has switched users.
-    pub is_complete: watch::Receiver<bool>,
+    /// The progress, which is complete once the settings have been opened.
+    pub state: watch::Receiver<LoadState>,
 }
 
 impl CustomRecordSource {
@@ -33,12 +33,15 @@ impl CustomRecordSource {
         table: mpsc::Sender<RecordChangeBatch>,
         tasks: &Tasks,
     ) -> Self {
-        let (served, loaded) = (watch::Sender::new(0), watch::Sender::new(false));
-        let (complete, mut opened) = (watch::Sender::new(false), settings.opened());
+        let (served, state, mut opened) = (
+            watch::Sender::new(0),
+            watch::Sender::default(),
+            settings.opened(),
+        );
         let source = Self {
-            is_complete: complete.subscribe(),
+            state: state.subscribe(),
             served: served.subscribe(),
-            is_loaded: loaded.subscribe(),
+
             settings,
         };
         let mut snapshots = source.settings.subscribe();
@@ -69,8 +72,8 @@ impl CustomRecordSource {
                     .await;
                 }
                 served.send_replace(version);
-                loaded.send_replace(true);
-                complete.send_replace(is_open);
+                let reached = if is_open { LoadState::Complete } else { LoadState::Partial };
+reached.announce(&state);
                 tokio::select! {
                     Ok(()) = snapshots.changed() => {}
                     Ok(()) = opened.changed() => {}

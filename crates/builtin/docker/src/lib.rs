@@ -45,5 +45,4 @@ pub use source::container_warning::warn_of_container_address;
 pub use source::failing_check::FailingContainerCheck;
 pub use source::host_name::serve_host_names;
 pub use source::metrics::DockerMetrics;
-pub use source::sink::InitialSyncState;
 pub use source::store::NameStore;

@@ -18,12 +18,12 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
-use portolan_table::RecordChangeBatch;
+use portolan_table::{LoadState, RecordChangeBatch};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use self::metrics::DockerMetrics;
-use self::sink::{DockerRecordSink, InitialSyncState};
+use self::sink::DockerRecordSink;
 use self::watcher::{EngineWatcher, WatcherRequest};
 use crate::config::DockerConfig;
 use crate::engine::client::EngineClient;
@@ -36,7 +36,7 @@ pub struct DockerHandle {
     /// The configuration of the task.
     pub config: Arc<DockerConfig>,
     /// The progress of the first sync.
-    pub ready: watch::Receiver<InitialSyncState>,
+    pub ready: watch::Receiver<LoadState>,
     /// Whether the engine is connected and the served records are in sync with it.
     pub connected: watch::Receiver<bool>,
     /// The signal that a snapshot may differ from the last one. It comes at least once a minute.
@@ -54,7 +54,7 @@ impl DockerHandle {
     /// Follows the engine of `config` until `tasks` are cancelled or the receiver of `batches` is
     /// dropped. The rows then stay in the table. Those of the `previous` task are served until the first sync.
     ///
-    /// [`InitialSyncState::Synced`] is reached once the `published` callback of the first list's
+    /// [`LoadState::Complete`] is reached once the `published` callback of the first list's
     /// batch has run.
     pub fn spawn(
         config: DockerConfig,
@@ -63,7 +63,7 @@ impl DockerHandle {
         metrics: DockerMetrics,
         tasks: &Tasks,
     ) -> Self {
-        let (state, ready) = watch::channel(InitialSyncState::Starting);
+        let (state, ready) = watch::channel(LoadState::Starting);
         let (is_connected, connected) = watch::channel(false);
         let (requests, received) = mpsc::channel(MAX_PENDING_REQUESTS);
         let config = Arc::new(config);

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_docker::{
-    DockerConfig, DockerHandle, DockerMetrics, EngineEndpoint, InitialSyncState, NamePatternConfig,
+    DockerConfig, DockerHandle, DockerMetrics, EngineEndpoint, NamePatternConfig,
 };
 use portolan_runtime::Tasks;
-use portolan_table::{RecordChangeBatch, RecordRow, RecordSource, TableLayerId};
+use portolan_table::{LoadState, RecordChangeBatch, RecordRow, RecordSource, TableLayerId};
 use portolan_testkit::docker::{EngineControl, EngineRequest, FakeContainer, FakeDocker};
 use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
 use prometheus::Registry;
@@ -197,8 +197,8 @@ async fn a_failed_first_list_is_reported_and_tried_again() {
         },
     )
     .await;
-    fixture.reached(InitialSyncState::Failed).await;
-    fixture.reached(InitialSyncState::Synced).await;
+    fixture.reached(LoadState::Unlisted).await;
+    fixture.reached(LoadState::Complete).await;
     assert_eq!(fixture.names(), ["web.example. c1"]);
 }
 
@@ -284,7 +284,7 @@ async fn an_engine_that_left_its_socket_behind_is_found_again_at_once() {
 #[tokio::test]
 async fn an_engine_that_is_not_there_yet_is_awaited() {
     let mut fixture = DockerFixture::absent().await;
-    fixture.reached(InitialSyncState::Failed).await;
+    fixture.reached(LoadState::Unlisted).await;
     fixture.control.put(container("c1", "web.example"));
     tokio::time::sleep(Duration::from_millis(1_500)).await;
     let start = Instant::now();
@@ -354,7 +354,7 @@ async fn events_are_applied_while_a_list_is_slow() {
         "{:?}",
         start.elapsed()
     );
-    assert_eq!(*fixture.handle.ready.borrow(), InitialSyncState::Starting);
+    assert_eq!(*fixture.handle.ready.borrow(), LoadState::Starting);
 }
 
 #[tokio::test]
@@ -818,7 +818,7 @@ impl DockerFixture {
 
     async fn synced(&self) {
         let mut ready = self.handle.ready.clone();
-        let synced = ready.wait_for(|state| *state == InitialSyncState::Synced);
+        let synced = ready.wait_for(|state| *state == LoadState::Complete);
         timeout(Duration::from_secs(5), synced)
             .await
             .unwrap()
@@ -835,7 +835,7 @@ impl DockerFixture {
         timeout(Duration::from_secs(5), connected).await.unwrap();
     }
 
-    async fn reached(&mut self, wanted: InitialSyncState) {
+    async fn reached(&mut self, wanted: LoadState) {
         let reached = self.handle.ready.wait_for(|state| *state == wanted);
         timeout(Duration::from_secs(5), reached)
             .await

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use portolan_runtime::Tasks;
-use portolan_table::{RecordChangeBatch, RecordSource, TableLayerId};
+use portolan_table::{LoadState, RecordChangeBatch, RecordSource, TableLayerId};
 use prometheus::Registry;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
@@ -100,9 +100,9 @@ impl RunningTask {
         let mut batch = self.batch().await.expect("a batch in time");
         // Only the batch that completes the initial load has a callback.
         if let Some(published) = batch.published.take() {
-            assert!(!*self.handle.complete.borrow());
+            assert!(*self.handle.state.borrow() < LoadState::Complete);
             published();
-            assert!(*self.handle.complete.borrow());
+            assert!(*self.handle.state.borrow() >= LoadState::Complete);
         }
         self.summarize(batch)
     }

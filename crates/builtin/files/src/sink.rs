@@ -4,17 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_file_watch::FileTaskError;
-use portolan_table::{RecordChangeBatch, SourceRecordsUpdate};
+use portolan_table::{LoadState, RecordChangeBatch, SourceRecordsUpdate};
 use tokio::sync::{mpsc, watch};
 
 /// The readiness and health signals of a running file task.
 #[derive(Clone, Debug)]
 pub struct FileTaskHandle {
-    /// Becomes `true` once the initial contents of the files are served. Missing files do not delay
-    /// it.
-    pub ready: watch::Receiver<bool>,
-    /// Becomes `true` once all files exist, have been parsed and are served.
-    pub complete: watch::Receiver<bool>,
+    /// The progress, which is complete once all files exist, have been parsed and are served.
+    pub state: watch::Receiver<LoadState>,
     /// The files that cannot be parsed at all. A hosts file is among them only if it does not fit into the memory.
     pub broken: watch::Receiver<BTreeSet<Arc<str>>>,
 }
@@ -25,11 +22,9 @@ pub struct FileTaskHandle {
 pub(crate) struct FileRecordSink {
     /// The channel to the record table.
     changes: mpsc::Sender<RecordChangeBatch>,
-    /// Signalled when the first batch is served. `None` once that batch has been sent.
-    ready: Option<watch::Sender<bool>>,
-    /// Signalled when the records of all files are served. `None` once the batch of changes that
-    /// completes them has been sent.
-    complete: Option<watch::Sender<bool>>,
+    state: watch::Sender<LoadState>,
+    /// The state that follows from the batches that have been sent.
+    sent: LoadState,
     /// Publishes the set of files that cannot be parsed.
     broken: watch::Sender<BTreeSet<Arc<str>>>,
 }
@@ -37,23 +32,17 @@ pub(crate) struct FileRecordSink {
 impl FileRecordSink {
     /// Creates a sink and the handle that observes it.
     pub(crate) fn new(changes: mpsc::Sender<RecordChangeBatch>) -> (Self, FileTaskHandle) {
-        let (ready_tx, ready) = watch::channel(false);
-        let (complete_tx, complete) = watch::channel(false);
         let sink = Self {
-            complete: Some(complete_tx),
             changes,
-            ready: Some(ready_tx),
+            state: watch::Sender::default(),
+            sent: LoadState::Starting,
             broken: watch::Sender::default(),
         };
-        let broken = sink.broken.subscribe();
-        (
-            sink,
-            FileTaskHandle {
-                ready,
-                complete,
-                broken,
-            },
-        )
+        let handle = FileTaskHandle {
+            state: sink.state.subscribe(),
+            broken: sink.broken.subscribe(),
+        };
+        (sink, handle)
     }
 
     /// Records whether a file exists but cannot be parsed.
@@ -71,22 +60,23 @@ impl FileRecordSink {
 
     /// Returns whether no batch of changes has been sent to the record table yet.
     pub(crate) fn is_fresh(&self) -> bool {
-        self.ready.is_some()
+        self.sent == LoadState::Starting
     }
 
-    /// Sends `changes` if there are any or a signal is pending. The first batch signals `ready`
-    /// once it is served. `complete` is signalled the first time that `has_all` is set and no file
-    /// is broken.
+    /// Sends `changes`, and advances the state once they are served. `has_all` tells whether every file was read.
     pub(crate) async fn publish(
         &mut self,
         changes: Vec<SourceRecordsUpdate>,
         has_all: bool,
     ) -> Result<(), FileTaskError> {
-        let complete = self
-            .complete
-            .take_if(|_| self.broken.borrow().is_empty() && has_all);
-        let signals: Vec<_> = self.ready.take().into_iter().chain(complete).collect();
-        let published = (!signals.is_empty()).then(|| announce(signals));
+        let reached = match has_all && !self.has_broken_files() {
+            true => LoadState::Complete,
+            false => LoadState::Partial,
+        };
+        let state = self.state.clone();
+        let published =
+            (reached > self.sent).then(|| Box::new(move || reached.announce(&state)) as _);
+        self.sent = self.sent.max(reached);
         if changes.is_empty() && published.is_none() {
             return Ok(());
         }
@@ -100,11 +90,13 @@ impl FileRecordSink {
     }
 }
 
-/// Returns a callback that sets all `signals` to `true` once a batch is served.
-fn announce(signals: Vec<watch::Sender<bool>>) -> Box<dyn FnOnce() + Send> {
-    Box::new(move || {
-        for sender in signals {
-            sender.send_replace(true);
-        }
-    })
+impl FileTaskHandle {
+    /// Waits until the first contents of the files are served.
+    pub(crate) async fn first_load(mut self) {
+        drop(
+            self.state
+                .wait_for(|state| *state > LoadState::Starting)
+                .await,
+        );
+    }
 }

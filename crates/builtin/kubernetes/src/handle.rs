@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use portolan_proto::{Name, Qname};
-use portolan_table::RecordSource;
+use portolan_table::{LoadState, RecordSource, SourceLoad};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -29,16 +29,9 @@ pub struct KubernetesHandle {
     /// The records, such as TXT and MX, that are served from a zone rather than from the record
     /// table.
     pub(crate) records: watch::Sender<Arc<ZoneRecords>>,
-    /// Whether the source is ready, or queries have waited long enough for it.
-    pub(crate) has_begun: watch::Sender<bool>,
-    /// Whether the source is ready, lacks a permission for one kind, or a minute has passed.
-    pub(crate) is_wait_over: watch::Sender<bool>,
-    /// Whether the API server has listed the objects, apart from kinds that may be forbidden.
-    pub(crate) is_ready: watch::Sender<bool>,
-    /// Whether every resource kind is listed or not installed, so that publishers may delete
-    /// records.
-    pub(crate) is_complete: watch::Sender<bool>,
-    /// The opposite of `is_ready`, which queries read without a lock.
+    /// The progress of the first lists.
+    pub(crate) state: watch::Sender<LoadState>,
+    /// Whether the API server has yet to list the objects, which queries read without a lock.
     pub(crate) is_unlisted: AtomicBool,
     /// Whether unknown names do not fall through yet.
     pub(crate) holds_zones: AtomicBool,
@@ -67,10 +60,7 @@ impl KubernetesHandle {
             cluster,
             errors: Mutex::default(),
             records: watch::Sender::default(),
-            has_begun: watch::Sender::new(false),
-            is_wait_over: watch::Sender::new(false),
-            is_ready: watch::Sender::new(false),
-            is_complete: watch::Sender::new(false),
+            state: watch::Sender::default(),
             is_unlisted: AtomicBool::new(true),
             holds_zones: AtomicBool::new(true),
             holds_root: AtomicBool::new(true),
@@ -93,26 +83,16 @@ impl KubernetesHandle {
         self.records.subscribe()
     }
 
-    /// Returns a receiver that becomes `true` once the source is ready or queries have waited long
-    /// enough.
-    pub fn has_begun(&self) -> watch::Receiver<bool> {
-        self.has_begun.subscribe()
-    }
-
-    /// Returns a receiver that becomes `true` once the source is ready, or after a minute.
-    pub fn is_wait_over(&self) -> watch::Receiver<bool> {
-        self.is_wait_over.subscribe()
-    }
-
-    /// Returns a receiver that becomes `true` once the API server has listed the objects.
-    pub fn is_ready(&self) -> watch::Receiver<bool> {
-        self.is_ready.subscribe()
-    }
-
-    /// Returns a receiver that becomes `true` once every kind is listed or not installed, so that
-    /// publishers may delete records.
-    pub fn is_complete(&self) -> watch::Receiver<bool> {
-        self.is_complete.subscribe()
+    /// Returns the progress of the first lists.
+    pub fn load(&self) -> SourceLoad {
+        SourceLoad {
+            subject: format!("the Kubernetes cluster {}", self.cluster).into(),
+            zones: match self.config.publish_only {
+                true => Vec::new(),
+                false => self.config.zones.clone(),
+            },
+            state: self.state.subscribe(),
+        }
     }
 
     /// Returns whether `qname` must not get a negative answer yet, because the initial lists from

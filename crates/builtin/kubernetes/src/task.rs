@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
 use portolan_runtime::Tasks;
-use portolan_table::{DesiredRecordStore, RecordChangeBatch, SourceRecordsUpdate, TableLayerId};
+use portolan_table::{
+    DesiredRecordStore, LoadState, RecordChangeBatch, SourceRecordsUpdate, TableLayerId,
+};
 use portolan_target::PublicAddresses;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
@@ -48,19 +50,6 @@ struct KubernetesTask {
     /// Whether the end of the initial sync has been logged.
     has_settled: bool,
     reporter: ProblemReporter,
-}
-
-/// The progress of the initial listing of all watched kinds.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum InitialListProgress {
-    /// The API server has not yet answered the list request for some resource kind, or forbids all
-    /// installed kinds that provide names.
-    Waiting,
-    /// The API server has answered the list requests for all resource kinds, but forbids at least
-    /// one.
-    Settled,
-    /// Every kind has been listed or is not installed.
-    Complete,
 }
 
 /// The minimum time between updates. Changes within it are processed together.
@@ -126,7 +115,7 @@ impl KubernetesTask {
             let address = *public.borrow_and_update();
             let progress = self.update(address, now);
             self.report_kinds();
-            if progress > InitialListProgress::Waiting
+            if progress > LoadState::Unlisted
                 || self.has_settled
                 || now >= began + QUERY_HOLD_TIMEOUT
             {
@@ -151,13 +140,10 @@ impl KubernetesTask {
 
     /// Passes the watchers' current objects to the object inventory, and repeats that if they
     /// require other resource kinds to be watched.
-    fn update(&mut self, public: PublicAddresses, now: Instant) -> InitialListProgress {
+    fn update(&mut self, public: PublicAddresses, now: Instant) -> LoadState {
         loop {
-            let (mut objects, mut progress, mut errors) = (
-                ObjectSet::default(),
-                InitialListProgress::Complete,
-                Vec::new(),
-            );
+            let (mut objects, mut progress, mut errors) =
+                (ObjectSet::default(), LoadState::Complete, Vec::new());
             let lists_any = self.watches.iter().any(|watch| {
                 self.handle.config().kinds().contains(&watch.kind)
                     && watch.listing.borrow().was_listed
@@ -174,12 +160,16 @@ impl KubernetesTask {
                             && listing.state == WatcherState::Forbidden =>
                     {
                         listed |= watch.kind.bit();
-                        InitialListProgress::Complete
+                        LoadState::Complete
                     }
-                    WatcherState::Forbidden if lists_any => InitialListProgress::Settled,
+                    // The role decides which kinds are served, but publishers would delete what they cannot see.
+                    WatcherState::Forbidden if lists_any && self.sink.desired.is_some() => {
+                        LoadState::Partial
+                    }
+                    WatcherState::Forbidden if lists_any => LoadState::Complete,
                     _ => {
                         awaited |= watch.kind.bit();
-                        InitialListProgress::Waiting
+                        LoadState::Unlisted
                     }
                 });
                 match &listing.state {
@@ -291,27 +281,18 @@ impl KubernetesTask {
     }
 
     /// Updates the readiness signals from `progress` and the time `age` since the start.
-    fn announce(&mut self, progress: InitialListProgress, age: Duration) {
-        let (handle, is_settled) = (&self.handle, progress > InitialListProgress::Waiting);
-        let raise =
-            |flag: &watch::Sender<bool>| flag.send_if_modified(|is| !std::mem::replace(is, true));
-        if progress == InitialListProgress::Complete {
-            raise(&handle.is_complete);
-        }
+    fn announce(&mut self, progress: LoadState, age: Duration) {
+        let (handle, is_settled) = (&self.handle, progress > LoadState::Unlisted);
         if age >= ROOT_HOLD_TIMEOUT {
             handle.holds_root.store(false, Ordering::Release);
         }
         if is_settled {
             handle.is_unlisted.store(false, Ordering::Release);
-            raise(&handle.is_ready);
         }
         if age >= ZONE_HOLD_TIMEOUT {
             handle.holds_zones.store(false, Ordering::Release);
         }
-        if is_settled || age >= ZONE_HOLD_TIMEOUT {
-            raise(&handle.is_wait_over);
-        }
-        raise(&handle.has_begun);
+        progress.announce(&handle.state);
         if is_settled && !std::mem::replace(&mut self.has_settled, true) {
             let objects: i64 = self.stats.iter().map(|it| it.objects).sum();
             let names: i64 = self.stats.iter().map(|it| it.names).sum();

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
+use portolan_table::SourceLoad;
 use portolan_target::PoolDefinition;
 use tokio::sync::watch;
 
@@ -41,6 +42,16 @@ impl ServerBlockPools {
             .iter()
             .map(|it| Arc::clone(&it.resolved))
             .collect()
+    }
+
+    /// Returns the progress of each pool.
+    pub fn loads(&self) -> Vec<SourceLoad> {
+        let load = |running: &ActivePool| SourceLoad {
+            subject: format!("the pool {}", running.name).into(),
+            zones: running.pool.names.clone(),
+            state: running.state.subscribe(),
+        };
+        self.lock().iter().map(load).collect()
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Vec<ActivePool>> {

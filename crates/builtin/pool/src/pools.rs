@@ -48,8 +48,6 @@ pub struct PoolRecordSink {
     /// The store of records to publish to external DNS servers, or `None` if there are no
     /// publishers.
     pub desired: Option<DesiredRecordStore>,
-    /// A callback that runs once the pools' first records are visible to queries.
-    pub loaded: Option<Box<dyn FnOnce() + Send>>,
 }
 
 /// The time for which the first rows wait for host name lookups. The system's resolver may be this
@@ -113,7 +111,7 @@ impl PoolRegistry {
     }
 
     /// Keeps the rows of a group up to date until the channel to the table is closed.
-    pub async fn run(mut self, group: Arc<ServerBlockPools>, mut sink: PoolRecordSink) {
+    pub async fn run(mut self, group: Arc<ServerBlockPools>, sink: PoolRecordSink) {
         let (mut probes, mut votes) = (self.prober.changes(), self.count.subscribe());
         // The problems end with this task, however long the group is still referenced.
         let reporter = ProblemReporter::new();
@@ -126,9 +124,12 @@ impl PoolRegistry {
             let known = hosts.borrow_and_update().clone();
             let changes = self.update(&group, &known, &sink, &reporter);
             self.served.send_modify(|_| ());
+            let announcements = Vec::from_iter(group.lock().iter().map(ActivePool::announcement));
             let batch = RecordChangeBatch {
                 changes,
-                published: sink.loaded.take(),
+                published: Some(Box::new(move || {
+                    announcements.into_iter().for_each(|announce| announce());
+                })),
                 ..RecordChangeBatch::default()
             };
             if !batch.changes.is_empty() && sink.table.send(batch).await.is_err() {

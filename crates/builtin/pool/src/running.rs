@@ -6,11 +6,12 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use portolan_health::{HealthProbe, HealthProber};
 use portolan_problems::ProblemReporter;
-use portolan_table::{DesiredRecord, PublishPrecedence, RecordRow};
+use portolan_table::{DesiredRecord, LoadState, PublishPrecedence, RecordRow};
 use portolan_target::{
     AddressTarget, HealthVoteTally, PeerHealthVotes, PoolDefinition, PoolTarget, PublicAddresses,
     TargetAddressSource,
 };
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::answer::PoolAnswer;
@@ -36,6 +37,9 @@ pub(crate) struct ActivePool {
     /// Whether the pool has published an IPv4 address (index 0) and an IPv6 address (index 1) to
     /// external DNS servers.
     published_families: [bool; 2],
+    /// Whether the answer has ever consisted of addresses that were known and probed.
+    is_complete: bool,
+    pub(crate) state: watch::Sender<LoadState>,
 }
 
 /// One address of a pool, with its probes and its health.
@@ -67,6 +71,8 @@ impl ActivePool {
             targets: Vec::new(),
             public: None,
             published_families: [false; 2],
+            is_complete: false,
+            state: watch::Sender::default(),
         }
     }
 
@@ -143,7 +149,40 @@ impl ActivePool {
         let next = self.answer.next(&self.pool, &targets, public, now);
         let before = std::mem::replace(&mut self.answer, next);
         self.report(before.is_all_down, reporter);
-        before != self.answer || is_new
+        let is_guess = |target: &PoolTargetStatus| {
+            target.state == TargetHealthState::Unknown
+                && self.answer.addresses.contains(&target.address)
+        };
+        let completes =
+            !self.is_complete && !self.lacks_address(public) && !targets.iter().any(is_guess);
+        self.is_complete |= completes;
+        before != self.answer || is_new || completes
+    }
+
+    /// Returns whether a target of the first tier waits for the public address or for a lookup.
+    fn lacks_address(&self, public: &PublicAddresses) -> bool {
+        let mut first = self
+            .pool
+            .targets
+            .iter()
+            .filter(|target| !target.is_off && target.tier == 0);
+        first.any(|target| match &target.source {
+            TargetAddressSource::Address(target) => public.resolve(&[*target]).is_empty(),
+            TargetAddressSource::Host(name) => {
+                self.lookup(name).is_none_or(HostLookupStatus::is_pending)
+            }
+        })
+    }
+
+    /// Returns a callback that announces the pool's progress, for when its current rows are served.
+    pub(crate) fn announcement(&self) -> impl FnOnce() + use<> {
+        let state = self.state.clone();
+        let reached = if self.is_complete {
+            LoadState::Complete
+        } else {
+            LoadState::Named
+        };
+        move || reached.announce(&state)
     }
 
     /// Raises or clears the problems of the whole pool.
@@ -187,19 +226,10 @@ impl ActivePool {
     }
 
     /// Returns the pool's records to publish to external DNS servers. Publishers leave a name
-    /// without addresses unchanged, so a restart does not publish a backup while the public address
-    /// or a host name is being looked up.
+    /// without addresses unchanged, so a restart publishes neither a dead target nor a needless backup.
     pub(crate) fn desired_records(&mut self, public: &PublicAddresses) -> Vec<DesiredRecord> {
         let listed = || self.pool.targets.iter().filter(|it| !it.is_off);
-        let is_waiting = listed()
-            .filter(|it| it.tier == 0)
-            .any(|it| match &it.source {
-                TargetAddressSource::Address(target) => public.resolve(&[*target]).is_empty(),
-                TargetAddressSource::Host(name) => {
-                    self.lookup(name).is_none_or(HostLookupStatus::is_pending)
-                }
-            });
-        let addresses = if is_waiting {
+        let addresses = if !self.is_complete || self.lacks_address(public) {
             &[]
         } else {
             &self.answer.addresses[..]

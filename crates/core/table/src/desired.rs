@@ -62,16 +62,13 @@ pub struct DesiredRecordStore(Arc<watch::Sender<DesiredRecordsBySource>>);
 /// The desired records of each source that has any.
 pub type DesiredRecordsBySource = BTreeMap<RecordSource, Arc<[DesiredRecord]>>;
 
-/// The records and loading state of one source, as input to the task that merges a server block's
+/// The records of one source, as input to the task that merges a server block's
 /// names for publishing.
 #[derive(Clone, Default)]
 pub struct PublishedRecordSource {
     /// The subscription to the source's rows in the record table, for sources that do not produce
     /// records to publish themselves.
     pub feed: RecordChangeFeed,
-    /// Whether all the source's files have been read or all its Kubernetes kinds listed. `None` for
-    /// other sources.
-    pub is_complete: Option<watch::Receiver<bool>>,
     /// The records that this source alone requests to publish.
     pub own: DesiredRecordStore,
     /// The merged records to publish for the whole server block, if this is its primary source.

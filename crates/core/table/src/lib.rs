@@ -24,6 +24,7 @@ mod explain;
 mod feed;
 mod history;
 mod listing;
+mod load;
 mod lookup;
 mod merge;
 mod packed;
@@ -48,6 +49,7 @@ pub use explain::{HiddenRecordReason, RecordServingStatus};
 pub use feed::{RecordChangeFeed, RecordFeedSubscription};
 pub use history::{EarlierNames, NameHistory};
 pub use listing::{ListedNameRecords, TableRecordListing};
+pub use load::{LoadState, SourceLoad, all_named};
 pub use lookup::{LayerLookupResult, MAX_CHAIN};
 pub use merge::MAX_VALUES;
 pub use row::{

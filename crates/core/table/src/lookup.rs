@@ -51,6 +51,12 @@ impl NameEntries<'_> {
             && has(other, RecordPriority::Active)
     }
 
+    /// Returns whether the name exists in `layer`, but waits for its address.
+    pub fn is_placeholder(&self, layer: TableLayerId) -> bool {
+        let mut own = self.0.of_kind(ShardEntryKind::Own);
+        own.any(|entry| entry.layer == layer && entry.priority == RecordPriority::Placeholder)
+    }
+
     /// Returns whether a table layer has the name, or names below it.
     pub fn exists_in(&self, layer: TableLayerId) -> bool {
         self.0.entries().any(|entry| entry.layer == layer)

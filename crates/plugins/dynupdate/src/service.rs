@@ -295,7 +295,7 @@ impl DynupdatePlan {
         for writer in writers.filter(|it| !*it.zone.is_loaded.borrow() && !has_failed(&it.zone)) {
             // Queries are answered from memory, so a store that fails later does not matter.
             let (loaded, reachable) = (writer.zone.is_loaded.subscribe(), watch::channel(true).1);
-            gate.hold(PLUGIN, &loaded, reachable, &writer.tasks);
+            gate.hold(PLUGIN, &loaded, true, reachable, &writer.tasks);
         }
     }
 }

@@ -94,7 +94,7 @@ impl Plugin for EtcdService {
             // A later outage does not affect readiness, because the copy is still served.
             let (_, reachable) = watch::channel(true);
             self.readiness
-                .hold(PLUGIN, &etcd.source.loaded, reachable, tasks);
+                .hold(PLUGIN, &etcd.source.loaded, true, reachable, tasks);
         }
     }
 

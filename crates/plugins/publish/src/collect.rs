@@ -10,8 +10,8 @@ use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Rtype};
 use portolan_runtime::Tasks;
 use portolan_table::{
-    DesiredRecord, DesiredRecordsBySource, PublishPrecedence, PublishedRecordSource,
-    RecordFeedSubscription, RecordRow, RecordSource as Origin,
+    DesiredRecord, DesiredRecordsBySource, LoadState, PublishPrecedence, PublishedRecordSource,
+    RecordFeedSubscription, RecordRow, RecordSource as Origin, SourceLoad,
 };
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -25,8 +25,8 @@ pub struct DesiredRecordCollector {
     pub lead: PublishedRecordSource,
     /// The sources, in lookup order.
     pub sources: Vec<PublishedRecordSource>,
-    /// For each source, whether it has loaded completely.
-    pub complete: Vec<watch::Receiver<bool>>,
+    /// The inputs of the sources.
+    pub loads: Vec<SourceLoad>,
     /// The zones of the block.
     pub zones: Vec<Name>,
     /// The name and configured zones of each publisher with `names all`.
@@ -53,7 +53,7 @@ impl DesiredRecordCollector {
     }
 
     /// Waits until all sources have loaded, then merges their records after each change.
-    async fn run(mut self, stop: CancellationToken) {
+    async fn run(self, stop: CancellationToken) {
         if !self.await_sources().await {
             return;
         }
@@ -91,10 +91,10 @@ impl DesiredRecordCollector {
     }
 
     /// Waits until all sources are complete. Returns `false` if one has ended before that.
-    async fn await_sources(&mut self) -> bool {
+    async fn await_sources(&self) -> bool {
         let (reporter, problem) = (ProblemReporter::new(), names_not_gathered());
-        for source in &mut self.complete {
-            let soon = tokio::time::timeout(SOURCE_GRACE, source.wait_for(|is| *is));
+        for load in &self.loads {
+            let soon = tokio::time::timeout(SOURCE_GRACE, load.reach(LoadState::Named));
             if soon.await.is_err() {
                 reporter.raise_with(problem.clone(), |problem| {
                     tracing::warn!(
@@ -107,7 +107,7 @@ impl DesiredRecordCollector {
                     );
                 });
             }
-            if source.wait_for(|is| *is).await.is_err() {
+            if !load.reach(LoadState::Named).await {
                 return false;
             }
         }

@@ -10,7 +10,10 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
-use portolan_table::{DesiredRecordStore, DesiredRecordsBySource, PublisherElection, TableLayerId};
+use portolan_table::{
+    DesiredRecordStore, DesiredRecordsBySource, PublisherElection, SourceLoad, TableLayerId,
+    all_named,
+};
 use portolan_wan::WanMonitor;
 use prometheus::Registry;
 use tokio::sync::watch;
@@ -57,8 +60,10 @@ pub struct PlannedPublisher {
     pub desired: DesiredRecordStore,
     /// The leader election among cluster members, if the block is clustered.
     pub election: Option<PublisherElection>,
-    /// For each source of the block, whether it has loaded completely.
-    pub complete: Vec<watch::Receiver<bool>>,
+    /// The inputs whose names are published.
+    pub loads: Vec<SourceLoad>,
+    /// Whether the block's collector has merged their names, if it has one.
+    pub is_collected: Option<watch::Receiver<bool>>,
     /// The task that merges the names of the server block's sources. `None` except for the block's
     /// first publisher.
     pub collector: Option<DesiredRecordCollector>,
@@ -232,7 +237,8 @@ impl PublisherManager {
             layer,
             desired,
             election,
-            mut complete,
+            loads,
+            is_collected,
             ..
         } = planned;
         let mut publisher = self.publisher(provider, &directive, &desired)?;
@@ -246,11 +252,9 @@ impl PublisherManager {
         let work = async move {
             drop(is_over.wait_for(|is_over| *is_over).await);
             let complete = async move {
-                for source in &mut complete {
-                    if source.wait_for(|is_complete| *is_complete).await.is_err() {
-                        // A source that has stopped will never be complete.
-                        std::future::pending::<()>().await;
-                    }
+                if !all_named(&loads, is_collected).await {
+                    // A source that has stopped will never be complete.
+                    std::future::pending::<()>().await;
                 }
             };
             // Keep the sender of the desired records alive while the publisher runs.

@@ -6,6 +6,7 @@ use portolan_config::{Located, ServerBlock};
 use portolan_console::ConsolePlugin;
 use portolan_daemon::{Plugin, PluginBlock, PluginServices, RunningRecordSource};
 use portolan_runtime::Tasks;
+use portolan_table::SourceLoad;
 use portolan_target::AddressTarget;
 
 use crate::validate::publishers;
@@ -53,10 +54,8 @@ impl Plugin for PublisherManager {
 /// Prepares the publishers for a server block's `publish` directives, which write the names from
 /// `sources` to external DNS servers.
 fn plan(block: &ServerBlock, sources: &[&RunningRecordSource]) -> Vec<PlannedPublisher> {
-    let loads = sources.iter().flat_map(|source| source.loads());
-    let mut complete: Vec<_> = loads.map(|load| load.is_complete.clone()).collect();
     let mut collector = collector(block, sources);
-    complete.extend(collector.as_ref().map(DesiredRecordCollector::is_collected));
+    let is_collected = collector.as_ref().map(DesiredRecordCollector::is_collected);
     let wanting = primary_source(sources)
         .and_then(|source| Some((source.layer, source.desired()?, source.election())));
     let Some((layer, desired, election)) = wanting else {
@@ -69,7 +68,8 @@ fn plan(block: &ServerBlock, sources: &[&RunningRecordSource]) -> Vec<PlannedPub
             layer,
             desired: desired.clone(),
             election: election.cloned(),
-            complete: complete.clone(),
+            loads: published_loads(block, sources),
+            is_collected: is_collected.clone(),
             collector: collector.take(),
         });
     publishers.collect()
@@ -81,12 +81,6 @@ pub(crate) fn collector(
     block: &ServerBlock,
     sources: &[&RunningRecordSource],
 ) -> Option<DesiredRecordCollector> {
-    let loads = sources.iter().flat_map(|it| it.loads());
-    let takes_all = publishers(block).iter().any(|it| it.all_names);
-    let files = sources
-        .iter()
-        .filter(|it| takes_all || it.kubernetes().is_some())
-        .filter_map(|it| it.publish_input()?.is_complete.clone());
     let publishers = publishers(block).iter().filter(|it| it.all_names);
     Some(DesiredRecordCollector {
         lead: primary_source(sources)?.publish_input()?.clone(),
@@ -94,10 +88,7 @@ pub(crate) fn collector(
             .iter()
             .filter_map(|it| it.publish_input().cloned())
             .collect(),
-        complete: loads
-            .map(|load| load.is_complete.clone())
-            .chain(files)
-            .collect(),
+        loads: published_loads(block, sources),
         zones: block.zones().cloned().collect(),
         traefik_is_wan: block
             .traefik_externals
@@ -107,6 +98,20 @@ pub(crate) fn collector(
             .map(|it| (it.name.as_str().into(), it.zones.clone()))
             .collect(),
     })
+}
+
+/// Returns the inputs whose names the block's publishers write. Files and pools have no labels.
+fn published_loads(block: &ServerBlock, sources: &[&RunningRecordSource]) -> Vec<SourceLoad> {
+    let takes_all = publishers(block)
+        .iter()
+        .any(|publisher| publisher.all_names);
+    let published = sources
+        .iter()
+        .filter(|source| source.desired().is_some() && (takes_all || !source.is_local()));
+    published
+        .flat_map(|source| source.loads())
+        .cloned()
+        .collect()
 }
 
 /// Returns the source that holds the records that the server block wants published: the one shared

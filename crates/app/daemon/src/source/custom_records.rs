@@ -5,6 +5,7 @@ use portolan_custom_records::CustomRecordSource;
 use portolan_custom_records::directive::{CustomRecordsSettings, PLUGIN};
 use portolan_forward::ForwardConfig;
 use portolan_inspection::RecordSourceInspector;
+use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
 use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
 
@@ -70,13 +71,15 @@ impl RecordSourceConfig for CustomRecordsConfig {
             settings.open_unless_on_standby().await;
             let source =
                 CustomRecordSource::spawn(settings.clone(), context.layer, table, &context.tasks);
-            let is_loaded = source.is_loaded.clone();
+            let state = source.state.clone();
             Ok(RecordSourceHandles {
-                publish_input: publish_input.map(|it| PublishedRecordSource {
-                    is_complete: Some(source.is_complete.clone()),
-                    ..it
-                }),
-                ..RecordSourceHandles::from_files(is_loaded, RecordSourceInspector::Custom(source))
+                publish_input,
+                ..RecordSourceHandles::local(
+                    "the custom records",
+                    vec![Name::root()],
+                    state,
+                    RecordSourceInspector::Custom(source),
+                )
             })
         })
     }

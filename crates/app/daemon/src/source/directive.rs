@@ -7,8 +7,12 @@ use std::sync::Arc;
 
 use portolan_config::{ServerBlock, SourcePosition};
 use portolan_inspection::RecordSourceInspector;
+use portolan_proto::Name;
 use portolan_server::{LocalRecordLayer, LookupLog};
-use portolan_table::{DesiredRecordStore, PublishedRecordSource, PublisherElection, TableLayerId};
+use portolan_table::{
+    DesiredRecordStore, LoadState, PublishedRecordSource, PublisherElection, SourceLoad,
+    TableLayerId,
+};
 use tokio::sync::watch;
 
 use super::context::RecordSourceContext;
@@ -86,7 +90,9 @@ pub(crate) type SourceStartFuture<'a> =
 #[derive(Default)]
 pub(crate) struct RecordSourceHandles {
     /// The loading progress of each of the source's inputs.
-    pub(crate) loads: Vec<SourceLoadProgress>,
+    pub(crate) loads: Vec<SourceLoad>,
+    /// The inputs for which `/ready` waits.
+    pub(crate) gates: Vec<ReadinessGate>,
     /// Readiness flags, besides `loads`, that must become true before queries for unknown names are
     /// answered. Server startup does not wait for them.
     pub(crate) awaited: Vec<watch::Receiver<bool>>,
@@ -109,16 +115,12 @@ pub(crate) struct RecordSourceHandles {
     pub(crate) is_local: bool,
 }
 
-/// The loading progress of one input of a source, such as an engine or a directive's files.
-#[derive(Clone, Debug)]
-pub struct SourceLoadProgress {
-    /// Whether the input's initial load has ended: its records are served, or its failure has been
-    /// reported.
-    pub(crate) is_finished: watch::Receiver<bool>,
-    /// Whether all of the input's names are served.
-    pub is_complete: watch::Receiver<bool>,
-    /// Whether the input is reachable, or `None` if `/ready` does not depend on it.
-    pub(crate) reachable: Option<watch::Receiver<bool>>,
+/// The condition under which one input of a source is ready.
+pub(crate) struct ReadinessGate {
+    pub(crate) state: watch::Receiver<LoadState>,
+    /// The state that it has to reach.
+    pub(crate) ready: LoadState,
+    pub(crate) reachable: watch::Receiver<bool>,
 }
 
 impl<D: SingleSourceDirective> RecordSourceDirective for D {
@@ -128,21 +130,21 @@ impl<D: SingleSourceDirective> RecordSourceDirective for D {
 }
 
 impl RecordSourceHandles {
-    /// Creates the handles of a source that only reads files. `is_finished` signals that the
-    /// records from the files are being served.
-    pub(crate) fn from_files(
-        is_finished: watch::Receiver<bool>,
+    /// Creates the handles of a source that needs no network, and has one input.
+    pub(crate) fn local(
+        subject: &str,
+        zones: Vec<Name>,
+        state: watch::Receiver<LoadState>,
         inspector: RecordSourceInspector,
     ) -> Self {
-        let files = SourceLoadProgress {
-            is_complete: is_finished.clone(),
-            is_finished,
-            reachable: None,
-        };
+        let subject = subject.into();
         Self {
-            loads: vec![files],
+            loads: vec![SourceLoad {
+                subject,
+                zones,
+                state,
+            }],
             inspector,
-            oversized_files: None,
             is_local: true,
             ..Self::default()
         }

@@ -16,15 +16,15 @@ use portolan_inspection::{RecordSourceInspector, derived};
 use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
 use portolan_table::{
-    DesiredRecordStore, PublishedRecordSource, RecordChangeFeed, TableLayerId, TableLayerOptions,
-    WildcardDepth,
+    DesiredRecordStore, LoadState, PublishedRecordSource, RecordChangeFeed, SourceLoad,
+    TableLayerId, TableLayerOptions, WildcardDepth, all_named,
 };
 use prometheus::Registry;
 use tokio::sync::watch;
 
 use super::context::RecordSourceContext;
 use super::directive::{
-    RecordSourceConfig, RecordSourceHandles, SingleSourceDirective, SourceLoadProgress,
+    ReadinessGate, RecordSourceConfig, RecordSourceHandles, SingleSourceDirective,
     SourceStartFuture,
 };
 use super::identity::RecordSourceIdentity;
@@ -220,7 +220,7 @@ impl DockerSourceConfig {
             ..PublishedRecordSource::default()
         });
         let desired = publish_input.as_ref().map(|it| it.own.clone()).or(desired);
-        let (mut loads, mut engines) = (Vec::new(), Vec::new());
+        let (mut loads, mut gates, mut engines) = (Vec::new(), Vec::new(), Vec::new());
         let mut store = self.store(context);
         for (index, (settings, endpoints)) in sets.into_iter().enumerate() {
             let (host_ips, host_users) = self.follow_host(settings, index == 0, context).await;
@@ -239,6 +239,12 @@ impl DockerSourceConfig {
                     ..docker::DockerConfig::new(context.layer, name, endpoint, Vec::new())
                 };
                 let (load, engine) = engine::start(config, &self.families, context).await;
+                // A server whose engine is away still forwards, and serves the names of other hosts.
+                gates.push(ReadinessGate {
+                    state: load.state.clone(),
+                    ready: LoadState::Unlisted,
+                    reachable: engine.watcher.connected.clone(),
+                });
                 loads.push(load);
                 store.engines.push(engine.watcher.clone());
                 engines.push(engine);
@@ -257,6 +263,7 @@ impl DockerSourceConfig {
             }),
             publish_input,
             loads,
+            gates,
             desired,
             election: member.map(cluster::ClusterHandle::election),
             inspector: RecordSourceInspector::Engines(engines),
@@ -321,24 +328,21 @@ async fn add_layer(
 /// Returns the callback that starts sharing the source's names with other members.
 fn share_on_served(
     attachment: cluster::TableAttachment,
-    loads: &[SourceLoadProgress],
+    loads: &[SourceLoad],
     publish_input: Option<&PublishedRecordSource>,
     context: &RecordSourceContext<'_>,
 ) -> Box<dyn Fn()> {
     let attachment = Arc::new(attachment);
-    let mut engines: Vec<_> = loads.iter().map(|load| load.is_complete.clone()).collect();
-    engines.extend(publish_input.map(|it| it.is_collected.subscribe()));
-    let tasks = context.tasks.clone();
+    let (loads, tasks) = (loads.to_vec(), context.tasks.clone());
+    let is_collected = publish_input.map(|input| input.is_collected.subscribe());
     Box::new(move || {
         attachment.publish();
-        let (attachment, engines) = (Arc::clone(&attachment), engines.clone());
+        let (attachment, loads, is_collected) =
+            (Arc::clone(&attachment), loads.clone(), is_collected.clone());
         tasks.spawn(async move {
-            for mut engine in engines {
-                if engine.wait_for(|is_complete| *is_complete).await.is_err() {
-                    return;
-                }
+            if all_named(&loads, is_collected).await {
+                attachment.complete();
             }
-            attachment.complete();
         });
     })
 }

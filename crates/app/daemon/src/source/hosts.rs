@@ -94,13 +94,21 @@ impl RecordSourceConfig for HostsSourceConfig {
                 self.families.clone(),
                 &context.tasks,
             );
+            // Reverse names are served regardless of the directive's zones.
+            let reverse = ["in-addr.arpa", "ip6.arpa"]
+                .iter()
+                .flat_map(|zone| zone.parse());
+            let zones = self
+                .directive
+                .zones
+                .iter()
+                .cloned()
+                .chain(reverse)
+                .collect();
             Ok(RecordSourceHandles {
-                publish_input: publish_input.map(|it| PublishedRecordSource {
-                    is_complete: Some(handle.complete),
-                    ..it
-                }),
+                publish_input,
                 oversized_files: Some(handle.broken),
-                ..RecordSourceHandles::from_files(handle.ready, inspector)
+                ..RecordSourceHandles::local("the hosts files", zones, handle.state, inspector)
             })
         })
     }

@@ -9,12 +9,13 @@ use portolan_kubernetes::{
     ApiCredentialSource, K8sGateway, KubernetesClients, KubernetesRecordSink, PLUGIN,
 };
 use portolan_server::LocalRecordLayer;
-use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
+use portolan_table::{LoadState, PublishedRecordSource, TableLayerId, WildcardDepth};
 use prometheus::Registry;
+use tokio::sync::watch;
 
 use super::context::RecordSourceContext;
 use super::directive::{
-    RecordSourceConfig, RecordSourceDirective, RecordSourceHandles, SourceLoadProgress,
+    ReadinessGate, RecordSourceConfig, RecordSourceDirective, RecordSourceHandles,
     SourceStartFuture,
 };
 use super::identity::RecordSourceIdentity;
@@ -113,18 +114,17 @@ impl RecordSourceConfig for K8sGatewaySourceConfig {
                 sink,
                 &context.tasks,
             );
-            let load = SourceLoadProgress {
-                is_finished: handle.has_begun(),
-                is_complete: handle.is_wait_over(),
-                reachable: None,
+            let load = handle.load();
+            // The source stays ready while the API server is unreachable.
+            let gate = ReadinessGate {
+                state: load.state.clone(),
+                ready: LoadState::Partial,
+                reachable: watch::channel(true).1,
             };
             Ok(RecordSourceHandles {
-                // Queries do not wait for a source that they never search.
-                loads: self.answers().then_some(load).into_iter().collect(),
-                publish_input: publish_input.map(|it| PublishedRecordSource {
-                    is_complete: Some(handle.is_complete()),
-                    ..it
-                }),
+                loads: vec![load],
+                gates: vec![gate],
+                publish_input,
                 inspector: RecordSourceInspector::Kubernetes(handle),
                 ..RecordSourceHandles::default()
             })

@@ -9,9 +9,8 @@ use portolan_inspection::RecordSourceInspector;
 use portolan_pool::PoolRecordSink;
 use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
-use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
+use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth, all_named};
 use portolan_target::{PoolDefinition, SHORT_TTL};
-use tokio::sync::watch;
 
 use super::context::RecordSourceContext;
 use super::directive::{
@@ -93,22 +92,25 @@ impl RecordSourceConfig for PoolSourceConfig {
         Box::pin(async {
             context.add_layer(WildcardDepth::Any, None).await;
             let parts = context.parts;
-            let (loaded, mut is_loaded) = watch::channel(false);
+
             let publish_input = (!self.all_names.is_empty()).then(PublishedRecordSource::default);
             let sink = PoolRecordSink {
                 desired: publish_input.as_ref().map(|it| it.own.clone()),
                 layer: context.layer,
                 table: parts.builder.batches(),
-                loaded: Some(Box::new(move || loaded.send_modify(|is| *is = true))),
             };
             let group = parts.pools.group(&self.pools);
             let work = parts.pools.clone().run(Arc::clone(&group), sink);
             context.tasks.spawn(work);
             // The first rows do not wait for probes, and the first query must find them.
-            drop(is_loaded.wait_for(|is| *is).await);
+            let loads = group.loads();
+            all_named(&loads, None).await;
             Ok(RecordSourceHandles {
                 publish_input,
-                ..RecordSourceHandles::from_files(is_loaded, RecordSourceInspector::Pools(group))
+                loads,
+                inspector: RecordSourceInspector::Pools(group),
+                is_local: true,
+                ..RecordSourceHandles::default()
             })
         })
     }

@@ -8,12 +8,15 @@ use portolan_kubernetes::KubernetesHandle;
 use portolan_runtime::Tasks;
 use portolan_server::ServerBlockId;
 use portolan_table::writer::TableBuilderHandle;
-use portolan_table::{DesiredRecordStore, PublishedRecordSource, PublisherElection, TableLayerId};
+use portolan_table::{
+    DesiredRecordStore, LoadState, PublishedRecordSource, PublisherElection, SourceLoad,
+    TableLayerId,
+};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::context::{RecordSourceContext, RecordSourceServices};
-use super::directive::{RecordSourceConfig, RecordSourceHandles, SourceLoadProgress};
+use super::directive::{RecordSourceConfig, RecordSourceHandles};
 use super::identity::RecordSourceIdentity;
 use crate::clusters::RunningClusterMember;
 
@@ -89,7 +92,7 @@ impl RunningRecordSource {
     }
 
     /// Returns the loading progress of each of the source's inputs.
-    pub fn loads(&self) -> &[SourceLoadProgress] {
+    pub fn loads(&self) -> &[SourceLoad] {
         &self.handles.loads
     }
 
@@ -119,16 +122,20 @@ impl RunningRecordSource {
         self.handles.election.as_ref()
     }
 
+    /// Returns the inputs that queries depend on.
+    pub(crate) fn answering_loads(&self) -> impl Iterator<Item = &SourceLoad> {
+        self.loads().iter().filter(|load| !load.zones.is_empty())
+    }
+
     /// Waits until the source's initial records are served, or loading them has failed.
     pub async fn loaded(&self) {
-        for load in self.loads() {
-            // An error means that the task has ended, so there is nothing to wait for.
-            drop(load.is_finished.clone().wait_for(|is| *is).await);
+        for load in self.answering_loads() {
+            load.reach(LoadState::Unlisted).await;
         }
     }
 
     /// Returns whether the source can load its records without the network.
-    pub(crate) fn is_local(&self) -> bool {
+    pub fn is_local(&self) -> bool {
         self.handles.is_local
     }
 
@@ -152,19 +159,14 @@ impl RunningRecordSource {
     /// Delays `/ready` until the source's inputs that readiness depends on have loaded. Called only
     /// once the source is served, so that a failed reload does not affect readiness.
     pub(crate) fn gate_readiness(&self, parts: &RecordSourceServices) {
-        if let Some(handle) = self.kubernetes() {
-            // The source stays ready while the API server is unreachable.
-            let is_ready = handle.is_ready();
-            parts
-                .readiness
-                .hold(self.plugin, &is_ready, is_ready.clone(), &self.tasks);
-        }
-        for load in self.loads() {
-            if let Some(reachable) = load.reachable.clone() {
-                parts
-                    .readiness
-                    .hold(self.plugin, &load.is_finished, reachable, &self.tasks);
-            }
+        for gate in &self.handles.gates {
+            parts.readiness.hold(
+                self.plugin,
+                &gate.state,
+                gate.ready,
+                gate.reachable.clone(),
+                &self.tasks,
+            );
         }
     }
 

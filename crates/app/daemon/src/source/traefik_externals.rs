@@ -115,11 +115,13 @@ impl RecordSourceConfig for TraefikSourceConfig {
             );
             let inspector = RecordSourceInspector::Traefik(config, handle.clone());
             Ok(RecordSourceHandles {
-                publish_input: publish_input.map(|it| PublishedRecordSource {
-                    is_complete: Some(handle.complete),
-                    ..it
-                }),
-                ..RecordSourceHandles::from_files(handle.ready, inspector)
+                publish_input,
+                ..RecordSourceHandles::local(
+                    "Traefik's files",
+                    vec![Name::root()],
+                    handle.state,
+                    inspector,
+                )
             })
         })
     }

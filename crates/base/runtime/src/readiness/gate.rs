@@ -13,33 +13,35 @@ use crate::Tasks;
 const UNREACHABLE_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 impl Readiness {
-    /// Keeps the server unready until `loaded` is true. With continuous monitoring, it is unready
+    /// Keeps the server unready until `state` has reached `loaded`. With continuous monitoring, it is unready
     /// again while `reachable` is false. Callers that have no connection to lose keep `reachable`
     /// true.
-    pub fn hold(
+    pub fn hold<T: Copy + Ord + Send + Sync + 'static>(
         &self,
         plugin: &'static str,
-        loaded: &watch::Receiver<bool>,
+        state: &watch::Receiver<T>,
+        loaded: T,
         reachable: watch::Receiver<bool>,
         tasks: &Tasks,
     ) {
         let latch = self.latch(plugin);
-        if *loaded.borrow() {
+        if *state.borrow() >= loaded {
             latch.release();
         }
-        let held = drive_latch(loaded.clone(), reachable, latch);
+        let held = drive_latch(state.clone(), loaded, reachable, latch);
         tasks.spawn(held);
     }
 }
 
-/// Marks a component as ready through `latch` once `loaded` is true, and as unready while
+/// Marks a component as ready through `latch` once `state` has reached `loaded`, and as unready while
 /// `reachable` is false. Keeps running, because a dropped latch no longer affects readiness.
-async fn drive_latch(
-    mut loaded: watch::Receiver<bool>,
+async fn drive_latch<T: Ord>(
+    mut state: watch::Receiver<T>,
+    loaded: T,
     mut reachable: watch::Receiver<bool>,
     latch: ReadinessLatch,
 ) {
-    if loaded.wait_for(|loaded| *loaded).await.is_err() {
+    if state.wait_for(|state| *state >= loaded).await.is_err() {
         return;
     }
     latch.release();

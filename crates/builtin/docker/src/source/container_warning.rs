@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use portolan_host_network::{HostAddressReporter, is_veth, problems};
+use portolan_table::LoadState;
 use tokio::sync::watch;
 
 use crate::reports::problems::PLUGIN;
 use crate::source::DockerHandle;
-use crate::source::sink::InitialSyncState;
 
 /// Once an engine has synchronized, warns about detected addresses that belong to a container. They
 /// are still served, because the operator may intend that.
@@ -16,7 +16,7 @@ pub async fn warn_of_container_address(
     mut engine: DockerHandle,
     mut report: HostAddressReporter,
 ) {
-    let is_synced = |state: &InitialSyncState| *state == InitialSyncState::Synced;
+    let is_synced = |state: &LoadState| *state == LoadState::Complete;
     if engine.ready.wait_for(is_synced).await.is_err() {
         return;
     }

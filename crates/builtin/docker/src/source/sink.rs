@@ -1,12 +1,10 @@
 //! The outputs of a Docker source: changes to the record table, log lines and metrics.
 
-use std::sync::Arc;
-
 use portolan_metrics::gauge_value;
 use portolan_proto::Name;
 use portolan_table::{
-    DesiredRecord, DesiredRecordStore, RecordChangeBatch, RecordSource, SourceRecordsUpdate,
-    TableLayerId,
+    DesiredRecord, DesiredRecordStore, LoadState, RecordChangeBatch, RecordSource,
+    SourceRecordsUpdate, TableLayerId,
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -33,24 +31,13 @@ pub(crate) struct DockerRecordSink {
     changes: mpsc::Sender<RecordChangeBatch>,
     desired: Option<DesiredRecordStore>,
     metrics: DockerMetrics,
-    state: Arc<watch::Sender<InitialSyncState>>,
+    state: watch::Sender<LoadState>,
     /// Whether the engine is connected.
     connected: watch::Sender<bool>,
     host_users: watch::Sender<usize>,
     /// This engine's current contribution to the gauges that all Docker engines share.
     share: EngineGaugeContribution,
     faults: ContainerProblemReporter,
-}
-
-/// The progress of the first sync with an engine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum InitialSyncState {
-    /// The first sync is in progress.
-    Starting,
-    /// The first sync is complete and visible to queries.
-    Synced,
-    /// The first attempt failed and was reported. Retries follow.
-    Failed,
 }
 
 /// One engine's contribution to gauges that are shared with other engines, also across a reload.
@@ -75,11 +62,11 @@ impl DockerRecordSink {
         config: &DockerConfig,
         changes: mpsc::Sender<RecordChangeBatch>,
         metrics: DockerMetrics,
-        state: watch::Sender<InitialSyncState>,
+        state: watch::Sender<LoadState>,
         connected: watch::Sender<bool>,
     ) -> Self {
         let endpoint = config.endpoint.to_string();
-        let state = Arc::new(state);
+
         let sink = Self {
             endpoint,
             changes,
@@ -163,10 +150,8 @@ impl DockerRecordSink {
         &self,
         changes: Vec<SourceRecordsUpdate>,
     ) -> Result<(), RecordTableClosed> {
-        let state = Arc::clone(&self.state);
-        let published = Box::new(move || {
-            state.send_replace(InitialSyncState::Synced);
-        });
+        let state = self.state.clone();
+        let published = Box::new(move || LoadState::Complete.announce(&state));
         let batch = RecordChangeBatch {
             changes,
             published: Some(published),
@@ -255,13 +240,7 @@ impl DockerRecordSink {
 
     /// Marks the first sync as failed if it is still in progress.
     pub(crate) fn first_attempt_failed(&self) {
-        self.state.send_if_modified(|state| {
-            let is_first = *state == InitialSyncState::Starting;
-            if is_first {
-                *state = InitialSyncState::Failed;
-            }
-            is_first
-        });
+        LoadState::Unlisted.announce(&self.state);
     }
 
     /// Adds the difference between the new and the current contribution to the gauges.

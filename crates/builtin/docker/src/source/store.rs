@@ -22,7 +22,7 @@ use portolan_runtime::Tasks;
 use portolan_runtime::clock::{time_of_day, uptime};
 use portolan_state::{RecoveryFile, StateDirectory};
 use portolan_table::writer::TableBuilderHandle;
-use portolan_table::{EarlierNames, RecordTable, TableLayerId, is_reverse};
+use portolan_table::{EarlierNames, LoadState, RecordTable, TableLayerId, is_reverse};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -30,7 +30,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use self::format::{StoredEngine, StoredNames};
 use crate::reports::problems::PLUGIN;
 use crate::source::DockerHandle;
-use crate::source::sink::InitialSyncState;
 use crate::source::watcher::WatcherRequest;
 
 /// The inputs of the task that stores and restores the names of one `docker-cluster` directive.
@@ -198,7 +197,7 @@ async fn restore_engine(
     tasks: &Tasks,
 ) {
     let mut ready = engine.ready.clone();
-    let first_attempt = ready.wait_for(|state| *state != InitialSyncState::Starting);
+    let first_attempt = ready.wait_for(|state| *state != LoadState::Starting);
     drop(timeout_at(deadline, first_attempt).await);
     let mut host_ips = engine.config.host_ips.clone();
     restore_rows(&engine, &stored).await;
@@ -206,7 +205,7 @@ async fn restore_engine(
         loop {
             tokio::select! {
                 biased;
-                _ = ready.wait_for(|state| *state == InitialSyncState::Synced) => return,
+                _ = ready.wait_for(|state| *state == LoadState::Complete) => return,
                 Ok(()) = host_ips.changed() => {}
             }
             restore_rows(&engine, &stored).await;

@@ -76,8 +76,8 @@ impl TraefikTask {
             metrics,
             sink,
         };
-        let (target, ready) = (task.monitor.target(), handle.ready.clone());
-        tasks.spawn(problems::supervise(target, ready, task.run()));
+        let (target, first_load) = (task.monitor.target(), handle.clone().first_load());
+        tasks.spawn(problems::supervise(target, first_load, task.run()));
         handle
     }
 

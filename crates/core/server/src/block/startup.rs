@@ -19,7 +19,7 @@ pub struct SourceStartupProgress(Arc<SourceStartupState>);
 /// The state shared by the clones of a `SourceStartupProgress`.
 #[derive(Debug)]
 struct SourceStartupState {
-    /// The current phase of the initial load: `WAITING`, `PARTIAL` or `OVER`.
+    /// The current phase of the initial load, from `WAITING` to `OVER`.
     stage: AtomicU8,
     /// The deadline after which queries for unknown names stop waiting, even if some record sources
     /// have not reported their first result.
@@ -36,12 +36,14 @@ struct SourceStartupState {
 /// queries for unknown names wait.
 const WAITING: u8 = 0;
 
-/// The startup phase in which all record sources have reported their first result, but some have no
-/// data yet.
+/// The startup phase in which queries no longer wait for a first result.
 const PARTIAL: u8 = 1;
 
+/// The startup phase in which every first attempt has ended, but some have failed.
+const SETTLED: u8 = 2;
+
 /// The final startup phase, in which all record sources have loaded.
-const OVER: u8 = 2;
+const OVER: u8 = 3;
 
 /// The interval at which a waiting query looks up its name again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -59,6 +61,16 @@ impl SourceStartupProgress {
         self.0.reported_at.get_or_init(Instant::now);
         self.0.stage.fetch_max(PARTIAL, Ordering::AcqRel);
         self.0.reported.cancel();
+    }
+
+    /// Records that the first attempt of every source has ended, also of those that were late.
+    pub fn settle(&self) {
+        self.0.stage.fetch_max(SETTLED, Ordering::AcqRel);
+    }
+
+    /// Returns whether the first attempt of every source has ended, or the startup phase has.
+    pub fn is_settled(&self) -> bool {
+        self.0.stage.load(Ordering::Acquire) >= SETTLED
     }
 
     /// Ends the startup phase: all sources have loaded, or will not do so soon.

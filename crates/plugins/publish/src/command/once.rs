@@ -7,7 +7,8 @@ use anyhow::{Context as _, bail, ensure};
 use portolan_config::{ServerBlock, ValidatedConfig};
 use portolan_daemon::{Plugin, RunningRecordSource, StandaloneServices};
 use portolan_proto::Name;
-use portolan_table::DesiredRecordStore;
+use portolan_table::{DesiredRecordStore, LoadState};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::plugin::{collector, primary_source};
 use crate::validate::publishers;
@@ -15,6 +16,9 @@ use crate::{PublishRunResult, PublisherConfig, PublisherManager};
 
 /// The time that the engines may take to list their containers.
 const LOAD_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// The time that pools may take to probe their targets.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The extra time to wait for a record source or the public IP address lookup, so that it can retry
 /// after a failure.
@@ -48,7 +52,7 @@ pub(super) async fn run_cycles(
         services.wan.configure(Some(&wan.settings), &services.tasks);
         // If the public address is not found, the names that point to it are left unchanged.
         drop(
-            tokio::time::timeout(
+            timeout(
                 wan.settings.timeout + RETRY_TIMEOUT,
                 public.wait_for(|it| !it.is_unknown()),
             )
@@ -125,20 +129,18 @@ async fn load_desired_state(
         if source.desired().is_none() {
             continue;
         }
-        if let Some(handle) = source.kubernetes() {
-            drop(handle.is_wait_over().wait_for(|is| *is).await);
-            ensure!(
-                *handle.is_complete().borrow(),
-                "Kubernetes has not listed every kind of object that 'resources' names: see the \
-                 log for the cause"
-            );
-        }
-        let loaded = tokio::time::timeout(LOAD_TIMEOUT, source.loaded()).await;
         for load in source.loads() {
-            let mut is_complete = load.is_complete.clone();
-            let listed = tokio::time::timeout(RETRY_TIMEOUT, is_complete.wait_for(|is| *is)).await;
+            if source.kubernetes().is_some() {
+                drop(timeout(LOAD_TIMEOUT, load.reach(LoadState::Partial)).await);
+                ensure!(
+                    load.has_reached(LoadState::Named),
+                    "Kubernetes has not listed every kind of object that 'resources' names: see the \
+                 log for the cause"
+                );
+            }
+            drop(timeout(LOAD_TIMEOUT, load.reach(LoadState::Unlisted)).await);
             ensure!(
-                loaded.is_ok() && matches!(listed, Ok(Ok(_))),
+                timeout(RETRY_TIMEOUT, load.reach(LoadState::Partial)).await == Ok(true),
                 "the container engine has not listed its containers: check 'docker_socket'; with \
                  'swarm', the engine has to list services, tasks and nodes too"
             );
@@ -146,10 +148,19 @@ async fn load_desired_state(
         sources.push(source);
     }
     let sources: Vec<&RunningRecordSource> = sources.iter().collect();
+    // A pool that has no result by then is left unchanged.
+    let deadline = Instant::now() + PROBE_TIMEOUT;
+    for load in sources
+        .iter()
+        .flat_map(|source| source.loads())
+        .filter(|load| load.has_reached(LoadState::Named))
+    {
+        drop(timeout_at(deadline, load.reach(LoadState::Complete)).await);
+    }
     if let Some(collector) = collector(block, &sources) {
         let mut is_gathered = collector.is_collected();
         manager.replace_collectors([collector]);
-        let gathered = tokio::time::timeout(RETRY_TIMEOUT, is_gathered.wait_for(|is| *is)).await;
+        let gathered = timeout(RETRY_TIMEOUT, is_gathered.wait_for(|is| *is)).await;
         gathered.context(
             "a file is missing or cannot be read, or its names have no address: stopping, because \
              the records published from that file would be deleted",

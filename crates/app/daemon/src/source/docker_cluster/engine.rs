@@ -1,13 +1,12 @@
 //! Starts the watcher of one container engine.
 
 use portolan_docker as docker;
-use portolan_docker::InitialSyncState;
 use portolan_host_network::HostAddressReporter;
 use portolan_inspection::ContainerEngineHandle;
-use tokio::sync::watch;
+use portolan_proto::Name;
+use portolan_table::SourceLoad;
 
 use super::super::context::RecordSourceContext;
-use super::super::directive::SourceLoadProgress;
 
 /// Watches a Docker engine for the lifetime of the source. If the host's addresses are
 /// auto-detected, also checks whether they are really those of a container.
@@ -15,7 +14,7 @@ pub(super) async fn start(
     config: docker::DockerConfig,
     families: &docker::DockerMetrics,
     context: &RecordSourceContext<'_>,
-) -> (SourceLoadProgress, ContainerEngineHandle) {
+) -> (SourceLoad, ContainerEngineHandle) {
     let tasks = &context.tasks;
     let report = HostAddressReporter::new(config.host_users.subscribe());
     let previous = match context
@@ -35,33 +34,10 @@ pub(super) async fn start(
             report,
         ));
     }
-    let (finished, is_finished) = watch::channel(false);
-    let (complete, is_complete) = watch::channel(false);
-    let first = note_first_sync(engine.ready.clone(), finished, complete);
-    tasks.spawn(first);
-    let load = SourceLoadProgress {
-        is_finished,
-        is_complete,
-        reachable: Some(engine.connected.clone()),
+    let load = SourceLoad {
+        subject: format!("the container engine at {}", engine.config.endpoint).into(),
+        zones: vec![Name::root()],
+        state: engine.ready.clone(),
     };
     (load, ContainerEngineHandle::new(engine, tasks))
-}
-
-/// Signals `finished` when the first listing of the Docker engine's containers is served or has
-/// failed, and `complete` when a listing has succeeded. Then keeps both channels open as long as
-/// the source runs.
-async fn note_first_sync(
-    mut state: watch::Receiver<InitialSyncState>,
-    finished: watch::Sender<bool>,
-    complete: watch::Sender<bool>,
-) {
-    let is_finished = |state: &InitialSyncState| *state != InitialSyncState::Starting;
-    if state.wait_for(is_finished).await.is_ok() {
-        finished.send_replace(true);
-    }
-    let is_complete = |state: &InitialSyncState| *state == InitialSyncState::Synced;
-    if state.wait_for(is_complete).await.is_ok() {
-        complete.send_replace(true);
-    }
-    while state.changed().await.is_ok() {}
 }

@@ -3,6 +3,7 @@ use std::os::unix::fs::symlink;
 use std::time::Duration;
 
 use portolan_corefile::position::{Located, SourcePosition};
+use portolan_table::LoadState;
 
 use super::*;
 use crate::fixture;
@@ -27,9 +28,12 @@ async fn all_files_and_lines_come_in_the_first_batch() {
         batch.changes.last().map(|change| &change.source),
         Some(&RecordSource::Inline)
     );
-    assert!(!*hosts.handle.ready.borrow(), "not before it is published");
+    assert!(
+        *hosts.handle.state.borrow() < LoadState::Partial,
+        "not before it is published"
+    );
     batch.published.expect("wants to know")();
-    assert!(*hosts.handle.ready.borrow());
+    assert!(*hosts.handle.state.borrow() >= LoadState::Partial);
 }
 
 #[tokio::test]
@@ -37,7 +41,7 @@ async fn the_task_becomes_ready_without_any_file() {
     let fixture = HostsFixture::new();
     let mut hosts = fixture.start(fixture.config(&["none"]));
     hosts.first().await;
-    assert!(*hosts.handle.ready.borrow());
+    assert!(*hosts.handle.state.borrow() >= LoadState::Partial);
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
-use portolan_table::TableLayerId;
+use portolan_table::{LoadState, TableLayerId};
 
 use super::*;
 use crate::fixture;
@@ -32,11 +32,11 @@ async fn all_files_come_in_the_first_batch() {
     let mut traefik = fixture.start(fixture.config());
     let batch = traefik.batch().await.expect("the first batch");
     assert!(
-        !*traefik.handle.ready.borrow(),
+        *traefik.handle.state.borrow() < LoadState::Partial,
         "not before it is published"
     );
     batch.published.expect("wants to know")();
-    assert!(*traefik.handle.ready.borrow());
+    assert!(*traefik.handle.state.borrow() >= LoadState::Partial);
     let rows: Vec<String> = batch
         .changes
         .iter()
@@ -100,10 +100,10 @@ async fn names_are_incomplete_until_the_host_has_an_address() {
         },
     );
     traefik.first().await;
-    assert!(!*traefik.handle.complete.borrow());
+    assert!(*traefik.handle.state.borrow() < LoadState::Complete);
     host.send_replace(vec![[192, 0, 2, 8].into()]);
     assert_eq!(traefik.next().await, [("a.yml", "a.example.")]);
-    assert!(*traefik.handle.complete.borrow());
+    assert!(*traefik.handle.state.borrow() >= LoadState::Complete);
 }
 
 #[tokio::test]
@@ -119,7 +119,7 @@ async fn a_directory_without_names_is_complete_without_an_address() {
         },
     );
     traefik.first().await;
-    assert!(*traefik.handle.complete.borrow());
+    assert!(*traefik.handle.state.borrow() >= LoadState::Complete);
 }
 
 #[tokio::test]
@@ -131,10 +131,10 @@ async fn names_are_incomplete_until_the_variables_are_read() {
         ..fixture.config()
     });
     traefik.first().await;
-    assert!(!*traefik.handle.complete.borrow());
+    assert!(*traefik.handle.state.borrow() < LoadState::Complete);
     fixture.write("env", "A=b\n");
     traefik.next().await;
-    assert!(*traefik.handle.complete.borrow());
+    assert!(*traefik.handle.state.borrow() >= LoadState::Complete);
 }
 
 #[tokio::test]
