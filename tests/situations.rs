@@ -5,5 +5,6 @@
 mod directives;
 mod files;
 mod forward;
+mod late_sources;
 mod scenarios;
 mod twin_blocks;

@@ -89,7 +89,7 @@ pub(crate) fn block(engine: &FakeEngine, directives: &str) -> String {
 }
 
 /// Adds the TSIG key file to a command.
-pub(super) fn with_key(launch: ProcessBuilder) -> ProcessBuilder {
+pub(crate) fn with_key(launch: ProcessBuilder) -> ProcessBuilder {
     launch.file("portolan.key", &key_file())
 }
 

@@ -12,6 +12,7 @@ pub(crate) mod serials;
 pub(crate) mod served_serials;
 mod shared;
 pub(crate) mod updater;
+pub(crate) mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -33,6 +34,7 @@ use self::metrics::ZoneMetrics;
 use self::names::LocalNameTracker;
 use self::serials::ZoneSerialAssigner;
 use self::shared::SharedZoneVersions;
+use self::waiting::AwaitedSources;
 use crate::clock::ClockReading;
 use crate::coverage::ZoneApexSet;
 use crate::directive_zones::DirectiveZones;
@@ -53,6 +55,7 @@ pub(crate) struct ZoneAssembler {
     shared: BTreeMap<Name, SharedZoneVersions>,
     /// The loading progress of the block's name sources.
     startup: SourceStartupProgress,
+    awaited: AwaitedSources,
     /// Whether the first version of the zones is held back until the secondaries have reported
     /// their serials.
     awaits_secondaries: bool,
@@ -84,7 +87,11 @@ impl ZoneAssembler {
     pub(crate) fn new(
         mut directive_zones: Vec<DirectiveZones>,
         names: LocalNameTracker,
-        (startup, versions): (SourceStartupProgress, Option<ZoneVersionExchange>),
+        (startup, awaited, versions): (
+            SourceStartupProgress,
+            AwaitedSources,
+            Option<ZoneVersionExchange>,
+        ),
         serials: ZoneSerialAssigner,
         served: ServedZones,
         families: ZoneMetrics,
@@ -100,6 +107,7 @@ impl ZoneAssembler {
             zones: BTreeMap::new(),
             serials,
             startup,
+            awaited,
             awaits_secondaries: false,
             versions,
             served,
@@ -212,13 +220,15 @@ impl ZoneAssembler {
         touched.extend(self.sync_stored_serials());
         touched.extend(self.sync_signers(&replaced_zones, now.seconds));
         touched.extend(replaced_zones);
-        let has_changed = self.zones.values().any(|zone| zone.has_changed);
-        // A version published before the sources have loaded would remove their names from all
-        // secondaries.
+        let withheld = self.withheld_zones(!fed.names.is_empty(), now.instant);
+        let has_changed = self
+            .zones
+            .iter()
+            .any(|(apex, zone)| zone.has_changed && !withheld.contains(apex));
         let is_numbered_here = |zone: &AssembledZone| !zone.has_own_serial();
         let waits_for_clock =
             |zone: &AssembledZone| zone.has_changed && self.serials.must_wait(&zone.draft(), now);
-        let is_early = !self.startup.is_over()
+        let is_early = !self.startup.is_settled()
             || self.awaits_secondaries && self.zones.values().any(is_numbered_here)
             || self.zones.values().any(waits_for_clock);
         if is_early {
@@ -228,7 +238,7 @@ impl ZoneAssembler {
         }
         let is_due = has_changed && self.next_version_at.is_none_or(|next| next <= now.instant);
         if is_due {
-            touched.extend(self.assign_serials(now));
+            touched.extend(self.assign_serials(&withheld, now));
             self.next_version_at = Some(now.instant + MIN_VERSION_INTERVAL);
         }
         let mut replaced = Vec::new();
@@ -248,7 +258,7 @@ impl ZoneAssembler {
             // Removing a zone or marking it unavailable needs no new serial.
             if is_due || !has_changed {
                 let zones = self.with_numbered_versions(zones);
-                replaced.push(self.served.publish(self.without_loading(zones)));
+                replaced.push(self.served.publish(self.without_loading(zones, &withheld)));
             } else if self.served.versions().borrow().iter().next().is_none() {
                 // Until the first version exists, transfer clients get "not ready" and retry.
                 replaced.push(self.served.publish(Arc::new(self.not_ready())));
@@ -260,8 +270,10 @@ impl ZoneAssembler {
         } else if !fed.names.is_empty() {
             self.served.hold_transfers();
         }
+        let next_version = self.next_version_at.filter(|_| has_changed && !is_due);
+        let next_check = (!withheld.is_empty()).then_some(now.instant + WAIT_CHECK_INTERVAL);
         ZoneUpdateResult {
-            due: self.next_version_at.filter(|_| has_changed && !is_due),
+            due: next_version.or(next_check),
             replaced,
         }
     }
@@ -273,10 +285,10 @@ impl ZoneAssembler {
         Some(zone.merged.other_rrsets(&zone.base, name, &claims))
     }
 
-    /// Marks the zones whose feeds have not loaded as not ready, because a transfer would remove
-    /// their records from the secondaries.
-    fn without_loading(&self, mut zones: Arc<ZoneMap>) -> Arc<ZoneMap> {
-        for apex in self.names.loading() {
+    /// Marks the `withheld` zones and those whose feeds have not loaded as not ready, because a transfer
+    /// would remove records from the secondaries.
+    fn without_loading(&self, mut zones: Arc<ZoneMap>, withheld: &BTreeSet<Name>) -> Arc<ZoneMap> {
+        for apex in &self.names.loading() | withheld {
             Arc::make_mut(&mut zones).insert(apex, Err(ZoneUnavailable::NotReady));
         }
         zones
@@ -486,12 +498,13 @@ impl ZoneAssembler {
         }
     }
 
-    /// Assigns new serials to the changed zones, and returns their apexes.
-    fn assign_serials(&mut self, now: ClockReading) -> Vec<Name> {
+    /// Assigns new serials to the changed zones that are not `withheld`, and returns their apexes.
+    fn assign_serials(&mut self, withheld: &BTreeSet<Name>, now: ClockReading) -> Vec<Name> {
         let loading = self.names.loading();
         let changed = self
             .zones
             .iter_mut()
+            .filter(|(apex, _)| !withheld.contains(*apex))
             .filter_map(|(apex, zone)| std::mem::take(&mut zone.has_changed).then(|| apex.clone()));
         let changed: Vec<Name> = changed.collect();
         // A zone is assembled again when its feed has loaded, perhaps with a stored serial.
@@ -520,3 +533,6 @@ const MIN_VERSION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The interval at which a postponed zone version is checked again for publishing.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The interval at which a withheld zone checks its sources.
+const WAIT_CHECK_INTERVAL: Duration = Duration::from_millis(250);

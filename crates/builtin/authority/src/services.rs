@@ -8,8 +8,8 @@ use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::Located;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_kubernetes::directive::K8sGateway;
-use portolan_runtime::Tasks;
 use portolan_runtime::readiness::Readiness;
+use portolan_runtime::{Tasks, UsagePool};
 use portolan_server::bind::BindDirective;
 use portolan_server::view::ViewDirective;
 use portolan_server::{
@@ -18,8 +18,8 @@ use portolan_server::{
     bind,
 };
 use portolan_state::StateDirectory;
-use portolan_table::RecordTable;
 use portolan_table::writer::TableBuilderHandle;
+use portolan_table::{RecordTable, SourceLoad};
 use portolan_tsig::TsigKeyring;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
@@ -28,6 +28,7 @@ use crate::active_zones::ActiveZones;
 use crate::assembly::metrics::ZoneMetrics;
 use crate::assembly::names::LocalNameTracker;
 use crate::assembly::serials::ZoneSerialRegistry;
+use crate::assembly::waiting::{AwaitedSources, ZoneWaits};
 use crate::assembly::{ZoneAssembler, updater};
 use crate::clock::ClockReading;
 use crate::directive_zones::DirectiveZones;
@@ -54,6 +55,7 @@ pub struct ZoneServices {
     builder: TableBuilderHandle,
     /// The SOA serials assigned to zones so far.
     serials: ZoneSerialRegistry,
+    waits: UsagePool<ServerBlockId, ZoneWaits>,
     /// The shared state of `transfer` directives.
     transfers: TransferServices,
     /// The shared state of `dnssec` directives.
@@ -98,6 +100,8 @@ pub struct LocalNameSources<'a> {
     pub feeds: Vec<Arc<ZoneFeed>>,
     /// The loading progress of the sources.
     pub startup: SourceStartupProgress,
+    /// The inputs of the sources.
+    pub loads: Vec<SourceLoad>,
     /// The exchange of zone versions with the other cluster members, if the block is clustered.
     pub versions: Option<ZoneVersionExchange>,
 }
@@ -136,6 +140,7 @@ impl ZoneServices {
             table,
             builder,
             serials: ZoneSerialRegistry::new(state_directory),
+            waits: UsagePool::default(),
             transfers,
             signing: SigningServices::new(metrics, earliest_time)?,
             families: ZoneMetrics::register(metrics)?,
@@ -174,26 +179,21 @@ impl ZoneServices {
         activated: &CancellationToken,
     ) -> anyhow::Result<Option<ServerBlockZones>> {
         let block_id = ServerBlockId::new(block.keys, block.bind, block.view);
-        // If several directives provide the same zone, the first one wins.
+
         let (secondary_zones, notified) =
             self.secondary_zones
                 .for_block(block.secondary, &block_id, keys);
-        let directive_zones = [
-            self.files.for_block(block.file, block.auto).await?,
-            secondary_zones,
-            zone::for_block(block.zone)?,
-            k8s_gateway::for_block(&block.k8s_gateway, &local.gateways, tasks)?,
-            feeds::default_zones(&local.feeds)?,
-        ];
-        let directive_zones: Vec<_> = directive_zones.into_iter().flatten().collect();
+        let directive_zones = self
+            .directive_zones(&block, &local, secondary_zones, tasks)
+            .await?;
+
         // `k8s_gateway .` has no zone.
         let has_zone = |it: &&DirectiveZones| {
             it.plugin != portolan_kubernetes::PLUGIN || it.zones.borrow().iter().next().is_some()
         };
-        let Some(first) = directive_zones.iter().find(has_zone) else {
+        let Some(&DirectiveZones { plugin, .. }) = directive_zones.iter().find(has_zone) else {
             return Ok(None);
         };
-        let plugin = first.plugin;
         let has_file_or_secondary = matches!(plugin, "file" | "auto" | "secondary");
         let fallthrough = directive_zones.iter().flat_map(|it| it.fallthrough.clone());
         let fallthrough = fallthrough.collect();
@@ -242,6 +242,9 @@ impl ZoneServices {
         // Cluster members use the same serial for the same content, but each has its own
         // signatures.
         let signed = block.dnssec.filter(|_| local.versions.is_some());
+        let waits = self
+            .waits
+            .get_or_start(block_id.clone(), ZoneWaits::default);
         let transferred = TransferredZones {
             served: transferred,
             always_axfr: signed.map(|it| it.zones.clone()).unwrap_or_default(),
@@ -250,7 +253,11 @@ impl ZoneServices {
         let assembly = ZoneAssembler::new(
             directive_zones,
             names,
-            (local.startup, local.versions),
+            (
+                local.startup,
+                AwaitedSources::new(local.loads, waits),
+                local.versions,
+            ),
             serials,
             served.clone(),
             families,
@@ -274,6 +281,24 @@ impl ZoneServices {
             stage: LoadingFeedsStage::wrap(stage, served, local.feeds, zone::aliases(block.zone)),
             notified,
         }))
+    }
+
+    /// Returns the zones of all directives. If several provide the same zone, the first one wins.
+    async fn directive_zones(
+        &self,
+        block: &ZoneDirectives<'_>,
+        local: &LocalNameSources<'_>,
+        secondary_zones: Vec<DirectiveZones>,
+        tasks: &Tasks,
+    ) -> anyhow::Result<Vec<DirectiveZones>> {
+        let all = [
+            self.files.for_block(block.file, block.auto).await?,
+            secondary_zones,
+            zone::for_block(block.zone)?,
+            k8s_gateway::for_block(&block.k8s_gateway, &local.gateways, tasks)?,
+            feeds::default_zones(&local.feeds)?,
+        ];
+        Ok(all.into_iter().flatten().collect())
     }
 
     fn implied_names(&self, layers: &[LocalRecordLayer]) -> ImpliedNames {

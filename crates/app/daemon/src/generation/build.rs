@@ -155,6 +155,11 @@ impl<'a> ConfigGenerationBuilder<'a> {
             feeds: for_plugins.additions.feeds.clone(),
             layers: &local.layers,
             startup: local.startup.clone(),
+            loads: sources
+                .iter()
+                .flat_map(|source| source.answering_loads())
+                .cloned()
+                .collect(),
             versions: member.map(|member| member.versions()),
         };
         let tasks = &self.next.tasks;

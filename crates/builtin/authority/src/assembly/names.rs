@@ -17,7 +17,7 @@ use crate::zone::rebase;
 pub(crate) struct LocalNameTracker {
     table: Arc<RecordTable>,
     /// The server block's record table layers, in lookup order.
-    layers: Vec<LocalRecordLayer>,
+    pub(super) layers: Vec<LocalRecordLayer>,
     /// The zones for which the record table layers answer.
     zones: ZoneApexSet,
     /// The alias zones, as pairs of the alias and the zone whose names it mirrors.
@@ -27,7 +27,7 @@ pub(crate) struct LocalNameTracker {
     /// The feeds of `dynupdate` and `etcd`.
     pub(super) feeds: FeedTracker,
     /// The table snapshot that was last merged.
-    snapshot: Option<Arc<TableSnapshot>>,
+    pub(super) snapshot: Option<Arc<TableSnapshot>>,
 }
 
 impl LocalNameTracker {
@@ -107,6 +107,12 @@ impl LocalNameTracker {
     /// Returns the zones with a feed that has no content yet, and their aliases.
     pub(super) fn loading(&self) -> BTreeSet<Name> {
         self.with_aliases(self.feeds.loading())
+    }
+
+    /// Returns the zone `apex`, and those of which it is an alias.
+    pub(super) fn mirrored_by<'a>(&'a self, apex: &'a Name) -> impl Iterator<Item = &'a Name> {
+        let aliases = self.aliases.iter().filter(move |(alias, _)| alias == apex);
+        std::iter::once(apex).chain(aliases.map(|(_, zone)| zone))
     }
 
     /// Returns `zones` with their aliases.

@@ -383,6 +383,20 @@ impl ZoneSerialAssigner {
         self.state.lock().assigned.is_empty()
     }
 
+    /// Returns whether this process has numbered a version of the zone.
+    pub(super) fn has_version(&self, apex: &Name) -> bool {
+        self.state.lock().assigned.contains_key(apex)
+    }
+
+    /// Returns `false` if no version of the zone was ever served, and no secondary has reported one.
+    pub(super) fn may_have_copies(&self, apex: &Name) -> bool {
+        let is_reported = self.state.lock().secondary_serials.contains_key(apex);
+        is_reported
+            || self.has_version(apex)
+            || self.served.get(apex).is_some()
+            || !self.served.are_kept()
+    }
+
     /// Returns the time at which the server block was first served.
     pub(super) fn started(&self) -> Instant {
         self.state.lock().started.instant

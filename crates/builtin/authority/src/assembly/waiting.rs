@@ -1,0 +1,247 @@
+//! Keeps a zone from its secondaries while one of its sources is incomplete.
+//!
+//! A version without that source would remove or replace its records there. But this server does not
+//! know what the secondaries have, so it cannot send them a change alone. A source that stays away
+//! must therefore not hold a zone back for good.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_proto::Name;
+use portolan_server::LocalRecordLayer;
+use portolan_table::{LoadState, SourceLoad, TableSnapshot};
+use tokio::time::Instant;
+
+use super::ZoneAssembler;
+use crate::problems::subject;
+
+/// The sources that the zones of one server block may have to wait for.
+pub(crate) struct AwaitedSources {
+    loads: Vec<SourceLoad>,
+    waits: Arc<ZoneWaits>,
+    /// The local names that have no address yet.
+    placeholders: BTreeSet<Name>,
+    /// The table as last examined.
+    snapshot: Option<Arc<TableSnapshot>>,
+    /// Whether nothing can be waited for any more.
+    is_over: bool,
+    reporter: ProblemReporter,
+}
+
+/// The waits of a server block by apex. They survive a reload, which must not prolong them.
+pub(crate) type ZoneWaits = Mutex<BTreeMap<Name, ZoneWait>>;
+
+/// The time during which one zone gets no new version.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ZoneWait {
+    since: Instant,
+    until: Instant,
+    digests: ZoneDigests,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ZoneDigests {
+    /// The zone as its file or directive provides it.
+    base: u64,
+    /// The zone with all its sources and keys.
+    whole: u64,
+}
+
+const TRANSFER_WAITS: ProblemKind = ProblemKind::warning("transfer_waits");
+
+/// The longest wait. It is shorter than a day, so that it also ends on a host that reboots every night.
+const MAX_WAIT: Duration = Duration::from_hours(12);
+
+/// The time within which a dynamic update or an edit reaches the secondaries.
+const EDIT_DELAY: Duration = Duration::from_mins(2);
+
+/// The time within which any other change does, such as a container on another engine.
+const CHANGE_DELAY: Duration = Duration::from_hours(1);
+
+/// The time after which a wait is reported.
+const REPORT_DELAY: Duration = Duration::from_secs(10);
+
+impl ZoneAssembler {
+    /// Returns the zones that must not be transferred now. `is_updated` tells whether a feed has just changed.
+    pub(super) fn withheld_zones(&mut self, is_updated: bool, now: Instant) -> BTreeSet<Name> {
+        let (awaited, mut withheld, mut problems) =
+            (&mut self.awaited, BTreeSet::new(), Vec::new());
+        let Some(snapshot) = self.names.snapshot.as_ref().filter(|_| !awaited.is_over) else {
+            return withheld;
+        };
+        // The first load of a file is no edit.
+        let is_edit = awaited.examine(snapshot, &self.names.layers) && !self.startup.is_waiting()
+            || is_updated;
+        let mut waits = awaited.waits.lock();
+        for (apex, zone) in self
+            .zones
+            .iter_mut()
+            .filter(|(apex, _)| self.serials.is_transferred(apex))
+        {
+            let is_first = !self.serials.has_version(apex);
+            let Some(source) = self
+                .names
+                .mirrored_by(apex)
+                .find_map(|zone| awaited.source_of(zone, is_first))
+            else {
+                waits.remove(apex);
+                continue;
+            };
+            let digests = ZoneDigests {
+                base: zone.base.digest(),
+                whole: zone.draft().content(),
+            };
+            let wait = waits
+                .entry(apex.clone())
+                .or_insert_with(|| ZoneWait::new(digests, zone.merged.zone().soa().expire, now));
+            wait.update(digests, is_edit, now);
+            // A zone that no secondary has can lose nothing there.
+            if self.startup.is_over()
+                && !self.awaits_secondaries
+                && !self.serials.may_have_copies(apex)
+            {
+                wait.until = now;
+            }
+            if now < wait.until {
+                zone.has_changed = true;
+                withheld.insert(apex.clone());
+                problems.extend(
+                    (now >= wait.since + REPORT_DELAY).then(|| transfer_waits(apex, &source)),
+                );
+            }
+        }
+        awaited.reporter.replace(TRANSFER_WAITS, problems);
+        awaited.is_over = withheld.is_empty()
+            && !self.zones.values().any(|zone| zone.has_changed)
+            && awaited
+                .loads
+                .iter()
+                .all(|load| load.has_reached(LoadState::Complete));
+        withheld
+    }
+}
+
+impl AwaitedSources {
+    pub(crate) fn new(loads: Vec<SourceLoad>, waits: Arc<ZoneWaits>) -> Self {
+        Self {
+            loads,
+            waits,
+            placeholders: BTreeSet::new(),
+            snapshot: None,
+            is_over: false,
+            reporter: ProblemReporter::new(),
+        }
+    }
+
+    /// Notes the placeholders of a new table, and returns whether a file or a custom record has changed.
+    fn examine(&mut self, now: &Arc<TableSnapshot>, layers: &[LocalRecordLayer]) -> bool {
+        let (before, mut is_edit) = (self.snapshot.replace(Arc::clone(now)), false);
+        now.changes_since(before.as_deref(), |name| {
+            let (entries, earlier) = (
+                now.find(name),
+                before.as_ref().map(|table| table.find(name)),
+            );
+            let mut has_no_address = false;
+            for &LocalRecordLayer { layer, plugin, .. } in layers {
+                // A pool also lacks an address if its targets are switched off, and has its own state.
+                has_no_address |= plugin != "pool" && entries.is_placeholder(layer);
+                is_edit |= matches!(plugin, "hosts" | "custom-records" | "traefik-externals")
+                    && earlier
+                        .is_some_and(|earlier| !earlier.rrsets(layer).eq(entries.rrsets(layer)));
+            }
+            if has_no_address {
+                self.placeholders.extend(Name::from_wire(name));
+            } else {
+                self.placeholders.remove(name);
+            }
+        });
+        is_edit
+    }
+
+    /// Describes a source of the zone `apex` that is incomplete. An address is only waited for before the
+    /// first version, because this server knows what it has sent since.
+    fn source_of(&self, apex: &Name, is_first: bool) -> Option<String> {
+        let overlaps = |zone: &Name| zone.is_within(apex) || apex.is_within(zone);
+        let mut incomplete = self
+            .loads
+            .iter()
+            .filter(|load| !load.has_reached(LoadState::Complete));
+        let load = incomplete.find(|load| load.zones.iter().any(overlaps));
+        load.map(|load| load.subject.to_string()).or_else(|| {
+            let name = self
+                .placeholders
+                .iter()
+                .find(|name| is_first && name.is_within(apex))?;
+            Some(format!("the address of {}", subject(name)))
+        })
+    }
+}
+
+impl ZoneWait {
+    /// Begins a wait that leaves the secondaries most of the SOA's `expire` time, in seconds. Their
+    /// signatures last at least as long.
+    fn new(digests: ZoneDigests, expire: u32, now: Instant) -> Self {
+        Self {
+            since: now,
+            until: now + MAX_WAIT.min(Duration::from_secs(expire.into()) / 4),
+            digests,
+        }
+    }
+
+    /// Shortens the wait if the zone has changed.
+    fn update(&mut self, digests: ZoneDigests, is_edit: bool, now: Instant) {
+        let before = std::mem::replace(&mut self.digests, digests);
+        if before.whole != digests.whole {
+            let is_edit = is_edit || before.base != digests.base;
+            self.until = self
+                .until
+                .min(now + if is_edit { EDIT_DELAY } else { CHANGE_DELAY });
+        }
+    }
+}
+
+fn transfer_waits(apex: &Name, source: &str) -> Problem {
+    let zone = subject(apex);
+    let title = format!("Transfers of {zone} are waiting for {source}.");
+    Problem::new(TRANSFER_WAITS, zone, title)
+        .with_plugin("transfer")
+        .with_zone(apex)
+        .with_detail("The secondaries keep their copy. They get a version without that source 2 minutes after an update or an edit, an hour after any other change, and within 12 hours in any case.")
+        .with_remedy("Make that source work again, or remove it from the configuration.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wait_ends_after_the_first_change_and_long_before_the_zone_expires() {
+        const WEEK: u32 = 604_800;
+        let (start, first) = (Instant::now(), ZoneDigests { base: 0, whole: 0 });
+        for (expire, base, whole, is_edit, seconds) in [
+            (WEEK, 0, 0, false, 12 * 3600),
+            (WEEK, 0, 0, true, 12 * 3600),
+            (WEEK, 0, 1, false, 60 + 3600),
+            (WEEK, 0, 1, true, 60 + 120),
+            (WEEK, 1, 1, false, 60 + 120),
+            (400, 1, 1, true, 100),
+        ] {
+            let mut wait = ZoneWait::new(first, expire, start);
+            for (minutes, whole) in [(1, whole), (2, 2 * whole)] {
+                wait.update(
+                    ZoneDigests { base, whole },
+                    is_edit,
+                    start + Duration::from_mins(minutes),
+                );
+            }
+            assert_eq!(
+                (wait.until - start).as_secs(),
+                seconds,
+                "{expire} {base} {whole} {is_edit}"
+            );
+        }
+    }
+}

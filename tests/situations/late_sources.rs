@@ -1,0 +1,317 @@
+//! A restart during which one source is late, as a secondary and a provider see it.
+
+use std::net::SocketAddr;
+use std::panic::resume_unwind;
+use std::time::Duration;
+use std::{fs, thread};
+
+use anyhow::{Context as _, ensure};
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::kubernetes::objects::ingress;
+use portolan_testkit::kubernetes::{ApiFault, FakeKubernetes};
+use portolan_testkit::process::free_port;
+use portolan_testkit::servers::free_address;
+use portolan_testkit::wait::{eventually, eventually_within};
+use tempfile::TempDir;
+
+use crate::dns::transfers::peer::{SECRET, TransferPeer, transfer};
+use crate::docker::fake::FakeEngine;
+use crate::dynupdate::fixture::{SEED, run_updater};
+use crate::pools::service::FakeHttpService;
+use crate::problems::{await_cleared, await_raised};
+use crate::publish::fixture::with_key;
+use crate::publish::peer::{UpdateServer, UpdateServerKind};
+use crate::server::{ServerPorts, TestServer};
+use crate::support::{dig, portolan};
+
+const NAME: &str = "app.example.org";
+
+/// The address of [`NAME`] before the restart.
+const OLD: &str = "127.0.0.2";
+
+/// Its address when the source is back.
+const NEW: &str = "127.0.0.3";
+
+/// The directive of an engine that does not exist.
+const ABSENT_ENGINE: &str =
+    "docker-cluster {; docker_socket unix:///absent.sock; host_ip 192.0.2.1; }";
+
+/// The state of a source when the server starts.
+#[derive(Clone, Copy)]
+enum Source {
+    At(&'static str),
+    Late,
+    Empty,
+}
+
+/// Puts a source into a state, and returns its directives, in which a semicolon ends a line.
+type SourceControl<'a> = &'a mut dyn FnMut(Source) -> anyhow::Result<String>;
+
+/// A row of the table: a kind of source, which it passes to [`restart_with`].
+type Row = fn() -> anyhow::Result<()>;
+
+/// The servers that keep what they are told about `example.org`.
+struct Peers {
+    ports: ServerPorts,
+    secondary: TransferPeer,
+    provider: UpdateServer,
+}
+
+#[test]
+#[ignore = "needs bind, dig"]
+fn a_late_source_changes_nothing_elsewhere_and_an_empty_or_removed_one_does() -> anyhow::Result<()>
+{
+    let rows: [(&str, Row); 5] = [
+        ("engine", engine),
+        ("Kubernetes", kubernetes),
+        ("pool", pool),
+        ("public address", public_address),
+        ("file", hosts_file),
+    ];
+    thread::scope(|scope| {
+        let threads = rows.map(|(kind, row)| (kind, scope.spawn(row)));
+        threads.into_iter().try_for_each(|(kind, thread)| {
+            thread
+                .join()
+                .unwrap_or_else(|panic| resume_unwind(panic))
+                .context(kind)
+        })
+    })
+}
+
+#[test]
+#[ignore = "needs dig"]
+fn a_source_that_stays_away_does_not_let_the_zone_expire() -> anyhow::Result<()> {
+    let zone = SEED.replace("86400", "60");
+    let launch = portolan().file("db", &zone);
+    let site = TestServer::launch(
+        launch,
+        &block(&format!("file db; {ABSENT_ENGINE}; transfer {{; to *; }}")),
+    )?;
+    eventually(|| transfer(site.addr(), &[])).map(drop)
+}
+
+#[test]
+#[ignore = "needs dig"]
+fn a_zone_that_no_secondary_has_or_that_the_source_has_no_names_in_is_sent() -> anyhow::Result<()> {
+    for (name, state) in [(NAME, "state"), ("app.example.net", "")] {
+        let launch = portolan().env("STATE_DIRECTORY", state);
+        let corefile = block(&format!(
+            "zone example.org; pool {name} {{; target wan4; }}; transfer {{; to *; }}"
+        ));
+        let site = TestServer::launch(launch, &corefile.replace("example.org:", ".:"))?;
+        eventually(|| transfer(site.addr(), &[])).context(name)?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "takes two minutes: just test-long"]
+fn an_update_or_an_edit_is_sent_although_a_source_stays_away() -> anyhow::Result<()> {
+    let directives = format!(
+        "file db; hosts hosts; dynupdate {{; allow admin * *; database updates; }}; tsig {{; secret admin {SECRET}; }}; {ABSENT_ENGINE}; transfer {{; to *; }}"
+    );
+    let start = || {
+        TestServer::launch(
+            portolan().file("db", SEED).file("hosts", ""),
+            &block(&directives),
+        )
+    };
+    let [untouched, zone_file, hosts, updated] = [start()?, start()?, start()?, start()?];
+    await_raised(&updated, "transfer_waits", "absent.sock")?;
+    fs::write(
+        zone_file.process.directory().join("db"),
+        format!("{SEED}app A {NEW}\n"),
+    )?;
+    fs::write(
+        hosts.process.directory().join("hosts"),
+        format!("{NEW} {NAME}\n"),
+    )?;
+    run_updater(
+        "nsupdate",
+        updated.addr(),
+        Some("admin"),
+        &format!("zone example.org\nupdate add {NAME} 60 A {NEW}"),
+    )?
+    .ensure_code(0)?;
+    for site in [&zone_file, &hosts, &updated] {
+        let records = eventually_within(Duration::from_mins(3), || transfer(site.addr(), &[]))?;
+        ensure!(
+            records.iter().any(|record| record.ends_with(NEW)),
+            "{records:?}"
+        );
+    }
+    ensure!(transfer(untouched.addr(), &[]).is_err());
+    Ok(())
+}
+
+fn engine() -> anyhow::Result<()> {
+    let mut engine = FakeEngine::in_temp_dir()?;
+    restart_with("the container engine", &mut |source| {
+        engine.end();
+        engine.control().forget("app");
+        if let Source::At(address) = source {
+            engine.control().put(container(address));
+        }
+        if !matches!(source, Source::Late) {
+            engine.restart()?;
+        }
+        Ok(docker_cluster(&engine))
+    })
+}
+
+fn kubernetes() -> anyhow::Result<()> {
+    let (api, directory) = (FakeKubernetes::start()?, TempDir::new()?);
+    let kubeconfig = directory.path().join("kubeconfig");
+    fs::write(&kubeconfig, api.kubeconfig())?;
+    restart_with("the Kubernetes cluster", &mut |source| {
+        match source {
+            Source::At(address) => api.put(&ingress("app", NAME, address)),
+            Source::Empty => api.delete(&ingress("app", NAME, NEW)),
+            Source::Late => api.fail("*", ApiFault::Disconnect),
+        }
+        if !matches!(source, Source::Late) {
+            api.recover();
+        }
+        Ok(format!(
+            "k8s_gateway {{; kubeconfig {}; linger 0s; }}",
+            kubeconfig.display()
+        ))
+    })
+}
+
+/// The pool has failed over to [`OLD`], and needs long to find out again that [`NEW`] is down.
+fn pool() -> anyhow::Result<()> {
+    let port = free_port();
+    let mut services = vec![FakeHttpService::start(OLD, port)?];
+    restart_with("the pool app.example.org", &mut |source| {
+        let (name, fall) = match source {
+            Source::At(OLD) => (NAME, 1),
+            Source::At(_) | Source::Late => (NAME, 100),
+            Source::Empty => ("other.example.org", 1),
+        };
+        if matches!(source, Source::At(NEW)) && services.len() == 1 {
+            services.push(FakeHttpService::start(NEW, port)?);
+        }
+        Ok(format!(
+            "pool {name} {{; target {NEW}; backup {OLD}; check tcp {port}; interval 2s; rise 1; fall {fall}; }}"
+        ))
+    })
+}
+
+fn public_address() -> anyhow::Result<()> {
+    let (engine, service) = (
+        FakeEngine::in_temp_dir()?,
+        FakeHttpService::start("127.0.0.1", free_port())?,
+    );
+    restart_with("the address of app.example.org", &mut |source| {
+        engine.control().put(container("wan4"));
+        match source {
+            Source::At(address) => service.respond("200 OK", address),
+            Source::Late => service.respond("503 Service Unavailable", ""),
+            Source::Empty => engine.control().forget("app"),
+        }
+        Ok(format!(
+            "{}; wan-address {{; http {}; interval 1s; allow_private; }}",
+            docker_cluster(&engine),
+            service.url()?
+        ))
+    })
+}
+
+fn hosts_file() -> anyhow::Result<()> {
+    let directory = TempDir::new()?;
+    let path = directory.path().join("hosts");
+    restart_with("the hosts files", &mut |source| {
+        match source {
+            Source::At(address) => fs::write(&path, format!("{address} {NAME}\n"))?,
+            Source::Late => fs::remove_file(&path)?,
+            Source::Empty => fs::write(&path, "")?,
+        }
+        Ok(format!("hosts {} {{; fallthrough; }}", path.display()))
+    })
+}
+
+/// Restarts a server while its source is late, empty and removed. `status` must call the source `subject`.
+fn restart_with(subject: &str, control: SourceControl<'_>) -> anyhow::Result<()> {
+    let ports = ServerPorts::choose();
+    let peers = Peers {
+        ports,
+        secondary: TransferPeer::eager_secondary(free_address(), &[ports.dns])?,
+        provider: UpdateServerKind::Bind.start()?,
+    };
+    peers.start_and_expect(&control(Source::At(OLD))?, OLD)?;
+
+    let serials = peers.serials()?;
+    let mut site = peers.start(&control(Source::Late)?)?;
+    await_raised(&site, "transfer_waits", subject)?;
+    ensure!(peers.serials()? == serials, "{}", site.output());
+    let directives = control(Source::At(NEW))?;
+    peers.await_address(NEW).with_context(|| site.output())?;
+    await_cleared(&site, "transfer_waits")?;
+    site.end()?;
+
+    peers.start_and_expect("", "").context("removed")?;
+    peers.start_and_expect(&directives, NEW)?;
+    peers
+        .start_and_expect(&control(Source::Empty)?, "")
+        .context("empty")
+}
+
+impl Peers {
+    fn start(&self, directives: &str) -> anyhow::Result<TestServer> {
+        let corefile = block(&format!(
+            "{directives}; zone {{; ns ns.example.net; }}; pool stays.example.org {{; target 192.0.2.9; }}
+             transfer {{; to 127.0.0.1; }}
+             publish rfc2136 {} {{; owner home; zone example.org; key_file portolan.key; names all; networks 0.0.0.0/0 127.0.0.0/8; linger 0s; }}",
+            self.provider.addr()
+        ));
+        TestServer::spawn(with_key(portolan()), self.ports, &corefile)
+    }
+
+    fn start_and_expect(&self, directives: &str, address: &str) -> anyhow::Result<()> {
+        let mut site = self.start(directives)?;
+        self.await_address(address).with_context(|| site.output())?;
+        site.end()
+    }
+
+    fn addresses(&self) -> [SocketAddr; 2] {
+        [self.secondary.addr(), self.provider.addr()]
+    }
+
+    fn await_address(&self, address: &str) -> anyhow::Result<()> {
+        self.addresses().into_iter().try_for_each(|server| {
+            eventually(|| {
+                let found = dig(server, &[NAME, "+short"])?;
+                ensure!(
+                    found.trim() == address,
+                    "{server} has {found:?}, not {address:?}"
+                );
+                Ok(())
+            })
+        })
+    }
+
+    fn serials(&self) -> anyhow::Result<Vec<String>> {
+        self.addresses()
+            .into_iter()
+            .map(|server| dig(server, &["example.org", "SOA", "+short"]))
+            .collect()
+    }
+}
+
+fn block(directives: &str) -> String {
+    format!("example.org:@dns {{; bind 127.0.0.1; health 127.0.0.1:@health; {directives}; }}")
+        .replace(';', "\n")
+}
+
+fn docker_cluster(engine: &FakeEngine) -> String {
+    format!(
+        "docker-cluster {{; {}; host_ip 192.0.2.1; }}",
+        engine.property()
+    )
+}
+
+fn container(target: &str) -> FakeContainer {
+    FakeContainer::new("app", "joyride.host.name", NAME).with("portolan.target", target)
+}
