@@ -14,6 +14,7 @@ mod latency;
 pub(crate) mod mock;
 mod once;
 pub(crate) mod peer;
+mod ranking;
 mod records;
 mod setup_errors;
 mod soak;

@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_proto::Name;
-use portolan_table::HoldReason;
+use portolan_table::{HoldReason, RecordPriority};
 
 use self::hold::{Hold, may_return};
 use self::location::{ContainerAddressProblem, HostState, Location};
@@ -49,6 +49,8 @@ pub(crate) struct Verdict {
     pub(crate) served: Option<Box<Served>>,
     /// The time until which a container that was created is expected to get its names.
     pub(crate) expected_until: Option<Instant>,
+    /// Whether it was about to start when this server did. It may replace one whose names are published.
+    pub(crate) is_awaited: bool,
     /// The time at which the decision must be made again.
     pub(crate) deadline: Option<Instant>,
     /// Whether its hold is over, and only waits for a sign that the engine is there.
@@ -81,6 +83,8 @@ pub(crate) struct Served {
     pub(crate) hold: Option<Hold>,
     /// The reason for which the table treats the rows as held, if it does.
     pub(crate) mark: Option<HoldReason>,
+    /// The rank of the records for publishers.
+    pub(crate) priority: RecordPriority,
     /// Whether the rows date from before a reload or a restart.
     pub(crate) is_inherited: bool,
     /// The container's last known health.
@@ -166,7 +170,13 @@ impl Verdict {
             .or_else(|| next.serve(self, location, context));
         if let Some(served) = &mut served {
             served.mark = hold::mark(served.hold, context);
+            served.priority = next.priority(served, last);
         }
+        let awaited_until = next.expected_until.filter(|until| {
+            *until > now && served.is_none() && (self.is_awaited || !engine.is_listed)
+        });
+        (next.is_awaited, next.deadline) =
+            (awaited_until.is_some(), next.deadline.or(awaited_until));
         next.served = served.map(Box::new);
         next
     }
@@ -224,6 +234,31 @@ impl Verdict {
         self.expected_until.is_some_and(|until| until > now)
             && self.id != held.id
             && (self.name == held.name || self.records.as_ref().is_some_and(shares_name))
+    }
+
+    /// Returns the table's rank of the rows, unless the container may be restarting. A provider is not
+    /// written to twice for that.
+    fn priority(&self, served: &Served, last: Option<&Served>) -> RecordPriority {
+        let may_restart = self.process() == ProcessState::Restarting
+            || served
+                .hold
+                .is_some_and(|hold| hold.reason == HoldReason::Stopped);
+        match last {
+            Some(last) if may_restart && served.mark != Some(HoldReason::EngineAway) => {
+                last.priority
+            }
+            _ => RecordPriority::of(self.yields(served), served.mark),
+        }
+    }
+
+    /// Returns whether its rows are on standby. A container of `docker compose run` has the names of its
+    /// service, but does not serve them.
+    fn yields(&self, served: &Served) -> bool {
+        served.is_standby
+            || self
+                .records
+                .as_ref()
+                .is_some_and(ContainerRecords::is_one_off)
     }
 
     fn lacks_details(&self, config: &DockerConfig) -> bool {

@@ -12,7 +12,7 @@ mod targets;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rtype};
-use portolan_table::{DesiredRecord, MAX_VALUES, PublishPrecedence};
+use portolan_table::{DesiredRecord, MAX_VALUES, PublishPrecedence, RecordPriority};
 use portolan_target::PublicAddresses;
 
 use self::targets::ResolvedDnsTargets;
@@ -73,6 +73,7 @@ pub(crate) fn read(
         proxied: None,
         provider_specific: None,
         publishers: Vec::new(),
+        priority: RecordPriority::Active,
         precedence: if config.publish_only {
             PublishPrecedence::Labelled
         } else {

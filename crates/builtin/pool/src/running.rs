@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use portolan_health::{HealthProbe, HealthProber};
 use portolan_problems::ProblemReporter;
-use portolan_table::{DesiredRecord, LoadState, PublishPrecedence, RecordRow};
+use portolan_table::{DesiredRecord, LoadState, PublishPrecedence, RecordPriority, RecordRow};
 use portolan_target::{
     AddressTarget, HealthVoteTally, PeerHealthVotes, PoolDefinition, PoolTarget, PublicAddresses,
     TargetAddressSource,
@@ -241,6 +241,11 @@ impl ActivePool {
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
+            priority: if self.is_complete || self.lacks_address(public) {
+                RecordPriority::Active
+            } else {
+                RecordPriority::Placeholder
+            },
             precedence: PublishPrecedence::Explicit,
         };
         let mut records: Vec<DesiredRecord> = self.pool.names.iter().cloned().map(record).collect();

@@ -40,6 +40,8 @@ pub struct ProtocolFeatures {
     /// Support for records that their owner marks as held. Members without this feature would take the
     /// mark for a part of the TTL.
     pub held_rows: bool,
+    /// Support for the priorities of the records to publish. Members without this feature take all as active.
+    pub priorities: bool,
 }
 
 /// The metadata octet for [`ProtocolFeatures::standby`].
@@ -72,6 +74,9 @@ const HELD_SETS: u8 = 9;
 /// The metadata octet for [`ProtocolFeatures::held_rows`].
 const HELD_ROWS: u8 = 10;
 
+/// The metadata octet for [`ProtocolFeatures::priorities`].
+const PRIORITIES: u8 = 11;
+
 /// The bit in a source key that marks a source of derived names. Members number their sources from
 /// one, so it is otherwise unused.
 pub const DERIVED_KEY_BIT: u64 = 1 << 40;
@@ -89,6 +94,7 @@ impl ProtocolFeatures {
         fragments: true,
         held_sets: true,
         held_rows: true,
+        priorities: true,
     };
 
     /// Parses the features from a member's metadata.
@@ -104,6 +110,7 @@ impl ProtocolFeatures {
             fragments: metadata.contains(&FRAGMENTS),
             held_sets: metadata.contains(&HELD_SETS),
             held_rows: metadata.contains(&HELD_ROWS),
+            priorities: metadata.contains(&PRIORITIES),
         }
     }
 
@@ -120,6 +127,7 @@ impl ProtocolFeatures {
             (self.fragments, FRAGMENTS),
             (self.held_sets, HELD_SETS),
             (self.held_rows, HELD_ROWS),
+            (self.priorities, PRIORITIES),
         ];
         let understood = all.into_iter().filter(|(understands, _)| *understands);
         understood.map(|(_, octet)| octet).collect()
@@ -151,6 +159,7 @@ impl ProtocolFeatures {
             fragments: self.fragments && other.fragments,
             held_sets: self.held_sets && other.held_sets,
             held_rows: self.held_rows && other.held_rows,
+            priorities: self.priorities && other.priorities,
         }
     }
 

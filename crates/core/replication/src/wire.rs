@@ -17,9 +17,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{DesiredRecordsBySource, PublishJobOffers, RecordRow};
+use portolan_table::{DesiredRecordsBySource, PublishJobOffers, RecordPriority, RecordRow};
 use portolan_target::HealthBallot;
 
+use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 
 mod error;
@@ -267,10 +268,18 @@ pub(crate) struct HealthBallotMessage {
 }
 
 impl DesiredRecordsMessage {
-    /// Returns whether any record to publish has properties specific to a DNS provider.
-    fn has_properties(&self) -> bool {
-        let mut records = self.wanted.values().flat_map(|records| records.iter());
-        records.any(|record| record.provider_specific.is_some())
+    /// Returns the oldest message kind that carries all that a member with these features understands.
+    pub(crate) fn kind(&self, features: ProtocolFeatures) -> u8 {
+        let records = || self.wanted.values().flat_map(|records| records.iter());
+        if features.priorities && records().any(|record| record.priority != RecordPriority::Active)
+        {
+            kind::DESIRED_SET_WITH_PRIORITIES
+        } else if features.properties && records().any(|record| record.provider_specific.is_some())
+        {
+            kind::DESIRED_SET_WITH_PROPERTIES
+        } else {
+            kind::DESIRED_SET
+        }
     }
 }
 
@@ -300,6 +309,8 @@ mod kind {
     /// A part of a message that could not be sent over TCP.
     pub(super) const FRAGMENT: u8 = 14;
     pub(super) const HELD_SET: u8 = 15;
+    /// As `DESIRED_SET_WITH_PROPERTIES`, with a priority after the properties. At least one record is not active.
+    pub(super) const DESIRED_SET_WITH_PRIORITIES: u8 = 16;
 }
 
 /// The wire codes of the `RecordSetChange` variants.

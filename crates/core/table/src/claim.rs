@@ -30,10 +30,12 @@ pub(crate) struct SourcedRecord<'a> {
 /// The records of one owner name, each with its source. There are usually few.
 pub(crate) type SourcedRecords<'a> = SmallVec<[SourcedRecord<'a>; 4]>;
 
-/// The priority of a record. Of a name's records, only those with the best priority are served.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum RecordPriority {
+/// The priority of a record. Of a name's records, only those with the best priority are served or
+/// published. The numbers are part of the cluster protocol.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RecordPriority {
     /// A normal row.
+    #[default]
     Active,
     /// The row was active when its source went away.
     Held,
@@ -49,9 +51,19 @@ pub(crate) enum RecordPriority {
 }
 
 impl RecordPriority {
+    /// Returns the priority of a row that has an address and passes its health check.
+    pub fn of(is_standby: bool, hold: Option<HoldReason>) -> Self {
+        match hold {
+            _ if is_standby => Self::Standby,
+            None => Self::Active,
+            Some(HoldReason::EngineAway) => Self::EngineAway,
+            Some(_) => Self::Held,
+        }
+    }
+
     /// Returns the priority with this number.
     #[inline]
-    pub(crate) fn read(number: u8) -> Self {
+    pub fn read(number: u8) -> Self {
         let all = [
             Self::Active,
             Self::Held,
@@ -86,13 +98,11 @@ impl<'a> SourcedRecord<'a> {
             RecordPriority::Placeholder
         } else if self.ttl & DOWN != 0 {
             RecordPriority::Down
-        } else if self.ttl & HELD != 0 {
-            match hold_reason(self.ttl) {
-                Some(HoldReason::EngineAway) => RecordPriority::EngineAway,
-                _ => RecordPriority::Held,
-            }
         } else {
-            RecordPriority::Standby
+            RecordPriority::of(
+                self.ttl & HELD == 0,
+                hold_reason(self.ttl).or(Some(HoldReason::Stopped)),
+            )
         }
     }
 

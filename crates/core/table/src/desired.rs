@@ -6,8 +6,8 @@ use std::sync::Arc;
 use portolan_proto::{Name, Rdata};
 use tokio::sync::watch;
 
-use crate::RecordSource;
 use crate::feed::RecordChangeFeed;
+use crate::{RecordPriority, RecordSource};
 
 /// A name and its data, as one source wants them published on external DNS servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub struct DesiredRecord {
     pub publishers: Vec<Arc<str>>,
     /// The reason for publishing the name, which decides between competing records.
     pub precedence: PublishPrecedence,
+    /// The rank among the records with the same precedence.
+    pub priority: RecordPriority,
 }
 
 /// The `providerSpecific` properties of an external-dns endpoint, by name.
@@ -139,6 +141,7 @@ mod tests {
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
+            priority: RecordPriority::Active,
             precedence: PublishPrecedence::Labelled,
         };
         let source = |path: &str| RecordSource::HostsFile(path.into());

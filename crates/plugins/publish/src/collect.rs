@@ -11,7 +11,7 @@ use portolan_proto::{Name, Rtype};
 use portolan_runtime::Tasks;
 use portolan_table::{
     DesiredRecord, DesiredRecordsBySource, LoadState, PublishPrecedence, PublishedRecordSource,
-    RecordFeedSubscription, RecordRow, RecordSource as Origin, SourceLoad,
+    RecordFeedSubscription, RecordPriority, RecordRow, RecordSource as Origin, SourceLoad,
 };
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -176,6 +176,7 @@ fn update(
         proxied: None,
         provider_specific: None,
         publishers: Vec::new(),
+        priority: RecordPriority::Active,
         precedence: PublishPrecedence::Explicit,
     };
     for (origin, rows) in feed.take() {

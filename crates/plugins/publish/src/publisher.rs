@@ -17,7 +17,7 @@ pub use once::PublishRunResult;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_runtime::clock::wall_time;
-use portolan_table::{DesiredRecord, DesiredRecordsBySource, PeerPublishState};
+use portolan_table::{DesiredRecord, DesiredRecordsBySource, PeerPublishState, RecordPriority};
 use public::PublicAddressTracker;
 pub use takeover::RecordTakeoverHandle;
 use takeover::RecordTakeoverQueue;
@@ -296,10 +296,8 @@ impl<P: DnsProvider> Publisher<P> {
                 .iter()
                 .flat_map(|it| DesiredRecordsBySource::clone(it)),
         );
-        add_held(&mut wanted, &self.others.held, &self.config.name);
-        if !self.others.wanted.is_empty() || !self.others.held.is_empty() {
-            drop_overridden(&mut wanted, &self.config.name);
-        }
+        add_held(&mut wanted, &self.others.held);
+        keep_best(&mut wanted, &self.config.name);
         add_pointers(&mut wanted, &self.config.zones, &self.config.plan);
         wanted
     }
@@ -349,55 +347,48 @@ impl ManagedZone {
     }
 }
 
-/// Adds the records of members whose server is down, except for the names that a live source wants
-/// from `publisher` with at least the same precedence.
-fn add_held(
-    wanted: &mut DesiredRecordsBySource,
-    held: &[Arc<DesiredRecordsBySource>],
-    publisher: &str,
-) {
-    if held.is_empty() {
-        return;
-    }
-    let mut live = BTreeMap::new();
-    let records = wanted.values().flat_map(|records| records.iter());
-    for record in records.filter(|record| record.is_for(publisher)) {
-        let precedence = live.entry(record.name.clone()).or_insert(record.precedence);
-        *precedence = record.precedence.min(*precedence);
-    }
-    let applies = |record: &&DesiredRecord| {
-        live.get(&record.name)
-            .is_none_or(|precedence| record.precedence < *precedence)
+/// Adds the records of members whose server is down, which rank as held ones at best.
+fn add_held(wanted: &mut DesiredRecordsBySource, held: &[Arc<DesiredRecordsBySource>]) {
+    let hold = |record: &DesiredRecord| DesiredRecord {
+        priority: record.priority.max(RecordPriority::Held),
+        ..record.clone()
     };
     for (source, records) in held.iter().flat_map(|sources| sources.iter()) {
-        let records = records.iter().filter(applies).cloned().collect();
-        wanted.insert(source.clone(), records);
+        wanted.insert(source.clone(), records.iter().map(hold).collect());
     }
 }
 
-/// For each name, keeps only those desired records for `publisher` that have the highest
-/// precedence. Before this merge, each cluster member has applied precedence only among its own
-/// sources.
-fn drop_overridden(wanted: &mut DesiredRecordsBySource, publisher: &str) {
+/// Keeps only the best of the records that all sources and members want from `publisher` for each name.
+fn keep_best(wanted: &mut DesiredRecordsBySource, publisher: &str) {
+    let rank = |record: &DesiredRecord| match record.data.is_empty() {
+        true => (record.precedence, RecordPriority::Placeholder),
+        false => (record.precedence, record.priority),
+    };
     let all = wanted
         .values()
         .flat_map(|records| records.iter())
         .filter(|record| record.is_for(publisher));
-    let last = all.clone().map(|record| record.precedence).max();
-    let mut first = BTreeMap::new();
-    for record in all.filter(|record| Some(record.precedence) < last) {
-        let precedence = first
+    let last = all.clone().map(rank).max();
+    let mut best = BTreeMap::new();
+    for record in all.filter(|record| Some(rank(record)) < last) {
+        let known = best
             .entry(record.name.clone())
-            .or_insert(record.precedence);
-        *precedence = record.precedence.min(*precedence);
+            .or_insert_with(|| rank(record));
+        *known = rank(record).min(*known);
     }
     let applies = |record: &DesiredRecord| {
-        first
-            .get(&record.name)
-            .is_none_or(|it| record.precedence <= *it)
+        best.get(&record.name)
+            .is_none_or(|best| rank(record) <= *best)
     };
-    for records in wanted.values_mut().filter(|it| !it.iter().all(applies)) {
-        *records = records.iter().filter(|it| applies(it)).cloned().collect();
+    for records in wanted
+        .values_mut()
+        .filter(|records| !records.iter().all(applies))
+    {
+        *records = records
+            .iter()
+            .filter(|record| applies(record))
+            .cloned()
+            .collect();
     }
 }
 

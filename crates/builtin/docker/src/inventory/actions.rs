@@ -89,14 +89,7 @@ impl ContainerInventoryActions {
                 .flat_map(|records| records.names().iter());
             self.expected.extend(names.map(|name| (config.layer, name)));
         }
-        let desired = |verdict: &Verdict| {
-            verdict
-                .served
-                .as_ref()
-                .map(|served| served.rows.desired.clone())
-                .unwrap_or_default()
-        };
-        let (mut old, new) = (desired(before), desired(next));
+        let (mut old, new) = (before.desired(config), next.desired(config));
         if before.name != next.name && !std::mem::take(&mut old).is_empty() {
             self.desired.push((before.source(config), Vec::new()));
         }

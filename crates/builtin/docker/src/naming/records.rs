@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{DesiredRecord, PublishPrecedence, RecordRow};
+use portolan_table::{DesiredRecord, PublishPrecedence, RecordPriority, RecordRow};
 
 use crate::config::DockerConfig;
 use crate::naming::labels::{
@@ -225,9 +225,22 @@ impl ContainerRecords {
         addresses.copied().map(Rdata::from).collect()
     }
 
+    /// Builds the records that the block's publishers take from the container.
+    pub(crate) fn desired_records(
+        &self,
+        config: &DockerConfig,
+        host_ips: &[IpAddr],
+    ) -> Vec<DesiredRecord> {
+        let mut desired = self.labelled_desired_records(host_ips);
+        if config.desires_all_names {
+            desired.extend(self.unlabelled_desired_records(host_ips));
+        }
+        desired
+    }
+
     /// Builds the records that the container's labels request to publish to external DNS servers.
     /// For a name in an external-dns label, that label's options apply.
-    pub(crate) fn desired_records(&self, host_ips: &[IpAddr]) -> Vec<DesiredRecord> {
+    pub(crate) fn labelled_desired_records(&self, host_ips: &[IpAddr]) -> Vec<DesiredRecord> {
         let Some(published) = &self.published else {
             return Vec::new();
         };
@@ -253,6 +266,7 @@ impl ContainerRecords {
                 proxied: published.proxied,
                 provider_specific: None,
                 publishers: published.publishers.clone(),
+                priority: RecordPriority::Active,
                 precedence: PublishPrecedence::Labelled,
             }
         });
@@ -267,6 +281,7 @@ impl ContainerRecords {
             proxied: published.proxied,
             provider_specific: None,
             publishers: published.publishers.clone(),
+            priority: RecordPriority::Active,
             precedence: PublishPrecedence::Labelled,
         });
         named.chain(others).collect()
@@ -296,6 +311,7 @@ impl ContainerRecords {
                 publishers: published
                     .map(|it| it.publishers.clone())
                     .unwrap_or_default(),
+                priority: RecordPriority::Active,
                 precedence,
             })
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{DesiredRecord, RecordRow, RecordSource, SourceRecordsUpdate};
+use portolan_table::{DesiredRecord, RecordPriority, RecordRow, RecordSource, SourceRecordsUpdate};
 use serde::{Deserialize, Serialize};
 
 use super::location::{HostState, Location, Placement};
@@ -65,13 +65,7 @@ impl WorkloadRows {
             desired: Vec::new(),
         };
         if config.desired.is_some() {
-            let build = |addresses: &[IpAddr]| {
-                let mut desired = records.desired_records(addresses);
-                if config.desires_all_names {
-                    desired.extend(records.unlabelled_desired_records(addresses));
-                }
-                desired
-            };
+            let build = |addresses: &[IpAddr]| records.desired_records(config, addresses);
             rows.desired = targets.place(build, |record| &record.name);
             if records.is_wan(config) {
                 let data = records.data(targets.usual);
@@ -96,17 +90,38 @@ impl Verdict {
         )
     }
 
+    /// Returns the records for publishers. They leave a name alone that has no address.
+    pub(crate) fn desired(&self, config: &DockerConfig) -> Vec<DesiredRecord> {
+        match (&self.served, &self.records) {
+            (Some(served), _) => {
+                let ranked = |record| DesiredRecord {
+                    priority: served.priority,
+                    ..record
+                };
+                served.rows.desired.iter().cloned().map(ranked).collect()
+            }
+            (None, Some(records)) if self.is_awaited && config.desired.is_some() => {
+                let placeholder = |record| DesiredRecord {
+                    data: Vec::new(),
+                    priority: RecordPriority::Placeholder,
+                    ..record
+                };
+                records
+                    .desired_records(config, &[])
+                    .into_iter()
+                    .map(placeholder)
+                    .collect()
+            }
+            (None, _) => Vec::new(),
+        }
+    }
+
     /// Returns the rows as the table gets them, for each layer in which the container has any.
     pub(crate) fn updates(&self, config: &DockerConfig) -> Vec<(RowKind, SourceRecordsUpdate)> {
         let Some(served) = &self.served else {
             return Vec::new();
         };
-        // A container of `docker compose run` has the names of its service, but does not serve them.
-        let is_standby = served.is_standby
-            || self
-                .records
-                .as_ref()
-                .is_some_and(ContainerRecords::is_one_off);
+        let is_standby = self.yields(served);
         let mark = |row: &RecordRow| {
             let row = if is_standby {
                 row.clone().standby()

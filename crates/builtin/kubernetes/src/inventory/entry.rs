@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{DesiredRecord, PublishPrecedence, RecordRow};
+use portolan_table::{DesiredRecord, PublishPrecedence, RecordPriority, RecordRow};
 use tokio::time::Instant;
 
 use crate::directive::K8sGateway;
@@ -222,6 +222,7 @@ impl TrackedKubeObject {
                     proxied: None,
                     provider_specific: None,
                     publishers: self.outcome.publishers.clone(),
+                    priority: RecordPriority::Active,
                     precedence,
                 }));
             }

@@ -30,9 +30,8 @@ use crate::wire::{ClusterMessage, DesiredRecordsMessage, DesiredRecordsRequest, 
 pub(super) struct DesiredRecordsExchange {
     /// The records that this member wants published to external DNS servers.
     own: DesiredRecordsMessage,
-    /// The cached encodings of `own`, by whether the receiver understands provider-specific
-    /// properties.
-    encoded: BTreeMap<bool, Bytes>,
+    /// The cached encodings of `own`, by message kind.
+    encoded: BTreeMap<u8, Bytes>,
     /// The records that each other member wants published to external DNS servers.
     received: BTreeMap<MemberId, DesiredRecordsMessage>,
     /// The members, including this one, whose latest set of records to publish exceeded the limits.
@@ -280,9 +279,9 @@ impl ReplicationState {
             oversized,
             ..
         } = &mut self.desired_sets;
-        let with_properties = member.features.properties;
-        let octets = encoded.entry(with_properties).or_insert_with(|| {
-            let whole = own.encode(with_properties);
+        let kind = own.kind(member.features);
+        let octets = encoded.entry(kind).or_insert_with(|| {
+            let whole = own.encode(kind);
             if whole.len() <= self.rules.max_octets && ClusterMessage::decode(&whole).is_ok() {
                 return whole;
             }

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use portolan_proto::{Name, Rdata};
 use portolan_table::{
     DesiredRecord, DesiredRecordsBySource, MAX_PROPERTIES, MAX_PROPERTY_LENGTH, ProviderProperties,
-    PublishJobOffers, PublishPrecedence, RecordRow, RecordSource, RemoteSourceDescription,
+    PublishJobOffers, PublishPrecedence, RecordPriority, RecordRow, RecordSource,
+    RemoteSourceDescription,
 };
 use portolan_target::{HealthBallot, MAX_VOTES};
 
@@ -19,6 +20,7 @@ use super::{
     RecordSetSnapshot, RecordSetVersion, RestartNotice, SourceRecords, WireError, ZoneAnnouncement,
     kind, op,
 };
+use crate::features::ProtocolFeatures;
 use crate::member::{MAX_NAME, MemberId};
 use crate::wire::ZoneVersion;
 
@@ -73,8 +75,9 @@ impl ClusterMessage {
             }),
             kind::ZONES => Self::Zones(reader.zones()?),
             kind::DESIRED_SET_REQUEST => Self::DesiredSetRequest(reader.desired_set_request()?),
-            kind::DESIRED_SET => Self::DesiredSet(reader.desired_set(false)?),
-            kind::DESIRED_SET_WITH_PROPERTIES => Self::DesiredSet(reader.desired_set(true)?),
+            kind @ (kind::DESIRED_SET
+            | kind::DESIRED_SET_WITH_PROPERTIES
+            | kind::DESIRED_SET_WITH_PRIORITIES) => Self::DesiredSet(reader.desired_set(kind)?),
             kind::POLL => Self::Poll(reader.poll()?),
             kind::VOTES => Self::Votes(reader.votes()?),
             kind::HELD_SET => Self::HeldSet(reader.held_set()?),
@@ -148,7 +151,10 @@ impl<'a> WireReader<'a> {
         if self.octet()? != PROTOCOL {
             return Err(WireError::Protocol);
         }
-        if let ..=kind::DESIRED_SET_WITH_PROPERTIES | kind::HELD_SET = self.octet()? {
+        if let ..=kind::DESIRED_SET_WITH_PROPERTIES
+        | kind::HELD_SET
+        | kind::DESIRED_SET_WITH_PRIORITIES = self.octet()?
+        {
             return Err(WireError::Kind);
         }
         let length = self.count(1, usize::MAX)?;
@@ -348,7 +354,7 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    fn desired_set(&mut self, with_properties: bool) -> Result<DesiredRecordsMessage, WireError> {
+    fn desired_set(&mut self, kind: u8) -> Result<DesiredRecordsMessage, WireError> {
         self.length()?;
         let from = self.member()?;
         let version = self.bounded_number(MAX_VERSION)?;
@@ -358,7 +364,7 @@ impl<'a> WireReader<'a> {
         if !offers.is_sorted_by(|one, next| one.0 < next.0) {
             return Err(WireError::Number);
         }
-        let read_record = |reader: &mut Self| reader.desired_record(with_properties);
+        let read_record = |reader: &mut Self| reader.desired_record(kind);
         let sources = self.list(|it| Ok((it.text(MAX_ORIGIN)?, it.list(read_record)?)))?;
         let mut wanted = DesiredRecordsBySource::new();
         for (key, (origin, records)) in (0..).zip(sources) {
@@ -380,13 +386,13 @@ impl<'a> WireReader<'a> {
             offers: PublishJobOffers::from_iter(offers),
             wanted: Arc::new(wanted),
         };
-        match desired_set.has_properties() == with_properties {
+        match desired_set.kind(ProtocolFeatures::OURS) == kind {
             true => Ok(desired_set),
             false => Err(WireError::Kind),
         }
     }
 
-    fn desired_record(&mut self, with_properties: bool) -> Result<DesiredRecord, WireError> {
+    fn desired_record(&mut self, kind: u8) -> Result<DesiredRecord, WireError> {
         Ok(DesiredRecord {
             name: self.name()?,
             data: self.list(|it| it.octet().and_then(|rtype| it.rdata(rtype)))?,
@@ -402,11 +408,23 @@ impl<'a> WireReader<'a> {
                 2 => PublishPrecedence::Derived,
                 _ => return Err(WireError::Number),
             },
-            provider_specific: match with_properties {
-                true => self.properties()?,
-                false => None,
+            provider_specific: match kind {
+                kind::DESIRED_SET => None,
+                _ => self.properties()?,
+            },
+            priority: match kind {
+                kind::DESIRED_SET_WITH_PRIORITIES => self.priority()?,
+                _ => RecordPriority::Active,
             },
         })
+    }
+
+    fn priority(&mut self) -> Result<RecordPriority, WireError> {
+        let number = self.octet()?;
+        let priority = RecordPriority::read(number);
+        (priority as u8 == number)
+            .then_some(priority)
+            .ok_or(WireError::Number)
     }
 
     /// Reads the DNS-provider-specific properties of a record to publish, which must be sorted by

@@ -10,6 +10,7 @@ use super::{
     AntiEntropyDigestEntry, ClusterMessage, DesiredRecordsMessage, HeldRecordSet, MAX_ORIGIN,
     PROTOCOL, RecordSetChange, RecordSetVersion, SourceRecords, kind, op,
 };
+use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 
 /// The wire codes of the record types.
@@ -98,7 +99,9 @@ impl ClusterMessage {
                 write_number(&mut fields, request.have);
                 with_length(kind::DESIRED_SET_REQUEST, &fields)
             }
-            Self::DesiredSet(desired_set) => return desired_set.encode(true),
+            Self::DesiredSet(desired_set) => {
+                return desired_set.encode(desired_set.kind(ProtocolFeatures::OURS));
+            }
             Self::Poll(poll) => {
                 let mut fields = Vec::new();
                 write_member(&mut fields, &poll.from);
@@ -124,10 +127,9 @@ impl ClusterMessage {
 }
 
 impl DesiredRecordsMessage {
-    /// Encodes this member's records to publish and job offers. Provider-specific properties are
-    /// included only if the receiver supports them, as `understood` indicates.
-    pub(crate) fn encode(&self, understood: bool) -> Bytes {
-        write_desired_set(self, understood && self.has_properties()).into()
+    /// Encodes this member's records to publish and job offers as a message of this [`kind`](Self::kind).
+    pub(crate) fn encode(&self, kind: u8) -> Bytes {
+        write_desired_set(self, kind).into()
     }
 }
 
@@ -356,7 +358,7 @@ fn with_length(kind: u8, fields: &[u8]) -> Vec<u8> {
     out
 }
 
-fn write_desired_set(desired_set: &DesiredRecordsMessage, with_properties: bool) -> Vec<u8> {
+fn write_desired_set(desired_set: &DesiredRecordsMessage, kind: u8) -> Vec<u8> {
     let mut out = Vec::new();
     write_member(&mut out, &desired_set.from);
     write_number(&mut out, desired_set.version);
@@ -376,15 +378,15 @@ fn write_desired_set(desired_set: &DesiredRecordsMessage, with_properties: bool)
         write_count(&mut out, records.len());
         for record in records.iter() {
             write_desired_record(&mut out, record);
-            if with_properties {
+            if kind != kind::DESIRED_SET {
                 write_properties(&mut out, record);
+            }
+            if kind == kind::DESIRED_SET_WITH_PRIORITIES {
+                out.push(record.priority as u8);
             }
         }
     }
-    match with_properties {
-        true => with_length(kind::DESIRED_SET_WITH_PROPERTIES, &out),
-        false => with_length(kind::DESIRED_SET, &out),
-    }
+    with_length(kind, &out)
 }
 
 fn write_properties(out: &mut Vec<u8>, record: &DesiredRecord) {

@@ -1,6 +1,6 @@
 //! Property tests of the planner on random zones and desired records.
 
-use portolan_table::PublishPrecedence;
+use portolan_table::{PublishPrecedence, RecordPriority};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -201,6 +201,7 @@ fn random_desired(random: &mut StdRng) -> Vec<DesiredRecord> {
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
+            priority: RecordPriority::Active,
             precedence: PublishPrecedence::Labelled,
         }
     };

@@ -4,7 +4,7 @@
 //! adopted one, or nothing for no owner. `A - [me]` is an ownership record without its RRset, and
 //! `/60` is a TTL other than 300.
 
-use portolan_table::{DesiredRecord, PublishPrecedence};
+use portolan_table::{DesiredRecord, PublishPrecedence, RecordPriority};
 
 use super::*;
 use crate::model::ModelZone;
@@ -71,6 +71,7 @@ pub(crate) fn desired(of: &Name, text: &str) -> Vec<DesiredRecord> {
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
+            priority: RecordPriority::Active,
             precedence: PublishPrecedence::Labelled,
         }
     };
@@ -470,6 +471,7 @@ fn differences_in_notation_cause_no_change() {
         proxied: None,
         provider_specific: None,
         publishers: Vec::new(),
+        priority: RecordPriority::Active,
         precedence: PublishPrecedence::Labelled,
     };
     let mut model = ModelZone::new();

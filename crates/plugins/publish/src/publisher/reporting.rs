@@ -8,7 +8,7 @@ use std::time::UNIX_EPOCH;
 use portolan_metrics::gauge_value;
 use portolan_proto::{Name, Rdata};
 use portolan_runtime::clock::wall_time;
-use portolan_table::{DesiredRecord, DesiredRecordsBySource, PublishPrecedence};
+use portolan_table::{DesiredRecord, DesiredRecordsBySource, PublishPrecedence, RecordPriority};
 
 use super::diff::{RrsetDiff, diffs};
 use super::{ManagedZone, Publisher, ZoneSyncResult};
@@ -233,10 +233,9 @@ fn demands<'w>(
     skipped: &BTreeMap<Name, NameSkipReason>,
 ) -> BTreeMap<&'w Name, PublishRequestLevel> {
     let mut demands = BTreeMap::new();
-    for record in desired
-        .iter()
-        .filter(|record| skipped.contains_key(&record.name))
-    {
+    for record in desired.iter().filter(|record| {
+        skipped.contains_key(&record.name) && record.priority != RecordPriority::Placeholder
+    }) {
         let demand = demands
             .entry(&record.name)
             .or_insert(PublishRequestLevel::AllNames);

@@ -2,7 +2,7 @@
 
 use portolan_table::{
     DesiredRecord, PeerPublishState, PublishJobLeader, PublishJobOffers, PublishPrecedence,
-    RecordSource, RemoteSourceDescription,
+    RecordPriority, RecordSource, RemoteSourceDescription,
 };
 
 use super::*;
@@ -135,7 +135,7 @@ fn first_release_member_is_excluded_from_the_exchange() {
 }
 
 #[test]
-fn properties_go_only_to_members_that_understand_them() {
+fn properties_and_priorities_go_only_to_members_that_understand_them() {
     let mut fixture = ReplicationFixture::new();
     let ClusterMessage::DesiredSet(own) = desired_set(&id("me", 1), 1, true) else {
         panic!("it is a statement");
@@ -143,10 +143,15 @@ fn properties_go_only_to_members_that_understand_them() {
     fixture.act(|replication, now| {
         replication.set_desired(Some(own.wanted), PublishJobOffers::new(), now)
     });
-    for (address, properties, kind) in [(2, false, 9), (3, true, 12)] {
+    for (address, properties, priorities, kind) in [
+        (2, false, false, 9),
+        (3, true, false, 12),
+        (4, true, true, 16),
+    ] {
         let from = id(&format!("m{address}"), 1);
         let features = ProtocolFeatures {
             properties,
+            priorities,
             ..ProtocolFeatures::OURS
         };
         fixture.joined_with(&from, address, features);
@@ -162,6 +167,7 @@ fn properties_go_only_to_members_that_understand_them() {
         let record = &received.wanted.values().next().unwrap()[0];
         assert_eq!(octets[1], kind);
         assert_eq!(record.provider_specific.is_some(), properties);
+        assert_eq!(record.priority == RecordPriority::Standby, priorities);
     }
 }
 
@@ -206,6 +212,7 @@ fn desired_set(from: &MemberId, version: u64, is_able: bool) -> ClusterMessage {
         proxied: Some(false),
         provider_specific: Some(Arc::new([("comment".into(), "shop".into())].into())),
         publishers: vec!["far".into()],
+        priority: RecordPriority::Standby,
         precedence: PublishPrecedence::Explicit,
     };
     let source = RecordSource::Remote {

@@ -20,6 +20,7 @@ const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
     fragments: false,
     held_sets: false,
     held_rows: false,
+    priorities: false,
 };
 
 #[test]
