@@ -166,7 +166,7 @@ fn timing_an_explanation_does_not_wait_for_long() -> anyhow::Result<()> {
         taken < time_limit(for_this_build(Duration::from_millis(200))),
         "{taken:?}"
     );
-    ensure!(body.contains("name-c7"), "{body}");
+    ensure!(body.contains("container c7 on this host"), "{body}");
     Ok(())
 }
 
