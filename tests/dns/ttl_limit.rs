@@ -187,11 +187,18 @@ fn wildcards_expected_names_and_denials_in_home_arpa_are_limited() -> anyhow::Re
     });
     let zone = "$TTL 3600\n@ SOA ns mail 1 3600 600 86400 3600\n@ NS ns\nns A 192.0.2.1\n";
     let lines = format!(
-        "custom-records\nfile db lab.home.arpa\nforward . {}\ncache 3600",
+        "file db lab.home.arpa\nforward . {}\ncache 3600",
         upstream.addr()
     );
     let site = engine.serve_with(PROPERTIES, &lines, &[("db", zone)])?;
-    site.await_output("record set *.example.org A 192.0.2.50 --ttl 300", &[])?;
+    engine.run_with(
+        "any",
+        &[
+            ("joyride.host.name", "*.example.org"),
+            ("portolan.target", "192.0.2.50"),
+            ("portolan.ttl", "300"),
+        ],
+    );
     site.ports
         .await_address("old.example.org", [192, 0, 2, 10])?;
     engine.0.control().stop(&EngineFixture::id("web"));

@@ -9,6 +9,7 @@ use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::kubernetes::objects::ingress;
 use portolan_testkit::kubernetes::{ApiFault, FakeKubernetes};
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
 use portolan_testkit::servers::free_address;
 use portolan_testkit::wait::{eventually, eventually_within};
@@ -27,10 +28,10 @@ use crate::support::{dig, portolan};
 const NAME: &str = "app.example.org";
 
 /// The address of [`NAME`] before the restart.
-const OLD: &str = "127.0.0.2";
+const OLD: &str = "192.0.2.2";
 
 /// Its address when the source is back.
-const NEW: &str = "127.0.0.3";
+const NEW: &str = "192.0.2.3";
 
 /// The directive of an engine that does not exist.
 const ABSENT_ENGINE: &str =
@@ -58,7 +59,7 @@ struct Peers {
 }
 
 #[test]
-#[ignore = "needs bind, dig"]
+#[ignore = "needs namespaces, bind, dig, ip"]
 fn a_late_source_changes_nothing_elsewhere_and_an_empty_or_removed_one_does() -> anyhow::Result<()>
 {
     let rows: [(&str, Row); 5] = [
@@ -68,13 +69,19 @@ fn a_late_source_changes_nothing_elsewhere_and_an_empty_or_removed_one_does() ->
         ("public address", public_address),
         ("file", hosts_file),
     ];
-    thread::scope(|scope| {
-        let threads = rows.map(|(kind, row)| (kind, scope.spawn(row)));
-        threads.into_iter().try_for_each(|(kind, thread)| {
-            thread
-                .join()
-                .unwrap_or_else(|panic| resume_unwind(panic))
-                .context(kind)
+    // The targets of the pool must answer its probes, and no loopback address is ever published.
+    let namespace = NetworkNamespace::new()?;
+    namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
+    namespace.run(&["ip", "address", "add", "192.0.2.1/24", "dev", "lo"], "")?;
+    namespace.enter(|| {
+        thread::scope(|scope| {
+            let threads = rows.map(|(kind, row)| (kind, scope.spawn(row)));
+            threads.into_iter().try_for_each(|(kind, thread)| {
+                thread
+                    .join()
+                    .unwrap_or_else(|panic| resume_unwind(panic))
+                    .context(kind)
+            })
         })
     })
 }
@@ -262,10 +269,9 @@ impl Peers {
     fn start(&self, directives: &str) -> anyhow::Result<TestServer> {
         let corefile = block(&format!(
             "{directives}; zone {{; ns ns.example.net; }}; pool stays.example.org {{; target 192.0.2.9; }}
-             transfer {{; to 127.0.0.1; }}
-             publish rfc2136 {} {{; owner home; zone example.org; key_file portolan.key; names all; networks 0.0.0.0/0 127.0.0.0/8; linger 0s; }}",
-            self.provider.addr()
-        ));
+             transfer {{; to {}; }}
+             publish rfc2136 {} {{; owner home; zone example.org; key_file portolan.key; names all; linger 0s; }}",
+            self.secondary.addr(), self.provider.addr() ));
         TestServer::spawn(with_key(portolan()), self.ports, &corefile)
     }
 
