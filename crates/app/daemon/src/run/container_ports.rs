@@ -54,6 +54,9 @@ const RESERVATION_TIME: Duration = Duration::from_mins(5);
 /// The time after the host's boot during which an engine that cannot be reached is expected to start.
 const ENGINE_BOOT_TIME: Duration = Duration::from_mins(2);
 
+/// The pause after a reload, in which the event of a container that was removed just before it arrives.
+const RELOAD_PAUSE: Duration = Duration::from_secs(1);
+
 /// The pause between two readings of the containers.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -103,6 +106,9 @@ impl ReservedPorts {
         directory: StateDirectory,
         reserved: watch::Sender<Self>,
     ) {
+        if self.is_known {
+            sleep(RELOAD_PAUSE).await;
+        }
         let mut stored = self.stored(now());
         let uptime_of_engines = uptime().filter(|_| !engines.is_empty());
         let expires =
