@@ -16,7 +16,7 @@ use portolan_table::{
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::report::problems::{SOURCE_GRACE, names_not_gathered};
+use crate::report::problems::{SOURCE_GRACE, WAITS, names_not_gathered};
 
 /// The task that merges the records of all sources in a server block into the set to publish to
 /// external DNS servers.
@@ -92,11 +92,11 @@ impl DesiredRecordCollector {
 
     /// Waits until all sources are complete. Returns `false` if one has ended before that.
     async fn await_sources(&self) -> bool {
-        let (reporter, problem) = (ProblemReporter::new(), names_not_gathered());
+        let reporter = ProblemReporter::new();
         for load in &self.loads {
             let soon = tokio::time::timeout(SOURCE_GRACE, load.reach(LoadState::Named));
             if soon.await.is_err() {
-                reporter.raise_with(problem.clone(), |problem| {
+                reporter.raise_with(names_not_gathered(&load.subject), |problem| {
                     tracing::warn!(
                         plugin = "publish",
                         problem = problem.kind.code,
@@ -111,7 +111,7 @@ impl DesiredRecordCollector {
                 return false;
             }
         }
-        reporter.clear(problem.kind, &problem.subject);
+        reporter.clear(WAITS, "");
         true
     }
 

@@ -360,10 +360,7 @@ fn add_held(wanted: &mut DesiredRecordsBySource, held: &[Arc<DesiredRecordsBySou
 
 /// Keeps only the best of the records that all sources and members want from `publisher` for each name.
 fn keep_best(wanted: &mut DesiredRecordsBySource, publisher: &str) {
-    let rank = |record: &DesiredRecord| match record.data.is_empty() {
-        true => (record.precedence, RecordPriority::Placeholder),
-        false => (record.precedence, record.priority),
-    };
+    let rank = |record: &DesiredRecord| (record.precedence, record.priority);
     let all = wanted
         .values()
         .flat_map(|records| records.iter())

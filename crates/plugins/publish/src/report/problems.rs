@@ -48,9 +48,10 @@ pub(crate) enum PublishRequestLevel {
 
 /// Builds the problem that is reported when a server block's names cannot be collected for its
 /// publishers.
-pub(crate) fn names_not_gathered() -> Problem {
-    let title = "The names of a server block cannot be collected for publishing.";
-    waiting(String::new(), title.to_owned())
+pub(crate) fn names_not_gathered(source: &str) -> Problem {
+    let title =
+        format!("The names of a server block cannot be collected for publishing without {source}.");
+    waiting(String::new(), title)
 }
 
 pub(crate) fn waits(publisher: &str) -> Problem {
