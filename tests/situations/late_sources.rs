@@ -95,19 +95,36 @@ fn a_source_that_stays_away_does_not_let_the_zone_expire() -> anyhow::Result<()>
         launch,
         &block(&format!("file db; {ABSENT_ENGINE}; transfer {{; to *; }}")),
     )?;
-    eventually(|| transfer(site.addr(), &[])).map(drop)
+    eventually(|| transfer(site.addr(), &[]))?;
+    site.await_count("zone is transferred without a late source", 1)
 }
 
 #[test]
 #[ignore = "needs dig"]
-fn a_zone_that_no_secondary_has_or_that_the_source_has_no_names_in_is_sent() -> anyhow::Result<()> {
-    for (name, state) in [(NAME, "state"), ("app.example.net", "")] {
-        let launch = portolan().env("STATE_DIRECTORY", state);
+fn a_zone_is_sent_at_once_if_it_has_nothing_to_lose() -> anyhow::Result<()> {
+    let api = FakeKubernetes::start()?;
+    api.fail("Ingress", ApiFault::Status(403));
+    let service = FakeHttpService::start("127.0.0.1", free_port())?;
+    service.respond("200 OK", OLD);
+    let lacks_ipv6 = format!(
+        "pool {NAME} {{; target wan4 wan6; }}; wan-address {{; http {}; allow_private; }}",
+        service.url()?
+    );
+    for (directive, state) in [
+        ("pool app.example.org {; target wan4; }", "state"),
+        ("pool app.example.net {; target wan4; }", ""),
+        (lacks_ipv6.as_str(), ""),
+        ("hosts /etc/hosts.d/hosts", ""),
+        ("k8s_gateway example.org {; kubeconfig kubeconfig; }", ""),
+    ] {
+        let launch = portolan()
+            .env("STATE_DIRECTORY", state)
+            .file("kubeconfig", &api.kubeconfig());
         let corefile = block(&format!(
-            "zone example.org; pool {name} {{; target wan4; }}; transfer {{; to *; }}"
+            "zone example.org; {directive}; transfer {{; to *; }}"
         ));
         let site = TestServer::launch(launch, &corefile.replace("example.org:", ".:"))?;
-        eventually(|| transfer(site.addr(), &[])).context(name)?;
+        eventually(|| transfer(site.addr(), &[])).with_context(|| directive.to_owned())?;
     }
     Ok(())
 }

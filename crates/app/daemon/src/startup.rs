@@ -94,3 +94,62 @@ impl BlockStartup {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn awaiting(state: watch::Receiver<LoadState>) -> AwaitedRecordSources {
+        let (subject, zones) = ("an engine".into(), Vec::new());
+        AwaitedRecordSources {
+            began: Some(Instant::now()),
+            loads: vec![SourceLoad {
+                subject,
+                zones,
+                state,
+            }],
+            flags: Vec::new(),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn startup_is_over_at_once_if_all_sources_have_loaded() {
+        for awaited in [
+            AwaitedRecordSources::default(),
+            awaiting(watch::channel(LoadState::Partial).1),
+        ] {
+            assert!(awaited.track(&Tasks::default()).progress.is_over());
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn startup_can_end_before_its_task_has_run() {
+        let state = watch::Sender::default();
+        let startup = awaiting(state.subscribe()).track(&Tasks::default());
+        startup.finish_if_loaded();
+        assert!(startup.progress.is_waiting());
+        LoadState::Complete.announce(&state);
+        startup.finish_if_loaded();
+        assert!(startup.progress.is_over());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn queries_stop_waiting_for_a_silent_engine_but_startup_continues() {
+        let (state, began) = (watch::Sender::default(), Instant::now());
+        let startup = awaiting(state.subscribe())
+            .track(&Tasks::default())
+            .progress;
+        let after = |duration| tokio::time::sleep_until(began + duration);
+        let second = Duration::from_secs(1);
+        after(FIRST_LOAD_TIMEOUT - second).await;
+        assert!(startup.is_waiting());
+        after(FIRST_LOAD_TIMEOUT + second).await;
+        assert!(!startup.is_waiting() && !startup.is_settled());
+        LoadState::Unlisted.announce(&state);
+        after(STARTUP_TIMEOUT - second).await;
+        assert!(startup.is_settled() && !startup.is_over());
+        LoadState::Complete.announce(&state);
+        after(STARTUP_TIMEOUT - second / 2).await;
+        assert!(startup.is_over());
+    }
+}

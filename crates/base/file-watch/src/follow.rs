@@ -201,7 +201,12 @@ impl FileMonitor {
 
     /// Returns whether every path exists and every file has been read.
     pub fn has_read_all(&self) -> bool {
-        !self.files.is_incomplete()
+        !self.files.is_incomplete(&[])
+    }
+
+    /// Returns whether everything has been read, apart from optional paths that do not exist.
+    pub fn has_read_required(&self) -> bool {
+        !self.files.is_incomplete(self.target.optional)
     }
 
     /// Lists the files of each path, and determines the paths to watch.

@@ -191,12 +191,15 @@ impl FileTracker {
         plan
     }
 
-    /// Returns whether a path is missing, or a file is unreadable or has not been read yet.
-    pub(crate) fn is_incomplete(&self) -> bool {
+    /// Returns whether a path is missing that is not `optional`, or a file is unreadable or has not been read yet.
+    pub(crate) fn is_incomplete(&self, optional: &[&str]) -> bool {
         let is_unread =
             |it: &TrackedFile| it.error.is_some() || it.loaded.is_none() || it.forgotten;
-        let has_error =
-            |it: &ConfiguredPath| !matches!(it.error, None | Some(PathErrorKind::Empty));
+        let has_error = |root: &ConfiguredPath| match root.error {
+            None | Some(PathErrorKind::Empty) => false,
+            Some(PathErrorKind::Missing) => !optional.contains(&&*root.path),
+            Some(_) => true,
+        };
         self.roots.iter().any(has_error) || self.entries.values().any(is_unread)
     }
 

@@ -179,7 +179,6 @@ impl ZoneServices {
         activated: &CancellationToken,
     ) -> anyhow::Result<Option<ServerBlockZones>> {
         let block_id = ServerBlockId::new(block.keys, block.bind, block.view);
-
         let (secondary_zones, notified) =
             self.secondary_zones
                 .for_block(block.secondary, &block_id, keys);

@@ -41,7 +41,6 @@ impl CustomRecordSource {
         let source = Self {
             state: state.subscribe(),
             served: served.subscribe(),
-
             settings,
         };
         let mut snapshots = source.settings.subscribe();
@@ -72,8 +71,11 @@ impl CustomRecordSource {
                     .await;
                 }
                 served.send_replace(version);
-                let reached = if is_open { LoadState::Complete } else { LoadState::Partial };
-reached.announce(&state);
+                let reached = match is_open {
+                    true => LoadState::Complete,
+                    false => LoadState::Partial,
+                };
+                reached.announce(&state);
                 tokio::select! {
                     Ok(()) = snapshots.changed() => {}
                     Ok(()) = opened.changed() => {}

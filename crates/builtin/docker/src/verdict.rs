@@ -49,7 +49,7 @@ pub(crate) struct Verdict {
     pub(crate) served: Option<Box<Served>>,
     /// The time until which a container that was created is expected to get its names.
     pub(crate) expected_until: Option<Instant>,
-    /// Whether it was about to start when this server did. It may replace one whose names are published.
+    /// Whether it was created but not started when this server started. It may replace one whose names are published.
     pub(crate) is_awaited: bool,
     /// The time at which the decision must be made again.
     pub(crate) deadline: Option<Instant>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_file_watch::FileTaskError;
+use portolan_file_watch::{FileMonitor, FileTaskError};
 use portolan_table::{LoadState, RecordChangeBatch, SourceRecordsUpdate};
 use tokio::sync::{mpsc, watch};
 
@@ -63,15 +63,20 @@ impl FileRecordSink {
         self.sent == LoadState::Starting
     }
 
-    /// Sends `changes`, and advances the state once they are served. `has_all` tells whether every file was read.
+    /// Sends `changes`, and advances the state once they are served. `has_inputs` tells whether all that they
+    /// need is there, other than the files of `monitor`.
     pub(crate) async fn publish(
         &mut self,
         changes: Vec<SourceRecordsUpdate>,
-        has_all: bool,
+        monitor: &FileMonitor,
+        has_inputs: bool,
     ) -> Result<(), FileTaskError> {
-        let reached = match has_all && !self.has_broken_files() {
-            true => LoadState::Complete,
-            false => LoadState::Partial,
+        let reached = if !has_inputs || self.has_broken_files() || !monitor.has_read_required() {
+            LoadState::Partial
+        } else if monitor.has_read_all() {
+            LoadState::Complete
+        } else {
+            LoadState::Reduced
         };
         let state = self.state.clone();
         let published =

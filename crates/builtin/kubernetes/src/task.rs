@@ -162,11 +162,7 @@ impl KubernetesTask {
                         listed |= watch.kind.bit();
                         LoadState::Complete
                     }
-                    // The role decides which kinds are served, but publishers would delete what they cannot see.
-                    WatcherState::Forbidden if lists_any && self.sink.desired.is_some() => {
-                        LoadState::Partial
-                    }
-                    WatcherState::Forbidden if lists_any => LoadState::Complete,
+                    WatcherState::Forbidden if lists_any => LoadState::Reduced,
                     _ => {
                         awaited |= watch.kind.bit();
                         LoadState::Unlisted

@@ -153,8 +153,12 @@ impl ActivePool {
             target.state == TargetHealthState::Unknown
                 && self.answer.addresses.contains(&target.address)
         };
-        let completes =
-            !self.is_complete && !self.lacks_address(public) && !targets.iter().any(is_guess);
+        // Once one family is known, a missing one may be one that this host never has.
+        let awaits_address = self.answer.addresses.is_empty()
+            && (self.pool.is_public() || self.active_hosts().next().is_some())
+            || self.lacks_address(public)
+                && (public.is_unknown() || self.active_hosts().any(HostLookupStatus::is_pending));
+        let completes = !self.is_complete && !awaits_address && !targets.iter().any(is_guess);
         self.is_complete |= completes;
         before != self.answer || is_new || completes
     }
@@ -241,7 +245,11 @@ impl ActivePool {
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
-            priority: if self.is_complete || self.lacks_address(public) {
+            // Until the probes have decided, the records of another member count, and nothing is amiss.
+            priority: if self.is_complete
+                || self.answer.addresses.is_empty()
+                || self.lacks_address(public)
+            {
                 RecordPriority::Active
             } else {
                 RecordPriority::Placeholder

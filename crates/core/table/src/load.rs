@@ -14,8 +14,11 @@ pub enum LoadState {
     Starting,
     /// The engine or API server has not listed anything. Answers that its names may replace have a short TTL.
     Unlisted,
-    /// Some names may be missing, because a file or a kind of object cannot be read. Publishers wait.
+    /// Some names may be missing, because a file cannot be read. Publishers and transfers wait.
     Partial,
+    /// Only what a working set-up may lack is missing: an optional path, or a forbidden kind of object.
+    /// Publishers wait, because their provider may have such names from another program.
+    Reduced,
     /// All names are known, but not all of their addresses. Publishers leave those names alone, and transfers wait.
     Named,
     /// Nothing is waited for.
@@ -34,6 +37,11 @@ pub struct SourceLoad {
 }
 
 impl LoadState {
+    /// Returns whether a zone that is transferred now may lack records that the source will have.
+    pub fn holds_transfers(self) -> bool {
+        !matches!(self, Self::Reduced | Self::Complete)
+    }
+
     /// Raises the state of a source to this one, unless it is further.
     pub fn announce(self, state: &watch::Sender<Self>) {
         state.send_if_modified(|known| std::mem::replace(known, self.max(*known)) < self);

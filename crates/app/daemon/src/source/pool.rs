@@ -92,7 +92,6 @@ impl RecordSourceConfig for PoolSourceConfig {
         Box::pin(async {
             context.add_layer(WildcardDepth::Any, None).await;
             let parts = context.parts;
-
             let publish_input = (!self.all_names.is_empty()).then(PublishedRecordSource::default);
             let sink = PoolRecordSink {
                 desired: publish_input.as_ref().map(|it| it.own.clone()),

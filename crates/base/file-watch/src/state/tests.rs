@@ -81,10 +81,10 @@ fn a_late_file_is_incomplete_until_it_has_settled() {
     files.observe(0, PathListing::Missing);
     let request = files.scan(1000, &[("hosts", 10)]).reads.remove(0);
     files.unsettled(1000, &request);
-    assert!(files.state.is_incomplete());
+    assert!(files.state.is_incomplete(&[]));
     files.scan(1500, &[("hosts", 10)]);
     files.load(1500, "hosts", 10);
-    assert!(!files.state.is_incomplete());
+    assert!(!files.state.is_incomplete(&[]));
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn the_error_of_a_file_is_cleared_when_the_file_is_removed() {
     );
     files.scan(2000, &[]);
     assert_eq!(files.errors(), [PathErrorKind::Empty]);
-    assert!(!files.state.is_incomplete());
+    assert!(!files.state.is_incomplete(&[]));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
-use portolan_table::{LoadState, SourceLoad, TableSnapshot};
+use portolan_table::{SourceLoad, TableSnapshot};
 use tokio::time::Instant;
 
 use super::ZoneAssembler;
@@ -22,6 +22,7 @@ use crate::problems::subject;
 pub(crate) struct AwaitedSources {
     loads: Vec<SourceLoad>,
     waits: Arc<ZoneWaits>,
+    since: Instant,
     /// The local names that have no address yet.
     placeholders: BTreeSet<Name>,
     /// The table as last examined.
@@ -38,7 +39,8 @@ pub(crate) type ZoneWaits = Mutex<BTreeMap<Name, ZoneWait>>;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ZoneWait {
     since: Instant,
-    until: Instant,
+    /// The end, or `None` once the zone is transferred although the source is missing.
+    until: Option<Instant>,
     digests: ZoneDigests,
 }
 
@@ -52,14 +54,11 @@ struct ZoneDigests {
 
 const TRANSFER_WAITS: ProblemKind = ProblemKind::warning("transfer_waits");
 
-/// The longest wait. It is shorter than a day, so that it also ends on a host that reboots every night.
-const MAX_WAIT: Duration = Duration::from_hours(12);
+/// The longest wait. It also delays what was edited while the server was down, which cannot be detected.
+const MAX_WAIT: Duration = Duration::from_hours(1);
 
 /// The time within which a dynamic update or an edit reaches the secondaries.
 const EDIT_DELAY: Duration = Duration::from_mins(2);
-
-/// The time within which any other change does, such as a container on another engine.
-const CHANGE_DELAY: Duration = Duration::from_hours(1);
 
 /// The time after which a wait is reported.
 const REPORT_DELAY: Duration = Duration::from_secs(10);
@@ -72,9 +71,7 @@ impl ZoneAssembler {
         let Some(snapshot) = self.names.snapshot.as_ref().filter(|_| !awaited.is_over) else {
             return withheld;
         };
-        // The first load of a file is no edit.
-        let is_edit = awaited.examine(snapshot, &self.names.layers) && !self.startup.is_waiting()
-            || is_updated;
+        let has_file_changed = awaited.examine(snapshot, &self.names.layers);
         let mut waits = awaited.waits.lock();
         for (apex, zone) in self
             .zones
@@ -97,15 +94,20 @@ impl ZoneAssembler {
             let wait = waits
                 .entry(apex.clone())
                 .or_insert_with(|| ZoneWait::new(digests, zone.merged.zone().soa().expire, now));
-            wait.update(digests, is_edit, now);
+            // The first load of a file is no edit, unless a reload has started it.
+            let has_loaded = !self.startup.is_waiting() || wait.since < awaited.since;
+            wait.update(digests, is_updated || has_file_changed && has_loaded, now);
             // A zone that no secondary has can lose nothing there.
             if self.startup.is_over()
                 && !self.awaits_secondaries
                 && !self.serials.may_have_copies(apex)
             {
-                wait.until = now;
+                wait.until = None;
             }
-            if now < wait.until {
+            if wait.until.take_if(|until| *until <= now).is_some() {
+                tracing::warn!(plugin = "transfer", zone = %apex, source, "zone is transferred without a late source");
+            }
+            if wait.until.is_some() {
                 zone.has_changed = true;
                 withheld.insert(apex.clone());
                 problems.extend(
@@ -119,7 +121,7 @@ impl ZoneAssembler {
             && awaited
                 .loads
                 .iter()
-                .all(|load| load.has_reached(LoadState::Complete));
+                .all(|load| !load.state.borrow().holds_transfers());
         withheld
     }
 }
@@ -129,6 +131,7 @@ impl AwaitedSources {
         Self {
             loads,
             waits,
+            since: Instant::now(),
             placeholders: BTreeSet::new(),
             snapshot: None,
             is_over: false,
@@ -149,8 +152,10 @@ impl AwaitedSources {
                 // A pool also lacks an address if its targets are switched off, and has its own state.
                 has_no_address |= plugin != "pool" && entries.is_placeholder(layer);
                 is_edit |= matches!(plugin, "hosts" | "custom-records" | "traefik-externals")
-                    && earlier
-                        .is_some_and(|earlier| !earlier.rrsets(layer).eq(entries.rrsets(layer)));
+                    && earlier.is_some_and(|earlier| {
+                        !earlier.is_placeholder(layer)
+                            && !earlier.rrsets(layer).eq(entries.rrsets(layer))
+                    });
             }
             if has_no_address {
                 self.placeholders.extend(Name::from_wire(name));
@@ -168,7 +173,7 @@ impl AwaitedSources {
         let mut incomplete = self
             .loads
             .iter()
-            .filter(|load| !load.has_reached(LoadState::Complete));
+            .filter(|load| load.state.borrow().holds_transfers());
         let load = incomplete.find(|load| load.zones.iter().any(overlaps));
         load.map(|load| load.subject.to_string()).or_else(|| {
             let name = self
@@ -186,19 +191,16 @@ impl ZoneWait {
     fn new(digests: ZoneDigests, expire: u32, now: Instant) -> Self {
         Self {
             since: now,
-            until: now + MAX_WAIT.min(Duration::from_secs(expire.into()) / 4),
+            until: Some(now + MAX_WAIT.min(Duration::from_secs(expire.into()) / 4)),
             digests,
         }
     }
 
-    /// Shortens the wait if the zone has changed.
+    /// Shortens the wait if the zone has been edited. `is_edit` is set for an edit of any zone's names.
     fn update(&mut self, digests: ZoneDigests, is_edit: bool, now: Instant) {
         let before = std::mem::replace(&mut self.digests, digests);
-        if before.whole != digests.whole {
-            let is_edit = is_edit || before.base != digests.base;
-            self.until = self
-                .until
-                .min(now + if is_edit { EDIT_DELAY } else { CHANGE_DELAY });
+        if before.base != digests.base || is_edit && before.whole != digests.whole {
+            self.until = self.until.map(|until| until.min(now + EDIT_DELAY));
         }
     }
 }
@@ -209,8 +211,8 @@ fn transfer_waits(apex: &Name, source: &str) -> Problem {
     Problem::new(TRANSFER_WAITS, zone, title)
         .with_plugin("transfer")
         .with_zone(apex)
-        .with_detail("The secondaries keep their copy. They get a version without that source 2 minutes after an update or an edit, an hour after any other change, and within 12 hours in any case.")
-        .with_remedy("Make that source work again, or remove it from the configuration.")
+        .with_detail("The secondaries keep their copy for up to an hour, or less if the zone is edited or would expire. Then they get it without that source.")
+        .with_remedy("If that source is broken, make it work again or remove it from the configuration.")
 }
 
 #[cfg(test)]
@@ -218,13 +220,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wait_ends_after_the_first_change_and_long_before_the_zone_expires() {
+    fn a_wait_ends_after_the_first_edit_and_long_before_the_zone_expires() {
         const WEEK: u32 = 604_800;
         let (start, first) = (Instant::now(), ZoneDigests { base: 0, whole: 0 });
         for (expire, base, whole, is_edit, seconds) in [
-            (WEEK, 0, 0, false, 12 * 3600),
-            (WEEK, 0, 0, true, 12 * 3600),
-            (WEEK, 0, 1, false, 60 + 3600),
+            (WEEK, 0, 0, false, 3600),
+            (WEEK, 0, 0, true, 3600),
+            (WEEK, 0, 1, false, 3600),
             (WEEK, 0, 1, true, 60 + 120),
             (WEEK, 1, 1, false, 60 + 120),
             (400, 1, 1, true, 100),
@@ -238,7 +240,7 @@ mod tests {
                 );
             }
             assert_eq!(
-                (wait.until - start).as_secs(),
+                (wait.until.unwrap() - start).as_secs(),
                 seconds,
                 "{expire} {base} {whole} {is_edit}"
             );

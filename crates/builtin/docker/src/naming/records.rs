@@ -240,7 +240,7 @@ impl ContainerRecords {
 
     /// Builds the records that the container's labels request to publish to external DNS servers.
     /// For a name in an external-dns label, that label's options apply.
-    pub(crate) fn labelled_desired_records(&self, host_ips: &[IpAddr]) -> Vec<DesiredRecord> {
+    fn labelled_desired_records(&self, host_ips: &[IpAddr]) -> Vec<DesiredRecord> {
         let Some(published) = &self.published else {
             return Vec::new();
         };
@@ -288,7 +288,7 @@ impl ContainerRecords {
     }
 
     /// Builds desired records for all served names, for publishers that do not require a label.
-    pub(crate) fn unlabelled_desired_records(
+    fn unlabelled_desired_records(
         &self,
         host_ips: &[IpAddr],
     ) -> impl Iterator<Item = DesiredRecord> {

@@ -66,7 +66,6 @@ impl DockerRecordSink {
         connected: watch::Sender<bool>,
     ) -> Self {
         let endpoint = config.endpoint.to_string();
-
         let sink = Self {
             endpoint,
             changes,

@@ -158,9 +158,7 @@ impl HostsTask {
                 "hosts loaded"
             );
         }
-        self.sink
-            .publish(changes, self.monitor.has_read_all())
-            .await
+        self.sink.publish(changes, &self.monitor, true).await
     }
 
     /// Parses the inline lines of the configuration, or returns `None` if there are none.

@@ -97,7 +97,7 @@ impl TraefikTask {
                     self.host_ips.clone_from(&self.inputs.host_ips.borrow());
                     let all = self.names.files();
                     let changes = all.map(|(path, names)| self.change(Arc::clone(path), names));
-                    if let Err(error) = self.sink.publish(changes.collect(), self.has_all()).await {
+                    if let Err(error) = self.sink.publish(changes.collect(), &self.monitor, self.has_inputs()).await {
                         return error;
                     }
                 }
@@ -128,17 +128,17 @@ impl TraefikTask {
                 "Traefik's files loaded"
             );
         }
-        self.sink.publish(changes, self.has_all()).await?;
+        self.sink
+            .publish(changes, &self.monitor, self.has_inputs())
+            .await?;
         self.monitor.watch().await;
         self.environment.watch().await;
         Ok(())
     }
 
-    /// Returns whether the rows are complete: all files and env files are read, and an address is
-    /// known if one is needed.
-    fn has_all(&self) -> bool {
-        self.monitor.has_read_all()
-            && self.environment.has_read_all()
+    /// Returns whether the variables have been read, and the names have an address or a placeholder.
+    fn has_inputs(&self) -> bool {
+        self.environment.has_read_all()
             && (!self.host_ips.is_empty()
                 || !self.config.host.public.is_empty()
                 || self.names.name_count() == 0)

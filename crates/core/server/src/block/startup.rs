@@ -39,7 +39,7 @@ const WAITING: u8 = 0;
 /// The startup phase in which queries no longer wait for a first result.
 const PARTIAL: u8 = 1;
 
-/// The startup phase in which every first attempt has ended, but some have failed.
+/// The startup phase in which every first attempt has ended, also those that failed.
 const SETTLED: u8 = 2;
 
 /// The final startup phase, in which all record sources have loaded.

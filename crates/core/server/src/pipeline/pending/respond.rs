@@ -206,7 +206,6 @@ impl PendingQuery {
                     };
                     forwarded.remove_contradictions(&mut outcome, out);
                 }
-
                 let summary = ResponseSummary {
                     outcome,
                     upstream: answer.upstream.as_deref(),

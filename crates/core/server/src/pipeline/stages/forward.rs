@@ -115,7 +115,6 @@ impl QueryStageRunner<'_> {
                 (relay::write(out, query, &self.params, &message, ede), ede)
             }
         };
-
         Done(QueryOutcome {
             kind: QueryOutcomeKind::Cached,
             ..QueryOutcome::answered("cache", rcode).with_ede(ede)
