@@ -182,6 +182,8 @@ async fn an_old_address_has_a_long_ttl_only_while_the_outage_lasts() {
     assert_eq!(ttl(&setup, &house).await, 1);
     sleep_ms(3_000).await;
     assert_eq!(ttl(&setup, &house).await, 30);
+    // The refresh that this query has begun must fail too.
+    sleep_ms(3_000).await;
     mute.store(false, Ordering::Relaxed);
     setup.ask("other.example").await;
     sleep_ms(5_000).await;
