@@ -1,8 +1,8 @@
 //! Keeps a zone from its secondaries while one of its sources is incomplete.
 //!
 //! A version without that source would remove or replace its records there. But this server does not
-//! know what the secondaries have, so it cannot send them a change alone. A source that stays away
-//! must therefore not hold a zone back for good.
+//! know what the secondaries have, so it can only send them the whole zone. The wait therefore has a
+//! time limit, after which changes reach the secondaries although the source is still missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
