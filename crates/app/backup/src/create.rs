@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use portolan_admin::error::{RequestError, failure};
 use portolan_admin::settings::wait_for_settings;
+use portolan_cluster::MemberState;
 use portolan_inspection::text::format_timestamp;
 use portolan_inspection::{ServerView, scan};
 use portolan_members::MemberReporter;
@@ -57,8 +58,10 @@ impl Backups {
             }
             backup.settings = settings::for_backup(&settings)?;
             let members = backups.view.clusters.members();
-            let is_alone =
-                !members.is_empty() && members.iter().all(|member| member.state != "alive");
+            let is_alone = !members.is_empty()
+                && members
+                    .iter()
+                    .all(|member| member.state != MemberState::Alive);
             if is_alone && backup.is_empty() {
                 return Err(failure(503, EMPTY_MEMBER));
             }

@@ -159,7 +159,7 @@ impl Backups {
             steps.extend(part.plan(&file.backup, request, &mut report)?);
         }
         for member in self.view.clusters.members() {
-            if changes_settings && !matches!(&*member.state, "self" | "alive") {
+            if changes_settings && !member.state.is_live() {
                 report.notes.push(unreachable_member(&member.name));
             }
         }

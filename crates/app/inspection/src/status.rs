@@ -134,8 +134,7 @@ impl StatusCollector {
             label: layout.label(),
             accepts_custom_records: layout.custom_records().next().is_some(),
         };
-        let is_unreachable =
-            |member: &&MemberStatus| member.held || matches!(&*member.state, "failed" | "silent");
+        let is_unreachable = |member: &&MemberStatus| member.held || member.state.is_unreachable();
         let members_away = members.iter().filter(is_unreachable).count();
         let docker = match is_docker_unreachable {
             true => "away",

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portolan_clients::ClientDirectory;
-use portolan_cluster::ActiveClusters;
+use portolan_cluster::{ActiveClusters, MemberState};
 use portolan_household::Household;
 use portolan_runtime::clock::now;
 use portolan_server::{QueryTrace, QueryTraceRequest, Server};
@@ -35,7 +35,9 @@ impl ServerView {
     /// host name.
     pub fn host(&self) -> String {
         let members = self.clusters.members();
-        let own = members.into_iter().find(|member| member.state == "self");
+        let own = members
+            .into_iter()
+            .find(|member| member.state == MemberState::Local);
         own.map_or_else(
             || self.active_config.load().host.clone(),
             |member| member.name,

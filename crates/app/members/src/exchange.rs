@@ -134,7 +134,7 @@ impl MemberReporter {
     /// Adds the members that have joined, forgets those that are gone, and returns the IDs of all.
     fn follow_members(&self) -> Vec<String> {
         let mut running = self.view.clusters.members();
-        running.retain(|member| matches!(&*member.state, "alive" | "silent"));
+        running.retain(|member| member.state.is_online_peer());
         let mut members = self.reports.members.lock();
         members.retain(|id, _| running.iter().any(|member| member.id == *id));
         for member in running {

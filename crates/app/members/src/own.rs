@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::Ordering;
 
+use portolan_cluster::MemberState;
 use portolan_household::SettingKind;
 use portolan_inspection::ActiveConfigSnapshot;
 use portolan_inspection::status::problems;
@@ -67,7 +68,7 @@ impl MemberReporter {
             .clusters
             .members()
             .into_iter()
-            .find(|member| member.state == "self");
+            .find(|member| member.state == MemberState::Local);
         let address = own
             .and_then(|member| member.address?.parse().ok())
             .as_ref()

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use portolan_cluster::MemberStatus;
+use portolan_cluster::{MemberState, MemberStatus};
 use portolan_forward::Resolver;
 use portolan_inspection::ActiveConfigSnapshot;
 use portolan_runtime::clock::now;
@@ -39,8 +39,9 @@ impl MemberReporter {
         let is_loading = own.service == ServiceLevel::Starting
             || lists.any(|list| list.rules.is_none() && !list.has_failed);
         // After a restart, the first reports take a moment. An exchange that fails ends the wait.
-        let is_awaited =
-            |member: &MemberStatus| member.state == "alive" && !self.reports.has_tried(&member.id);
+        let is_awaited = |member: &MemberStatus| {
+            member.state == MemberState::Alive && !self.reports.has_tried(&member.id)
+        };
         if is_loading && self.view.clusters.members().iter().any(is_awaited) {
             return Some("the server is starting, and has not heard from the other members yet");
         }

@@ -48,6 +48,8 @@ pub use cluster::ClusterHandle;
 pub use config::{ClusterAddress, ClusterConfig, ClusterSecret, ClusterSettings, SeedAddress};
 pub use messaging::MemberServices;
 pub use metrics::ClusterMetrics;
-pub use portolan_replication::{HOLD_LIMIT, MemberStatus, ReplicationRules, ZoneVersion};
+pub use portolan_replication::{
+    HOLD_LIMIT, MemberState, MemberStatus, ReplicationRules, ZoneVersion,
+};
 pub use start_error::ClusterStartError;
 pub use versions::ZoneVersionExchange;

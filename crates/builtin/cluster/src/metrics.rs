@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use portolan_metrics::{gauge_value, metrics};
-use portolan_replication::{MemberReplicationStatus, RecordWithdrawalReason};
+use portolan_replication::{MemberReplicationStatus, MemberState, RecordWithdrawalReason};
 use prometheus::{
     Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Registry, exponential_buckets,
 };
@@ -115,9 +115,6 @@ struct ClusterStats {
     unshared: i64,
 }
 
-/// The member states whose series are always exported.
-const STATES: [&str; 5] = ["self", "alive", "leaving", "failed", "silent"];
-
 /// The withdrawal reasons whose series are always exported.
 const WITHDRAWALS: [RecordWithdrawalReason; 4] = [
     RecordWithdrawalReason::Left,
@@ -136,7 +133,7 @@ impl ClusterMetrics {
         let families = Self::register(registry)?;
         families.refused(DropCounts::default(), DropCounts::default());
         families.refused.with_label_values(&["pull"]).inc_by(0);
-        for state in STATES {
+        for state in MemberState::LISTED.map(MemberState::as_str) {
             families.members.with_label_values(&[state]).set(0);
         }
         for why in WITHDRAWALS {
@@ -199,7 +196,7 @@ impl ClusterMetrics {
     /// either the old or the new value.
     fn update(&self, gauge_state: &mut ClusterGaugeState) {
         let clusters = gauge_state.clusters.values();
-        for state in STATES {
+        for state in MemberState::LISTED.map(MemberState::as_str) {
             let count = clusters.clone().filter_map(|stats| stats.states.get(state));
             self.members.with_label_values(&[state]).set(count.sum());
         }
@@ -227,7 +224,7 @@ impl ClusterGauges {
         let mut stats = ClusterStats::default();
         for view in views {
             let name = view.id.name();
-            *stats.states.entry(view.state).or_insert(0) += 1;
+            *stats.states.entry(view.state.as_str()).or_insert(0) += 1;
             // Members with the same name, including restarts of one, are summed.
             if view.served {
                 *stats.records.entry(name.to_owned()).or_insert(0) += gauge_value(view.records);
@@ -287,9 +284,15 @@ mod tests {
     fn the_gauges_of_the_clusters_of_a_process_add_up() {
         let (registry, families) = families();
         let (one, other) = (families.gauges(), families.gauges());
-        one.set_members(&[view("a", 1, "self", 3, 5), view("b", 1, "alive", 2, 7)]);
+        one.set_members(&[
+            view("a", 1, MemberState::Local, 3, 5),
+            view("b", 1, MemberState::Alive, 2, 7),
+        ]);
         one.unshared(4);
-        other.set_members(&[view("a", 2, "self", 1, 9), view("c", 1, "alive", 8, 1)]);
+        other.set_members(&[
+            view("a", 2, MemberState::Local, 1, 9),
+            view("c", 1, MemberState::Alive, 8, 1),
+        ]);
         other.unshared(1);
         let read = |name: &str, label: &str| read(&registry, name, label);
         assert_eq!(read("portolan_cluster_members", "self"), Some(2));
@@ -298,7 +301,7 @@ mod tests {
         assert_eq!(read("portolan_cluster_records", "b"), Some(2));
         assert_eq!(read("portolan_cluster_version", "a"), Some(9));
         assert_eq!(families.unshared_records.get(), 5);
-        one.set_members(&[view("a", 1, "self", 3, 6)]);
+        one.set_members(&[view("a", 1, MemberState::Local, 3, 6)]);
         assert_eq!(families.unshared_records.get(), 5);
         assert_eq!(read("portolan_cluster_records", "b"), None);
         assert_eq!(read("portolan_cluster_version", "b"), None);
@@ -314,7 +317,7 @@ mod tests {
         let (registry, families) = families();
         let gauges = families.gauges();
         let views: Vec<MemberReplicationStatus> = (0..50)
-            .map(|n| view(&format!("m{n}"), n, "alive", 3, 1))
+            .map(|n| view(&format!("m{n}"), n, MemberState::Alive, 3, 1))
             .collect();
         gauges.set_members(&views);
         let is_over = AtomicBool::new(false);
@@ -340,7 +343,7 @@ mod tests {
     fn view(
         name: &str,
         boot: u64,
-        state: &'static str,
+        state: MemberState,
         records: usize,
         version: u64,
     ) -> MemberReplicationStatus {

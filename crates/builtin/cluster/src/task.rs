@@ -15,8 +15,8 @@ use health::ClusterHealth;
 use joining::{DiscoveryControl, JoinResult, next_discovered};
 use outgoing::AnnouncedTableLayer;
 use portolan_replication::{
-    HostResponse, MAX_MEMBERS, MemberId, MemberReplicationStatus, MemberStatus, ReplicationState,
-    wire,
+    HostResponse, MAX_MEMBERS, MemberId, MemberReplicationStatus, MemberState, MemberStatus,
+    ReplicationState, wire,
 };
 use portolan_runtime::clock::now;
 use start::{QUIET_PERIOD, StartupProgress};
@@ -463,13 +463,13 @@ fn member(view: MemberReplicationStatus) -> MemberStatus {
         name: view.id.name().to_owned(),
         id: view.id.as_str().to_owned(),
         address: view.address.map(|address| address.to_string()),
-        state: view.state.to_owned(),
+        state: view.state,
         epoch: view.epoch,
         version: view.version,
         records: view.records,
         served: view.served && !view.is_ignored,
         complete: view.complete,
-        behind: view.state == "alive" && !view.in_sync,
+        behind: view.state == MemberState::Alive && !view.in_sync,
         held: view.is_held && !view.is_ignored,
     }
 }

@@ -26,7 +26,7 @@ mod validate;
 pub mod wire;
 
 pub use features::{DERIVED_KEY_BIT, ProtocolFeatures, is_derived, is_standby};
-pub use member::{MAX_NAME, MemberId, MemberStatus};
+pub use member::{MAX_NAME, MemberId, MemberState, MemberStatus};
 pub use rules::{HOLD_LIMIT, ReplicationRules};
 pub use state::{
     ActiveRecord, HOST_PROBE_INTERVAL, HostResponse, LocalRecordChange, MAX_GOSSIP, MAX_MEMBERS,

@@ -22,8 +22,8 @@ pub struct MemberStatus {
     /// The member's UDP and TCP address.
     pub address: Option<String>,
     /// One of `self`, `alive`, `leaving`, `failed` and `silent`.
-    #[schemars(extend("enum" = ["self", "alive", "leaving", "failed", "silent"]))]
-    pub state: String,
+    #[schemars(with = "String", extend("enum" = MemberState::LISTED))]
+    pub state: MemberState,
     /// The epoch of the member's record set, which is incremented when its version numbers can no
     /// longer be trusted.
     pub epoch: u64,
@@ -41,6 +41,60 @@ pub struct MemberStatus {
     /// Whether the member's server is down, and its last records are held because its host is up.
     #[serde(default)]
     pub held: bool,
+}
+
+/// The state of a cluster member as this server sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MemberState {
+    /// The member is this server.
+    #[serde(rename = "self")]
+    Local,
+    /// The member is running and reachable.
+    Alive,
+    /// The member has announced that it stops.
+    Leaving,
+    /// The failure detector has declared the member dead.
+    Failed,
+    /// The failure detector takes the member for alive, but its heartbeats do not arrive.
+    Silent,
+}
+
+impl MemberState {
+    /// The states that occur in the JSON list of members and in the metrics.
+    pub const LISTED: [Self; 5] = [
+        Self::Local,
+        Self::Alive,
+        Self::Leaving,
+        Self::Failed,
+        Self::Silent,
+    ];
+
+    /// Returns the word that JSON and the metrics use.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Local => "self",
+            Self::Alive => "alive",
+            Self::Leaving => "leaving",
+            Self::Failed => "failed",
+            Self::Silent => "silent",
+        }
+    }
+
+    /// Returns whether the member is known to be running.
+    pub fn is_live(self) -> bool {
+        matches!(self, Self::Local | Self::Alive)
+    }
+
+    /// Returns whether this is another member to which messages are sent.
+    pub fn is_online_peer(self) -> bool {
+        matches!(self, Self::Alive | Self::Silent)
+    }
+
+    /// Returns whether the member has gone away without announcing it.
+    pub fn is_unreachable(self) -> bool {
+        matches!(self, Self::Failed | Self::Silent)
+    }
 }
 
 /// Maximum length of a member's name in octets.

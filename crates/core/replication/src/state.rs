@@ -52,7 +52,7 @@ use self::own::LocalRecordSet;
 use self::tombstones::MemberTombstones;
 use self::votes::HealthBallotExchange;
 use crate::features::ProtocolFeatures;
-use crate::member::MemberId;
+use crate::member::{MemberId, MemberState};
 use crate::rules::ReplicationRules;
 use crate::wire::{
     ClusterMessage, DEFAULT_HOLD_MS, LeaveNotice, MAX_ORIGIN, RecordSetRequest, SourceRecords,
@@ -318,7 +318,7 @@ impl ReplicationState {
         let me = MemberReplicationStatus {
             id: self.me.clone(),
             address: self.address,
-            state: "self",
+            state: MemberState::Local,
             epoch: stamp.epoch,
             version: stamp.version,
             records: self.own.records(),

@@ -74,7 +74,7 @@ fn row(member: &MemberStatus) -> [String; 6] {
         if member.behind {
             "behind".to_owned()
         } else {
-            member.state.clone()
+            member.state.as_str().to_owned()
         },
         member.records.to_string(),
         match (member.held, member.served) {
@@ -96,7 +96,7 @@ mod tests {
             id: format!("{name}#0000000000000001"),
             name: name.to_owned(),
             address: Some("192.0.2.1:7946".to_owned()),
-            state: "alive".to_owned(),
+            state: portolan_cluster::MemberState::Alive,
             epoch: 1,
             version: 12,
             records,

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use askama::Template;
 use portolan_admin::handler::json;
 use portolan_admin::{AdminRequest, AdminResponse};
-use portolan_cluster::MemberStatus;
+use portolan_cluster::{MemberState, MemberStatus};
 use portolan_inspection::status::StatusCollector;
 use portolan_inspection::text::age::age;
 use portolan_inspection::text::{count, elapsed_since, grouped};
@@ -94,10 +94,10 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
     // After a crash, the former process of a host stays in the list for a while.
     let is_replaced = |member: &MemberStatus| {
         !member.held
-            && member.state == "failed"
+            && member.state == MemberState::Failed
             && all
                 .iter()
-                .any(|other| other.state == "alive" && other.address == member.address)
+                .any(|other| other.state == MemberState::Alive && other.address == member.address)
     };
     let mut rows = Vec::from_iter(
         all.iter()
@@ -105,11 +105,11 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
             .cloned()
             .map(|member| MemberLine {
                 fault: fault(&member, &problems),
-                is_reporting: member.state == "self"
+                is_reporting: member.state == MemberState::Local
                     || console.members.reports.is_reporting(&member.id),
                 problems: count_problems(&member, &problems),
-                version: match &*member.state {
-                    "self" => console.status.version.to_owned(),
+                version: match member.state {
+                    MemberState::Local => console.status.version.to_owned(),
                     _ => version_of(&member, &versions),
                 },
                 activity: MemberActivity::of(&member, &console.status, &activities),
@@ -178,7 +178,7 @@ impl MemberActivity {
     }
 
     fn of(member: &MemberStatus, own: &StatusCollector, others: &MemberReplies) -> Option<Self> {
-        if member.state == "self" {
+        if member.state == MemberState::Local {
             return Some(Self::new(&own.traffic, own.started));
         }
         let reply = others
@@ -195,7 +195,7 @@ impl MemberActivity {
 
 fn count_names(member: &MemberStatus, counts: &NameCounts) -> usize {
     let origins = counts.origins.iter().filter(|(origin, _)| match origin {
-        RecordSourceGroup::Engine(_) => member.state == "self",
+        RecordSourceGroup::Engine(_) => member.state == MemberState::Local,
         RecordSourceGroup::Member(id) => **id == member.id,
         _ => false,
     });
@@ -210,11 +210,11 @@ fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'stat
                 && ["", &member.name, &member.id].contains(&&*problem.subject)
         })
     };
-    match &*member.state {
-        "self" => None,
+    match member.state {
+        MemberState::Local => None,
         _ if member.held => Some("down, names held"),
-        "failed" | "silent" => Some("unreachable"),
-        "leaving" => Some("leaving"),
+        MemberState::Failed | MemberState::Silent => Some("unreachable"),
+        MemberState::Leaving => Some(MemberState::Leaving),
         _ if member.behind || has("member_out_of_sync") => Some("names differ"),
         _ if has("settings_differ") => Some("settings differ"),
         _ if has("settings_not_shared") || has("member_lacks_settings") => Some("lacks settings"),
@@ -227,7 +227,7 @@ fn count_problems(member: &MemberStatus, problems: &[ServerProblemItem]) -> usiz
         |problem: &&ServerProblemItem| match (problem.remote, problem.members.is_empty()) {
             // A difference has the member that lacks something as its subject.
             (true, true) => problem.subject == member.name,
-            (false, _) if member.state == "self" => true,
+            (false, _) if member.state == MemberState::Local => true,
             _ => problem.members.contains(&member.name),
         };
     problems

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_admin::{AdminRequest, AdminResponse};
+use portolan_cluster::MemberState;
 use portolan_forward::UpstreamStatus;
 use portolan_inspection::clients::devices::Device;
 use portolan_inspection::explain::facts::zones;
@@ -217,13 +218,14 @@ fn source_lines(
     }
     let mut members: BTreeMap<String, String> = BTreeMap::new();
     for member in console.view.clusters.members() {
-        let summary = match &*member.state {
-            "self" => continue,
+        let summary = match member.state {
+            MemberState::Local => continue,
             _ if member.held => {
                 let names = elsewhere.get(&*member.id).copied().unwrap_or(0);
                 format!("down, {} held", count(names, "name"))
             }
-            "failed" | "silent" => match withdrawn(&console.view, &member.id) {
+            MemberState::Failed | MemberState::Silent => match withdrawn(&console.view, &member.id)
+            {
                 Some((names, _)) => format!("unreachable, {} removed", count(names, "name")),
                 None => "unreachable".to_owned(),
             },

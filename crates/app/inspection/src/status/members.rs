@@ -35,5 +35,5 @@ pub fn is_member_unreachable(view: &ServerView, source: &RecordSource) -> bool {
     };
     let members = view.clusters.members();
     let mut members = members.iter();
-    !members.any(|it| *it.id == **member && matches!(&*it.state, "self" | "alive") && !it.behind)
+    !members.any(|it| *it.id == **member && it.state.is_live() && !it.behind)
 }

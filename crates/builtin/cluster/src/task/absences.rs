@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use portolan_replication::{MAX_MEMBERS, MISSING_GRACE, MemberId, MemberReplicationStatus};
+use portolan_replication::{
+    MAX_MEMBERS, MISSING_GRACE, MemberId, MemberReplicationStatus, MemberState,
+};
 
 /// The other members, until they have been away for an hour or another process has replaced them.
 #[derive(Debug, Default)]
@@ -44,7 +46,7 @@ impl MemberAbsences {
 
     /// Follows the current states of all members.
     pub(super) fn update(&mut self, views: &[MemberReplicationStatus], now: Instant) {
-        for view in views.iter().filter(|view| view.state != "self") {
+        for view in views.iter().filter(|view| view.state != MemberState::Local) {
             let known = self.0.get(&view.id);
             let has_room = known.is_some() || self.0.len() < MAX_KNOWN_MEMBERS;
             if let Some(address) = view.address.filter(|_| has_room) {
@@ -52,7 +54,7 @@ impl MemberAbsences {
                 let member = KnownMember {
                     address,
                     since: (!is_live(view)).then_some(since),
-                    has_failed: matches!(view.state, "failed" | "silent"),
+                    has_failed: matches!(view.state, MemberState::Failed | MemberState::Silent),
                     heard_at: view.heard_at,
                 };
                 self.0.insert(view.id.clone(), member);
@@ -79,5 +81,5 @@ fn replaces(live: &MemberReplicationStatus, id: &MemberId, absent: &KnownMember)
 }
 
 pub(super) fn is_live(view: &MemberReplicationStatus) -> bool {
-    matches!(view.state, "self" | "alive")
+    matches!(view.state, MemberState::Local | MemberState::Alive)
 }

@@ -6,8 +6,8 @@ use std::net::{IpAddr, SocketAddr};
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use portolan_replication::{
-    MemberId, MemberReplicationStatus, RecordRejectionCounts, ReplicationNotice, ReplicationState,
-    TOO_MANY_RECORDS,
+    MemberId, MemberReplicationStatus, MemberState, RecordRejectionCounts, ReplicationNotice,
+    ReplicationState, TOO_MANY_RECORDS,
 };
 
 use super::absences::{KnownMember, MemberAbsences, is_live};
@@ -101,7 +101,7 @@ impl ClusterTask {
         let is_alone = self.start.is_over
             && views
                 .iter()
-                .all(|view| view.state == "self" || view.is_held)
+                .all(|view| view.state == MemberState::Local || view.is_held)
             && self.health.absences.failed().next().is_none();
         let mismatches = self.mismatches(&seeds, is_alone);
         let reporter = &self.health.reporter;
@@ -448,7 +448,7 @@ mod tests {
 
     use super::*;
 
-    fn view(name: &str, boot: u64, port: u16, state: &'static str) -> MemberReplicationStatus {
+    fn view(name: &str, boot: u64, port: u16, state: MemberState) -> MemberReplicationStatus {
         MemberReplicationStatus {
             id: MemberId::new(name, boot),
             address: Some(SocketAddr::from(([192, 0, 2, 1], port))),
@@ -480,7 +480,7 @@ mod tests {
     fn failed_member_is_reported_for_an_hour_after_replication_forgets_it() {
         let (mut health, start) = (ClusterHealth::default(), now());
         assert_eq!(
-            reported(&mut health, &[view("b", 1, 2, "failed")], start),
+            reported(&mut health, &[view("b", 1, 2, MemberState::Failed)], start),
             1
         );
         let second = Duration::from_secs(1);
@@ -495,7 +495,10 @@ mod tests {
     fn a_namesake_that_ran_at_the_same_time_does_not_end_a_failure() {
         let (start, second) = (now(), Duration::from_secs(1));
         for (joined_at, left) in [(start, 1), (start + 2 * second, 0)] {
-            let (mut failed, mut namesake) = (view("b", 1, 2, "failed"), view("b", 2, 3, "alive"));
+            let (mut failed, mut namesake) = (
+                view("b", 1, 2, MemberState::Failed),
+                view("b", 2, 3, MemberState::Alive),
+            );
             (failed.heard_at, namesake.joined_at) = (Some(start + second), Some(joined_at));
             let mut health = ClusterHealth::default();
             assert_eq!(reported(&mut health, &[failed, namesake], start), left);
@@ -505,22 +508,28 @@ mod tests {
     #[test]
     fn a_member_that_has_left_is_absent_but_no_problem() {
         let mut health = ClusterHealth::default();
-        assert_eq!(reported(&mut health, &[view("b", 1, 2, "alive")], now()), 0);
+        assert_eq!(
+            reported(&mut health, &[view("b", 1, 2, MemberState::Alive)], now()),
+            0
+        );
         assert_eq!(health.absences.all().count(), 0);
         assert_eq!(reported(&mut health, &[], now()), 0);
         assert_eq!(health.absences.all().count(), 1);
-        reported(&mut health, &[view("b", 2, 2, "alive")], now());
+        reported(&mut health, &[view("b", 2, 2, MemberState::Alive)], now());
         assert_eq!(health.absences.all().count(), 0);
     }
 
     #[test]
     fn a_successor_with_the_same_name_or_address_ends_a_failure() {
         for (successor, left) in [
-            (view("b", 2, 3, "alive"), 0),
-            (view("c", 2, 2, "alive"), 0),
-            (view("c", 2, 3, "alive"), 1),
+            (view("b", 2, 3, MemberState::Alive), 0),
+            (view("c", 2, 2, MemberState::Alive), 0),
+            (view("c", 2, 3, MemberState::Alive), 1),
         ] {
-            let (mut health, failed) = (ClusterHealth::default(), view("b", 1, 2, "failed"));
+            let (mut health, failed) = (
+                ClusterHealth::default(),
+                view("b", 1, 2, MemberState::Failed),
+            );
             assert_eq!(
                 reported(&mut health, std::slice::from_ref(&failed), now()),
                 1

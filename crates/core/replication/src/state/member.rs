@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::hold::RecordHold;
 use super::set::RemoteRecordSet;
 use crate::features::ProtocolFeatures;
-use crate::member::MemberId;
+use crate::member::{MemberId, MemberState};
 use crate::rules::MAX_OCTETS;
 use crate::wire::RecordSetVersion;
 
@@ -213,13 +213,12 @@ impl RemoteMember {
         }
     }
 
-    /// Returns the member's state as a word for status output.
-    pub(super) fn state(&self, now: Instant) -> &'static str {
+    pub(super) fn state(&self, now: Instant) -> MemberState {
         match self.presence {
-            MemberPresence::Online(_) if self.is_silent(now) => "silent",
-            MemberPresence::Online(_) => "alive",
-            MemberPresence::Failed { .. } => "failed",
-            MemberPresence::Leaving(_) => "leaving",
+            MemberPresence::Online(_) if self.is_silent(now) => MemberState::Silent,
+            MemberPresence::Online(_) => MemberState::Alive,
+            MemberPresence::Failed { .. } => MemberState::Failed,
+            MemberPresence::Leaving(_) => MemberState::Leaving,
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use portolan_table::RecordRow;
 
-use crate::member::MemberId;
+use crate::member::{MemberId, MemberState};
 use crate::wire::ZoneVersion;
 
 /// The new records of one of this member's sources.
@@ -175,8 +175,8 @@ pub struct MemberReplicationStatus {
     pub id: MemberId,
     /// The member's address, if it is known.
     pub address: Option<SocketAddr>,
-    /// One of `self`, `alive`, `leaving`, `failed` and `silent`.
-    pub state: &'static str,
+    /// The member's state.
+    pub state: MemberState,
     /// The epoch of the member's record set.
     pub epoch: u64,
     /// The version of the record set within its epoch.

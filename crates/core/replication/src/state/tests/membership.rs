@@ -179,7 +179,7 @@ fn roster_corrects_for_lost_events() {
         .replication
         .views(fixture.now)
         .into_iter()
-        .map(|view| view.state)
+        .map(|view| view.state.as_str())
         .collect();
     assert_eq!(states, ["self", "failed", "alive"]);
 }
