@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::{Name, Rdata};
 use portolan_replication::{MemberId, is_derived, is_standby};
-use portolan_table::RecordRow;
+use portolan_table::{RecordRow, SourceOrigin};
 
 use crate::problems;
 
@@ -56,7 +56,7 @@ impl NameCollisionDetector {
         &mut self,
         member: Option<&MemberId>,
         key: u64,
-        origin: &str,
+        origin: &SourceOrigin,
         rows: &[RecordRow],
     ) {
         let holder: MemberSourceKey = (member.cloned(), key);
@@ -74,7 +74,10 @@ impl NameCollisionDetector {
             .filter(|row| is_derived(key) && !is_standby(row));
         let mut services: BTreeMap<&Name, ComposeServiceClaim> = BTreeMap::new();
         for row in rows {
-            if let Some(project) = project(origin, &row.owner) {
+            if let Some(project) = origin
+                .container()
+                .and_then(|container| project(&container.name, &row.owner))
+            {
                 let data = Vec::new();
                 let service = services.entry(&row.owner);
                 let service = service.or_insert(ComposeServiceClaim { project, data });
@@ -153,10 +156,9 @@ impl NameCollision {
     }
 }
 
-/// Extracts the Compose project from a container's description, if `name` starts with its service
+/// Extracts the Compose project from a container's name, if `name` starts with its service
 /// and does not contain the project.
-fn project(origin: &str, name: &Name) -> Option<String> {
-    let (container, _) = origin.strip_prefix("container ")?.split_once(" (")?;
+fn project(container: &str, name: &Name) -> Option<String> {
     let container = container.to_ascii_lowercase().replace('.', "-");
     let numbered = container.trim_end_matches(|c: char| c.is_ascii_digit());
     let is_separator = |c: char| matches!(c, '-' | '_');
@@ -215,7 +217,7 @@ mod tests {
         });
         let rows: Vec<RecordRow> = rows.into_iter().collect();
         let key = DERIVED_KEY_BIT | u64::try_from(container.len()).unwrap();
-        collisions.note(member.as_ref(), key, &origin, &rows);
+        collisions.note(member.as_ref(), key, &origin.into(), &rows);
         let active = collisions.reporter.active().into_iter();
         active.map(|it| it.problem.detail).collect()
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_replication::{DERIVED_KEY_BIT, LocalRecordChange};
-use portolan_table::{RecordRow, RecordSource};
+use portolan_table::{RecordRow, RecordSource, SourceOrigin};
 
 /// The numeric keys that identify this server's record sources in cluster replication, for the
 /// sources that currently have records.
@@ -58,7 +58,7 @@ impl LocalSourceIds {
         source: RecordSource,
         rows: Arc<[RecordRow]>,
     ) -> Option<LocalRecordChange> {
-        let origin = origin(&source).into();
+        let origin = SourceOrigin::of(&source);
         let key = if rows.is_empty() {
             self.keys.remove(&source)?
         } else {
@@ -72,21 +72,6 @@ impl LocalSourceIds {
             origin,
             rows: rows.to_vec(),
         })
-    }
-}
-
-/// Describes a source for display on other members.
-pub(crate) fn origin(source: &RecordSource) -> String {
-    match source {
-        RecordSource::Container { id, name, .. } => {
-            let short = id.get(..12).unwrap_or(id);
-            format!("container {name} ({short})")
-        }
-        RecordSource::Service { id, name, .. } => {
-            let short = id.get(..12).unwrap_or(id);
-            format!("service {name} ({short})")
-        }
-        other => other.to_string(),
     }
 }
 
@@ -118,7 +103,7 @@ mod tests {
         let changes = ids.replace(all);
         let summary: Vec<_> = changes
             .iter()
-            .map(|change| (change.key, &*change.origin, change.rows.len()))
+            .map(|change| (change.key, change.origin.as_str(), change.rows.len()))
             .collect();
         assert_eq!(
             summary,

@@ -15,9 +15,8 @@ use crate::problems;
 /// The number of names, and of hosts for each name, that the problem lists.
 const MAX_LISTED: usize = 3;
 
-/// The start of the description of the server's own container. Every member has one, and any of
-/// them will do.
-const OWN_CONTAINER: &str = "container portolan (";
+/// The name of the server's own container. Every member has one, and any of them will do.
+const OWN_CONTAINER: &str = "portolan";
 
 /// The records of each name.
 type RecordsByName<'a> = BTreeMap<&'a Name, Vec<ActiveRecord<'a>>>;
@@ -64,8 +63,10 @@ pub(crate) fn find<'a>(
 fn is_shared(records: &[ActiveRecord<'_>]) -> bool {
     let is_from_pattern = |record: &ActiveRecord<'_>| {
         is_derived(record.key)
-            && record.origin.starts_with("container ")
-            && !record.origin.starts_with(OWN_CONTAINER)
+            && record
+                .origin
+                .container()
+                .is_some_and(|container| &*container.name != OWN_CONTAINER)
     };
     if records.len() < 2 || !records.iter().all(is_from_pattern) {
         return false;
@@ -190,7 +191,7 @@ mod tests {
                 DERIVED_KEY_BIT
             };
             let origin = format!("container {container} (3f2a9c1b7e44)");
-            (MemberId::new(member, 1), key, origin, row)
+            (MemberId::new(member, 1), key, origin.into(), row)
         });
         let owned: Vec<_> = owned.collect();
         let records = owned.iter().map(|(member, key, origin, row)| ActiveRecord {

@@ -39,7 +39,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -185,8 +184,9 @@ impl ReplicationState {
                 false => self.own_refusals.insert(key, refused.clone()),
             };
             serve::report_refused(&self.me, refused, &mut actions);
-            let origin = match origin.floor_char_boundary(MAX_ORIGIN) {
-                end if end < origin.len() => origin.get(..end).unwrap_or_default().into(),
+            let text = origin.as_str();
+            let origin = match text.floor_char_boundary(MAX_ORIGIN) {
+                end if end < text.len() => text.get(..end).unwrap_or_default().into(),
                 _ => origin,
             };
             self.own.put(key, SourceRecords { origin, rows }, now);
@@ -373,7 +373,7 @@ impl ReplicationState {
                     all.push(RemoteRecordChange {
                         member: id.clone(),
                         key: *key,
-                        origin: Arc::clone(&source.origin),
+                        origin: source.origin.clone(),
                         rows,
                     });
                 }

@@ -17,7 +17,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{DesiredRecordsBySource, PublishJobOffers, RecordPriority, RecordRow};
+use portolan_table::{
+    DesiredRecordsBySource, PublishJobOffers, RecordPriority, RecordRow, SourceOrigin,
+};
 use portolan_target::HealthBallot;
 
 use crate::features::ProtocolFeatures;
@@ -116,7 +118,7 @@ pub(crate) enum RecordSetChange {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SourceRecords {
     /// A human-readable description of the source.
-    pub(crate) origin: Arc<str>,
+    pub(crate) origin: SourceOrigin,
     /// The source's records; never empty.
     pub(crate) rows: Vec<RecordRow>,
 }
@@ -337,7 +339,7 @@ impl SourceRecords {
         };
         // Includes the type and the TTL.
         let row = |row: &RecordRow| row.owner.as_wire().len() + 6 + rdata(&row.rdata);
-        12 + self.origin.len() + self.rows.iter().map(row).sum::<usize>()
+        12 + self.origin.as_str().len() + self.rows.iter().map(row).sum::<usize>()
     }
 }
 

@@ -27,6 +27,7 @@ mod listing;
 mod load;
 mod lookup;
 mod merge;
+mod origin;
 mod packed;
 mod row;
 mod row_type;
@@ -53,6 +54,7 @@ pub use listing::{ListedNameRecords, TableRecordListing};
 pub use load::{LoadState, SourceLoad, all_named};
 pub use lookup::{LayerLookupResult, MAX_CHAIN};
 pub use merge::MAX_VALUES;
+pub use origin::{OriginWorkload, SourceOrigin};
 pub use row::{
     HoldReason, RecordChangeBatch, RecordRow, RecordSource, RemoteSourceDescription,
     SourceRecordsUpdate, TableLayerId, TableLayerOptions, WildcardDepth,

@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
 
+use crate::SourceOrigin;
+
 /// One DNS record that a source contributes to the table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordRow {
@@ -111,7 +113,7 @@ pub enum RecordSource {
 /// The display text of a remote source. All captions compare equal, so that a source keeps its
 /// identity when its description changes.
 #[derive(Clone, Debug)]
-pub struct RemoteSourceDescription(pub Arc<str>);
+pub struct RemoteSourceDescription(pub SourceOrigin);
 
 /// The complete new set of rows of one source, which replaces all its previous rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -233,6 +235,16 @@ impl SourceRecordsUpdate {
     }
 }
 
+impl RecordSource {
+    /// Returns the name of the other member that has this source, or `None` for a local source.
+    pub fn remote_host(&self) -> Option<&str> {
+        match self {
+            Self::Remote { member, .. } => member.split('#').next(),
+            _ => None,
+        }
+    }
+}
+
 impl fmt::Display for RecordSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -243,15 +255,10 @@ impl fmt::Display for RecordSource {
             Self::Kubernetes { cluster, object } => write!(f, "{object} ({cluster})"),
             Self::HostsFile(path) => write!(f, "hosts file {path}"),
             Self::TraefikFile(path) => write!(f, "Traefik file {path}"),
-            Self::Container { member, id, name } => {
-                let short = id.get(..12).unwrap_or(id);
-                write!(f, "container {name} ({short}) on {member}")
+            Self::Container { member, .. } | Self::Service { member, .. } => {
+                write!(f, "{} on {member}", SourceOrigin::of(self).as_str())
             }
-            Self::Service { member, id, name } => {
-                let short = id.get(..12).unwrap_or(id);
-                write!(f, "service {name} ({short}) on {member}")
-            }
-            Self::Remote { caption, .. } => f.write_str(&caption.0),
+            Self::Remote { caption, .. } => f.write_str(caption.0.as_str()),
         }
     }
 }

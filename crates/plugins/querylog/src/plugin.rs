@@ -10,8 +10,8 @@ use portolan_corefile::diagnostic::Diagnostics;
 use portolan_daemon::{Plugin, PluginBlock, PluginServices};
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
-use portolan_table::RecordSource;
 use portolan_table::writer::TableBuilderHandle;
+use portolan_table::{OriginWorkload, RecordSource};
 
 use crate::directive::{HistorySettings, HistoryStorage, QueryLogDirective};
 use crate::{QueryHistoryHandles, QueryHistoryService};
@@ -101,15 +101,12 @@ fn container_name(source: &RecordSource) -> Option<String> {
         RecordSource::Container { name, .. } | RecordSource::Service { name, .. } => {
             Some(name.to_string())
         }
-        RecordSource::Remote { caption, .. } => {
-            let caption = &*caption.0;
-            Some(
-                caption
-                    .strip_prefix("container ")
-                    .unwrap_or(caption)
-                    .to_owned(),
-            )
-        }
+        RecordSource::Remote { caption, .. } => Some(match caption.0.container() {
+            Some(OriginWorkload { name, id, .. }) => {
+                format!("{name} ({id}) on {}", source.remote_host()?)
+            }
+            None => source.to_string(),
+        }),
         _ => None,
     }
 }

@@ -49,6 +49,7 @@ impl RecordProvenance {
             ("traefik", _, Some(router)) => format!("router {router} in {}", file_name(file)),
             ("traefik", ..) => file_name(file).to_owned(),
             (_, Some(line), _) => format!("line {line} of {file}"),
+            ("config", ..) if !self.here => format!("the configuration of {}", self.host),
             ("config", ..) if file.is_empty() => "the configuration".to_owned(),
             _ => file.to_owned(),
         }

@@ -59,40 +59,25 @@ pub fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
                 ..RecordProvenance::default()
             }
         }
-        RecordSource::Remote {
-            member, caption, ..
-        } => remote_owner(member, &caption.0),
+        RecordSource::Remote { caption, .. } => {
+            let workload = caption.0.workload();
+            let kind = match workload {
+                Some(workload) if workload.is_service => "service",
+                Some(_) => "container",
+                None => "config",
+            };
+            RecordProvenance {
+                kind: kind.to_owned(),
+                name: workload.map(|workload| workload.name.to_string()),
+                id: workload.map(|workload| workload.id.to_string()),
+                host: source.remote_host().unwrap_or_default().to_owned(),
+                ..RecordProvenance::default()
+            }
+        }
         // The remaining sources have no user-visible name.
         _ => RecordProvenance {
             kind: "config".to_owned(),
             ..here
-        },
-    }
-}
-
-/// Parses the source description that another cluster member sent with its records, such as
-/// `container web (3f2a9c1b7e44) on attic`.
-fn remote_owner(member: &str, caption: &str) -> RecordProvenance {
-    let host = member.rsplit_once('#').map_or(member, |(name, _)| name);
-    let what = caption.strip_suffix(&format!(" on {host}"));
-    let what = what.unwrap_or(caption);
-    let owner = RecordProvenance {
-        host: host.to_owned(),
-        ..RecordProvenance::default()
-    };
-    let (kind, rest) = what.split_once(' ').unwrap_or_default();
-    let is_docker = matches!(kind, "container" | "service");
-    match rest.rsplit_once(" (").filter(|_| is_docker) {
-        Some((name, id)) => RecordProvenance {
-            kind: kind.to_owned(),
-            name: Some(name.to_owned()),
-            id: Some(id.trim_end_matches(')').to_owned()),
-            ..owner
-        },
-        None => RecordProvenance {
-            kind: "hosts".to_owned(),
-            file: Some(what.to_owned()),
-            ..owner
         },
     }
 }
@@ -126,10 +111,10 @@ mod tests {
             id: "3f2a9c1b7e44aaaa".into(),
             name: "web".into(),
         };
-        let remote = RecordSource::Remote {
+        let remote = |caption: &str| RecordSource::Remote {
             member: "attic#00c0ffee00c0ffee".into(),
             key: 1,
-            caption: RemoteSourceDescription("container app (3f2a9c1b7e44) on attic".into()),
+            caption: RemoteSourceDescription(caption.into()),
         };
         for (source, expected) in [
             (
@@ -140,7 +125,11 @@ mod tests {
                 container("tcp://192.0.2.9:2375"),
                 "container web on 192.0.2.9:2375",
             ),
-            (remote, "container app on attic"),
+            (
+                remote("container app (3f2a9c1b7e44) on attic"),
+                "container app on attic",
+            ),
+            (remote("configuration"), "the configuration of attic"),
             (RecordSource::HostsFile("/etc/hosts".into()), "/etc/hosts"),
             (
                 RecordSource::TraefikFile("/etc/traefik/nas.yml".into()),

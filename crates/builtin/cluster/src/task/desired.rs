@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use portolan_replication::{MISSING_GRACE, MemberId};
 use portolan_table::{
-    DesiredRecordStore, DesiredRecordsBySource, RecordSource, RemoteSourceDescription,
+    DesiredRecordStore, DesiredRecordsBySource, RecordSource, RemoteSourceDescription, SourceOrigin,
 };
 use tokio::sync::watch;
 
 use super::{ClusterTask, now};
 use crate::attachment::TableAttachmentStage;
-use crate::local_sources::origin;
 
 /// The records that this server's sources want published to external DNS servers, with a cached
 /// form for other members.
@@ -50,8 +49,7 @@ impl LocalDesiredRecords {
         self.announced.take_if(|_| wanted.has_changed());
         Arc::clone(self.announced.get_or_insert_with(|| {
             let sources = (0..).zip(wanted.iter()).map(|(key, (source, desired))| {
-                let caption =
-                    RemoteSourceDescription(format!("{} on {}", origin(source), me.name()).into());
+                let caption = RemoteSourceDescription(SourceOrigin::of(source).on_host(me.name()));
                 (
                     RecordSource::Remote {
                         member: me.shared(),

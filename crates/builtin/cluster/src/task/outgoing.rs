@@ -196,9 +196,7 @@ async fn send_to_table(to: &TableAttachmentState, changes: &[RemoteRecordChange]
         source: RecordSource::Remote {
             member: change.member.shared(),
             key: change.key,
-            caption: RemoteSourceDescription(
-                format!("{} on {}", change.origin, change.member.name()).into(),
-            ),
+            caption: RemoteSourceDescription(change.origin.on_host(change.member.name())),
         },
         rows: change.rows.clone(),
     };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use portolan_table::RecordRow;
+use portolan_table::{RecordRow, SourceOrigin};
 
 use crate::member::{MemberId, MemberState};
 use crate::wire::ZoneVersion;
@@ -16,7 +16,7 @@ pub struct LocalRecordChange {
     /// The source's key, assigned by the caller and never reused within a process.
     pub key: u64,
     /// A human-readable description of the source.
-    pub origin: Arc<str>,
+    pub origin: SourceOrigin,
     /// All records of the source. An empty list withdraws the source.
     pub rows: Vec<RecordRow>,
 }
@@ -29,7 +29,7 @@ pub struct RemoteRecordChange {
     /// The source's key at that member.
     pub key: u64,
     /// A human-readable description of the source.
-    pub origin: Arc<str>,
+    pub origin: SourceOrigin,
     /// All records of the source. An empty list withdraws the source.
     pub rows: Vec<RecordRow>,
 }
@@ -42,7 +42,7 @@ pub struct ActiveRecord<'a> {
     /// The source's key at that member.
     pub key: u64,
     /// A human-readable description of the source.
-    pub origin: &'a str,
+    pub origin: &'a SourceOrigin,
     /// The record.
     pub row: &'a RecordRow,
 }

@@ -102,7 +102,7 @@ impl LocalRecordSet {
     /// Returns the description of one source that does not fit within the limits.
     pub(super) fn first_waiting(&self) -> Option<Arc<str>> {
         let first = self.waiting.values().next();
-        first.map(|source| Arc::clone(&source.origin))
+        first.map(|source| source.origin.as_str().into())
     }
 
     /// Returns the limit on shared records.

@@ -1,11 +1,10 @@
 //! Derives the table changes for other members' records.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_proto::Name;
-use portolan_table::{HoldReason, RecordRow};
+use portolan_table::{HoldReason, RecordRow, SourceOrigin};
 
 use super::member::{MemberPresence, RemoteMember};
 use super::{RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice};
@@ -87,7 +86,7 @@ pub(super) fn emit_changed(
         let rows = source.map(|source| source.rows.clone()).unwrap_or_default();
         let rows = retain_valid(rows, &rules.allowed_zones, &mut refused);
         if member.served {
-            let origin = source.map_or_else(|| "".into(), |source| Arc::clone(&source.origin));
+            let origin = source.map_or_else(|| "".into(), |source| source.origin.clone());
             emit(id, key, origin, rows, actions);
         }
     }
@@ -111,7 +110,7 @@ pub(super) fn reconcile(
         for (key, source) in member.set.sources() {
             let rows = as_served(member, valid_rows(source, &rules.allowed_zones));
             if !rows.is_empty() {
-                emit(id, *key, Arc::clone(&source.origin), rows, actions);
+                emit(id, *key, source.origin.clone(), rows, actions);
             }
         }
     } else {
@@ -142,7 +141,7 @@ pub(super) fn withdraw(
         return;
     }
     for (key, source) in member.set.sources() {
-        emit(id, *key, Arc::clone(&source.origin), Vec::new(), actions);
+        emit(id, *key, source.origin.clone(), Vec::new(), actions);
     }
     actions.notices.push(ReplicationNotice::Withdrawn {
         member: id.clone(),
@@ -165,7 +164,7 @@ pub(super) fn revalidate(
         let rows = retain_valid(source.rows.clone(), &after.allowed_zones, &mut refused);
         if member.served && had != rows {
             let rows = as_served(member, rows);
-            emit(id, *key, Arc::clone(&source.origin), rows, actions);
+            emit(id, *key, source.origin.clone(), rows, actions);
         }
     }
     report_refused(id, refused, actions);
@@ -174,7 +173,7 @@ pub(super) fn revalidate(
 fn emit(
     id: &MemberId,
     key: u64,
-    origin: Arc<str>,
+    origin: SourceOrigin,
     rows: Vec<RecordRow>,
     actions: &mut ReplicationActions,
 ) {

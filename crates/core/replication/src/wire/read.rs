@@ -262,7 +262,7 @@ impl<'a> WireReader<'a> {
     }
 
     fn source_records(&mut self) -> Result<SourceRecords, WireError> {
-        let origin = Arc::from(self.text(MAX_ORIGIN)?);
+        let origin = self.text(MAX_ORIGIN)?.into();
         let count = self.count(MIN_ROW, self.rows_left)?;
         if count == 0 {
             return Err(WireError::Source);

@@ -317,7 +317,7 @@ fn write_set_version(out: &mut Vec<u8>, stamp: RecordSetVersion) {
 }
 
 fn write_source_records(out: &mut Vec<u8>, source: &SourceRecords) {
-    write_text(out, &source.origin);
+    write_text(out, source.origin.as_str());
     write_count(out, source.rows.len());
     for row in &source.rows {
         write_row(out, row);

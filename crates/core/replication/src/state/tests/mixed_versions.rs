@@ -159,7 +159,7 @@ fn mixed(key: u64) -> LocalRecordChange {
 
 fn entries(changes: &[LocalRecordChange]) -> Vec<(u64, SourceRecords)> {
     let entry = |change: &LocalRecordChange| {
-        let (origin, rows) = (Arc::clone(&change.origin), change.rows.clone());
+        let (origin, rows) = (change.origin.clone(), change.rows.clone());
         (change.key, SourceRecords { origin, rows })
     };
     changes.iter().map(entry).collect()

@@ -273,7 +273,7 @@ fn own_rows_are_validated_except_for_allowed_zones() {
     let RecordSetChange::Put(1, source) = &gossiped.ops[0] else {
         panic!("{gossiped:?}");
     };
-    assert_eq!((source.rows.len(), source.origin.len()), (1, 200));
+    assert_eq!((source.rows.len(), source.origin.as_str().len()), (1, 200));
 }
 
 #[test]
