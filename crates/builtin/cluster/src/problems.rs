@@ -29,6 +29,7 @@ pub(crate) const MEMBER_LACKS_SETTINGS: ProblemKind = ProblemKind::warning("memb
 pub(crate) const SETTINGS_NOT_SHARED: ProblemKind = ProblemKind::warning("settings_not_shared");
 pub(crate) const RECORDS_IGNORED: ProblemKind = ProblemKind::notice("member_records_ignored");
 pub(crate) const SERVICE_CLASH: ProblemKind = ProblemKind::notice("cluster_service_clash");
+pub(crate) const MEMBER_INDIRECT: ProblemKind = ProblemKind::info("member_indirect");
 pub(crate) const SHARED_NAME: ProblemKind = ProblemKind::info("cluster_shared_name");
 pub(crate) const RECORDS_HOST_LOCAL: ProblemKind = ProblemKind::info("records_host_local");
 pub(crate) const SENSITIVE_NAME: ProblemKind = ProblemKind::info("member_sensitive_name");
@@ -155,6 +156,22 @@ pub(crate) fn member_failed(
     problem(MEMBER_FAILED, name, title)
         .with_detail(format!("{cause} {records}"))
         .with_remedy(remedy)
+}
+
+pub(crate) fn member_indirect(host: &str, member: &str, port: u16) -> Problem {
+    problem(
+        MEMBER_INDIRECT,
+        "",
+        "Some cluster hosts cannot reach each other.",
+    )
+    .with_detail(format!(
+        "For example, {host} hears of {member} only through other members. Names are shared, \
+             but more slowly, and the two do not see each other's problems and queries."
+    ))
+    .with_remedy(format!(
+        "Let all hosts reach each other on port {port} over TCP and UDP. In a VPN, turn on \
+             forwarding at the hub."
+    ))
 }
 
 /// The connection to a member whose data does not arrive.

@@ -25,7 +25,8 @@
 //! ```
 //!
 //! A member that leaves or fails on a host that is up stays in that state for longer, and its
-//! records are *held*: see [`hold`].
+//! records are *held*: see [`hold`]. One that is heard only through others stays online: see
+//! [`indirect`].
 //!
 //! Messages about a member that is not online are ignored rather than stored, because its join
 //! event triggers a pull. A member that is gone never returns. If an online member's heartbeat,
@@ -61,6 +62,7 @@ mod desired_sets;
 mod faults;
 mod handover;
 mod hold;
+mod indirect;
 mod member;
 mod model;
 mod own;

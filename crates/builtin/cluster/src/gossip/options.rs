@@ -42,6 +42,10 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(300);
 /// probe interval, or the prober considers itself slow.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// The number of random members that repeat an unanswered probe. In a cluster of up to ten these are
+/// all others, so a hub is among them.
+const INDIRECT_PROBES: usize = 8;
+
 /// The timeout of a TCP probe. It is longer than that of a datagram, to tolerate a stalled process.
 /// Only a refused connection makes a member suspect sooner.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -84,6 +88,7 @@ pub(super) fn timing() -> Options {
     Options::lan()
         .with_probe_interval(PROBE_INTERVAL)
         .with_probe_timeout(PROBE_TIMEOUT)
+        .with_indirect_checks(INDIRECT_PROBES)
         .with_timeout(STREAM_TIMEOUT)
         .with_suspicion_mult(SUSPICION_MULTIPLIER)
         .with_suspicion_max_timeout_mult(UNCONFIRMED_MULTIPLIER)

@@ -118,6 +118,10 @@ impl ClusterTask {
         let unreachable = seeds.iter().filter(|_| !is_alone);
         let unreachable = unreachable.filter_map(|it| self.unreachable(it, &mismatches));
         reporter.replace(problems::SEED_UNREACHABLE, unreachable);
+        let (host, port) = (&self.config.name, self.config.bind.port());
+        let indirect = self.replication.indirect_members(now()).next();
+        let indirect = indirect.map(|id| problems::member_indirect(host, id.name(), port));
+        reporter.replace(problems::MEMBER_INDIRECT, indirect);
         self.report_out_of_sync(views);
         self.report_clashes();
         self.report_exposure();

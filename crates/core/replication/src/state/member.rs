@@ -41,6 +41,8 @@ pub(super) struct RemoteMember {
     pub(super) last_seen: Instant,
     /// The time of the last digest or request that the member itself has sent.
     pub(super) heard_at: Option<Instant>,
+    /// The number of our own heartbeats since the last digest that the member itself has sent.
+    pub(super) unheard_beats: usize,
     /// The time since which a newer version of the set is known, and no change has arrived.
     pub(super) behind_since: Option<Instant>,
     pub(super) set: RemoteRecordSet,
@@ -126,6 +128,7 @@ impl RemoteMember {
             beat: 0,
             last_seen: now,
             heard_at: None,
+            unheard_beats: 0,
             behind_since: None,
             set: RemoteRecordSet::default(),
             served: false,

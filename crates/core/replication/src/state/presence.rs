@@ -152,6 +152,10 @@ impl ReplicationState {
 
     /// Marks a member as failed, because it disappeared without a `Bye`.
     fn on_left(&mut self, id: &MemberId, now: Instant, actions: &mut ReplicationActions) {
+        // If the member has really failed, `roster` repeats this call.
+        if self.indirect_members(now).any(|indirect| indirect == id) {
+            return;
+        }
         let Some(member) = self.members.get_mut(id).filter(|member| member.is_online()) else {
             return;
         };

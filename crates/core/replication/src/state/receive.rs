@@ -193,7 +193,7 @@ impl ReplicationState {
             }
             member.on_heartbeat(entry.beat, now);
             if entry.owner == from {
-                member.heard_at = Some(now);
+                (member.heard_at, member.unheard_beats) = (Some(now), 0);
                 // The owner's own version overrides one that a third member has reported.
                 member
                     .behind_since
@@ -220,7 +220,7 @@ impl ReplicationState {
         let requester = self.members.get(&from).filter(|member| member.is_online());
         if let Some(requester) = requester.filter(|_| !reply && !self.has_left) {
             let address = requester.address;
-            self.send_reply(from, address, &newer, actions);
+            self.send_entries(from, address, true, &newer, actions);
         }
     }
 

@@ -78,6 +78,7 @@ impl ReplicationState {
             self.beat = (self.beat + 1).min(MAX_VERSION);
             self.announce_restarts(now, actions);
             self.send_digests(DIGEST_TARGETS, actions);
+            self.request_heartbeats(actions);
         }
     }
 

@@ -132,15 +132,16 @@ impl ReplicationState {
         }
     }
 
-    /// Replies to a peer's digest with the versions of the record sets that are newer here.
-    pub(super) fn send_reply(
+    /// Sends a digest with as many of `entries` as fit, unless there are none.
+    pub(super) fn send_entries(
         &self,
         to: MemberId,
         address: SocketAddr,
+        is_reply: bool,
         entries: &[AntiEntropyDigestEntry],
         actions: &mut ReplicationActions,
     ) {
-        let mut digest = AntiEntropyDigestBuilder::new(&self.me, true, MAX_GOSSIP);
+        let mut digest = AntiEntropyDigestBuilder::new(&self.me, is_reply, MAX_GOSSIP);
         for entry in entries {
             if !digest.push(entry) {
                 break;

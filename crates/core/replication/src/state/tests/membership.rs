@@ -204,6 +204,30 @@ fn member_with_a_stalled_heartbeat_is_not_served_until_it_advances() {
 }
 
 #[test]
+fn a_member_that_is_heard_only_through_a_hub_fails_when_its_heartbeats_end() {
+    let mut fixture = ReplicationFixture::without_dead_hold();
+    let (spoke, hub) = (fixture.with_a(), id("hub", 1));
+    let online = [(hub.clone(), at(3), ProtocolFeatures::OURS)];
+    fixture.joined(&hub, 3);
+    let (declared_dead, last_heartbeat) = (25, 60);
+    for second in 1..70 {
+        fixture.receive(&digest(&hub, &hub, 0, second));
+        fixture.receive(&digest(&hub, &spoke, 1, second.min(last_heartbeat)));
+        if second == declared_dead {
+            fixture.act(|replication, now| replication.left(spoke.clone(), now));
+        } else if second > declared_dead {
+            fixture.act(|replication, now| replication.roster(&online, now));
+        }
+        assert_eq!(
+            fixture.served().is_empty(),
+            second >= last_heartbeat + 5,
+            "{second}"
+        );
+        fixture.advance(1_000);
+    }
+}
+
+#[test]
 fn suspended_process_does_not_consider_others_silent() {
     let mut fixture = ReplicationFixture::new();
     fixture.with_a();
