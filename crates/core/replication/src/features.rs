@@ -42,6 +42,8 @@ pub struct ProtocolFeatures {
     pub held_rows: bool,
     /// Support for the priorities of the records to publish. Members without this feature take all as active.
     pub priorities: bool,
+    /// Support for digests that name members by the hashes of their IDs.
+    pub short_digests: bool,
 }
 
 /// The metadata octet for [`ProtocolFeatures::standby`].
@@ -77,6 +79,9 @@ const HELD_ROWS: u8 = 10;
 /// The metadata octet for [`ProtocolFeatures::priorities`].
 const PRIORITIES: u8 = 11;
 
+/// The metadata octet for [`ProtocolFeatures::short_digests`].
+const SHORT_DIGESTS: u8 = 12;
+
 /// The bit in a source key that marks a source of derived names. Members number their sources from
 /// one, so it is otherwise unused.
 pub const DERIVED_KEY_BIT: u64 = 1 << 40;
@@ -95,6 +100,7 @@ impl ProtocolFeatures {
         held_sets: true,
         held_rows: true,
         priorities: true,
+        short_digests: true,
     };
 
     /// Parses the features from a member's metadata.
@@ -111,6 +117,7 @@ impl ProtocolFeatures {
             held_sets: metadata.contains(&HELD_SETS),
             held_rows: metadata.contains(&HELD_ROWS),
             priorities: metadata.contains(&PRIORITIES),
+            short_digests: metadata.contains(&SHORT_DIGESTS),
         }
     }
 
@@ -128,6 +135,7 @@ impl ProtocolFeatures {
             (self.held_sets, HELD_SETS),
             (self.held_rows, HELD_ROWS),
             (self.priorities, PRIORITIES),
+            (self.short_digests, SHORT_DIGESTS),
         ];
         let understood = all.into_iter().filter(|(understands, _)| *understands);
         understood.map(|(_, octet)| octet).collect()
@@ -160,6 +168,7 @@ impl ProtocolFeatures {
             held_sets: self.held_sets && other.held_sets,
             held_rows: self.held_rows && other.held_rows,
             priorities: self.priorities && other.priorities,
+            short_digests: self.short_digests && other.short_digests,
         }
     }
 

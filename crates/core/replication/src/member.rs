@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct MemberId(Arc<str>);
 
+/// The hash of a [`MemberId`].
+pub(crate) type ShortMemberId = [u8; 8];
+
 /// The status of a cluster member as this server sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Member")]
@@ -130,6 +133,15 @@ impl MemberId {
         Arc::clone(&self.0)
     }
 
+    /// Returns the 64-bit FNV-1a hash of the ID, which stands for it in a short digest.
+    pub(crate) fn short(&self) -> ShortMemberId {
+        let add = |hash: u64, octet| (hash ^ u64::from(octet)).wrapping_mul(0x100_0000_01b3);
+        self.0
+            .bytes()
+            .fold(0xcbf2_9ce4_8422_2325, add)
+            .to_be_bytes()
+    }
+
     /// Returns the member's name without the number.
     pub fn name(&self) -> &str {
         self.0.rsplit_once('#').map_or("", |(name, _)| name)
@@ -161,6 +173,7 @@ mod tests {
         let id = MemberId::new("node-1", 0xabc);
         assert_eq!(id.as_str(), "node-1#0000000000000abc");
         assert_eq!(id.name(), "node-1");
+        assert_eq!(u64::from_be_bytes(id.short()), 0x53a_bce5_d189_55f0);
         assert_eq!(MemberId::parse(id.as_str()), Some(id));
     }
 

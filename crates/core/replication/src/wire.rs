@@ -23,7 +23,7 @@ use portolan_table::{
 use portolan_target::HealthBallot;
 
 use crate::features::ProtocolFeatures;
-use crate::member::MemberId;
+use crate::member::{MemberId, ShortMemberId};
 
 mod error;
 mod read;
@@ -59,6 +59,8 @@ pub(crate) enum ClusterMessage {
     Delta(RecordSetDelta),
     /// The versions of the record sets that the sender holds.
     Digest(Digest),
+    /// A digest with the hashes of the members' IDs, which take a third of the room.
+    ShortDigest(Digest<ShortMemberId>),
     /// A request for a member's record set.
     Pull(RecordSetRequest),
     /// A member's complete record set.
@@ -125,19 +127,19 @@ pub(crate) struct SourceRecords {
 
 /// An anti-entropy message that lists the versions of the record sets that the sender holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Digest {
+pub(crate) struct Digest<Owner = MemberId> {
     pub(crate) from: MemberId,
     /// Whether this digest replies to another one, in which case it gets no reply itself.
     pub(crate) reply: bool,
     /// One entry per record set; the list may be partial.
-    pub(crate) entries: Vec<AntiEntropyDigestEntry>,
+    pub(crate) entries: Vec<AntiEntropyDigestEntry<Owner>>,
 }
 
 /// The version of one record set and its owner's heartbeat, as listed in a digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct AntiEntropyDigestEntry {
+pub(crate) struct AntiEntropyDigestEntry<Owner = MemberId> {
     /// The member that owns the record set.
-    pub(crate) owner: MemberId,
+    pub(crate) owner: Owner,
     pub(crate) stamp: RecordSetVersion,
     /// The highest heartbeat of the owner that the sender has seen.
     pub(crate) beat: u64,
@@ -313,6 +315,7 @@ mod kind {
     pub(super) const HELD_SET: u8 = 15;
     /// As `DESIRED_SET_WITH_PROPERTIES`, with a priority after the properties. At least one record is not active.
     pub(super) const DESIRED_SET_WITH_PRIORITIES: u8 = 16;
+    pub(super) const SHORT_DIGEST: u8 = 17;
 }
 
 /// The wire codes of the `RecordSetChange` variants.

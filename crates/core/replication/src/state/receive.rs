@@ -1,13 +1,13 @@
 //! Handles replication messages from other members.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
 use super::rounds::RecordPullDelay;
 use super::set::RecordSetUpdateOutcome;
 use super::{MAX_GOSSIP, ReplicationActions, ReplicationNotice, ReplicationState, serve};
-use crate::member::MemberId;
+use crate::member::{MemberId, ShortMemberId};
 use crate::wire;
 use crate::wire::{
     ClusterMessage, Digest, RecordSetDelta, RecordSetSnapshot, RecordSetVersion, ZoneAnnouncement,
@@ -23,6 +23,9 @@ impl ReplicationState {
         match ClusterMessage::decode(octets) {
             Ok(ClusterMessage::Delta(delta)) => self.on_delta(delta, octets, now, &mut actions),
             Ok(ClusterMessage::Digest(digest)) => self.on_digest(digest, now, &mut actions),
+            Ok(ClusterMessage::ShortDigest(digest)) => {
+                self.on_digest(self.expand(digest), now, &mut actions);
+            }
             Ok(ClusterMessage::Pull(pull)) => self.on_pull(pull, now, &mut actions),
             Ok(ClusterMessage::Snapshot(snapshot)) => self.on_snapshot(snapshot, now, &mut actions),
             Ok(ClusterMessage::Bye(bye)) => self.on_bye(&bye, octets, now, &mut actions),
@@ -157,6 +160,24 @@ impl ReplicationState {
             actions
                 .versions
                 .extend(versions.map(|it| (Arc::clone(&name), it)));
+        }
+    }
+
+    /// Replaces the hashes in a short digest with IDs, and leaves out the entries of unknown members.
+    fn expand(&self, digest: Digest<ShortMemberId>) -> Digest {
+        let known = self.members.keys().chain([&self.me]);
+        let ids = BTreeMap::from_iter(known.map(|id| (id.short(), id)));
+        let entries = digest.entries.into_iter().filter_map(|entry| {
+            Some(wire::AntiEntropyDigestEntry {
+                owner: (*ids.get(&entry.owner)?).clone(),
+                stamp: entry.stamp,
+                beat: entry.beat,
+            })
+        });
+        Digest {
+            from: digest.from,
+            reply: digest.reply,
+            entries: entries.collect(),
         }
     }
 

@@ -16,6 +16,10 @@ use crate::wire::{
 /// The number of members that get a change directly. The others get it by gossip.
 const EAGER_FANOUT: usize = 10;
 
+/// The number of other members up to which a heartbeat's digest has their whole IDs. Those also tell a
+/// starting member whom to wait for.
+const MAX_LONG_ENTRIES: usize = 8;
+
 /// The number of zone versions that always fit into one datagram.
 const VERSIONS_PER_MESSAGE: usize = 4;
 
@@ -25,11 +29,7 @@ impl ReplicationState {
         if self.has_left || self.own.flush_at().is_none_or(|at| at > now) {
             return;
         }
-        let online = self.members.values().filter(|member| member.is_online());
-        let all = online.fold(ProtocolFeatures::OURS, |all, member| {
-            all.intersection(member.features)
-        });
-        let deltas = self.own.flush(&self.me, all, now);
+        let deltas = self.own.flush(&self.me, self.common_features(), now);
         for (to, address) in self.random_members(EAGER_FANOUT) {
             for octets in &deltas {
                 let datagram = OutgoingMessage {
@@ -42,6 +42,14 @@ impl ReplicationState {
             }
         }
         actions.gossip.extend(deltas);
+    }
+
+    /// Returns the features that all online members have.
+    fn common_features(&self) -> ProtocolFeatures {
+        let online = self.members.values().filter(|member| member.is_online());
+        online.fold(ProtocolFeatures::OURS, |all, member| {
+            all.intersection(member.features)
+        })
     }
 
     /// Sends our zone versions to members that support them. Loss is repaired by later
@@ -103,6 +111,7 @@ impl ReplicationState {
     /// cluster as in a small one.
     pub(super) fn send_digests(&mut self, count: usize, actions: &mut ReplicationActions) {
         let entries = self.entries();
+        let is_short = entries.len() > MAX_LONG_ENTRIES && self.common_features().short_digests;
         // Start where the previous digest ended.
         let split = match &self.cursor {
             Some(cursor) => entries.partition_point(|entry| entry.owner <= *cursor),
@@ -115,7 +124,8 @@ impl ReplicationState {
             if targets.is_empty() {
                 return;
             }
-            let mut digest = AntiEntropyDigestBuilder::new(&self.me, false, MAX_GOSSIP);
+            let mut digest =
+                AntiEntropyDigestBuilder::new(&self.me, false, MAX_GOSSIP).short(is_short);
             digest.push(&self.own_entry());
             let mut is_stuck = true;
             while let Some(entry) = rest.next_if(|entry| digest.push(entry)) {

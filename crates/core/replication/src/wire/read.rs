@@ -21,7 +21,7 @@ use super::{
     kind, op,
 };
 use crate::features::ProtocolFeatures;
-use crate::member::{MAX_NAME, MemberId};
+use crate::member::{MAX_NAME, MemberId, ShortMemberId};
 use crate::wire::ZoneVersion;
 
 /// Minimum encoded size of a record: the root as owner, the type, the TTL and the root as data.
@@ -57,7 +57,11 @@ impl ClusterMessage {
         }
         let message = match reader.octet()? {
             kind::DELTA => Self::Delta(reader.delta()?),
-            kind::DIGEST => Self::Digest(reader.digest()?),
+            kind::DIGEST => Self::Digest(reader.digest(MIN_ID, WireReader::member)?),
+            kind::SHORT_DIGEST => {
+                reader.length()?;
+                Self::ShortDigest(reader.digest(size_of::<ShortMemberId>(), WireReader::array)?)
+            }
             kind::PULL => Self::Pull(RecordSetRequest {
                 from: reader.member()?,
                 owner: reader.member()?,
@@ -151,9 +155,8 @@ impl<'a> WireReader<'a> {
         if self.octet()? != PROTOCOL {
             return Err(WireError::Protocol);
         }
-        if let ..=kind::DESIRED_SET_WITH_PROPERTIES
-        | kind::HELD_SET
-        | kind::DESIRED_SET_WITH_PRIORITIES = self.octet()?
+        if let ..=kind::DESIRED_SET_WITH_PROPERTIES | kind::HELD_SET..=kind::SHORT_DIGEST =
+            self.octet()?
         {
             return Err(WireError::Kind);
         }
@@ -304,14 +307,18 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    fn digest(&mut self) -> Result<Digest, WireError> {
+    fn digest<Owner>(
+        &mut self,
+        min_owner_size: usize,
+        owner: impl Fn(&mut Self) -> Result<Owner, WireError>,
+    ) -> Result<Digest<Owner>, WireError> {
         let from = self.member()?;
         let reply = self.flag()?;
-        let count = self.count(MIN_ID + 3, MAX_ENTRIES)?;
+        let count = self.count(min_owner_size + 3, MAX_ENTRIES)?;
         let mut entries = Vec::with_capacity(count);
         for _ in 0..count {
             entries.push(AntiEntropyDigestEntry {
-                owner: self.member()?,
+                owner: owner(self)?,
                 stamp: self.set_version()?,
                 beat: self.bounded_number(MAX_VERSION)?,
             });

@@ -183,8 +183,20 @@ pub(crate) fn messages() -> impl Strategy<Value = ClusterMessage> {
     let entry = (member(), set_version(), 0..MAX_VERSION);
     let entry =
         entry.prop_map(|(owner, stamp, beat)| AntiEntropyDigestEntry { owner, stamp, beat });
-    let digest = (member(), any::<bool>(), vec(entry, 0..5));
-    let digest = digest.prop_map(|(from, reply, entries)| {
+    let digest = (member(), any::<[bool; 2]>(), vec(entry, 0..5));
+    let digest = digest.prop_map(|(from, [reply, is_short], entries)| {
+        if is_short {
+            let entries = Vec::from_iter(entries.iter().map(|entry| AntiEntropyDigestEntry {
+                owner: entry.owner.short(),
+                stamp: entry.stamp,
+                beat: entry.beat,
+            }));
+            return ClusterMessage::ShortDigest(Digest {
+                from,
+                reply,
+                entries,
+            });
+        }
         ClusterMessage::Digest(Digest {
             from,
             reply,

@@ -34,6 +34,7 @@ pub(crate) struct RecordSetDeltaPacker<'a> {
 /// Packs entries into one digest message of limited size.
 #[derive(Debug)]
 pub(crate) struct AntiEntropyDigestBuilder {
+    is_short: bool,
     /// The encoded fields that precede the entry count.
     head: Vec<u8>,
     /// The encoded entries.
@@ -55,6 +56,14 @@ impl ClusterMessage {
                 let mut all = AntiEntropyDigestBuilder::new(&digest.from, digest.reply, usize::MAX);
                 for entry in &digest.entries {
                     all.push(entry);
+                }
+                return all.finish();
+            }
+            Self::ShortDigest(digest) => {
+                let mut all = AntiEntropyDigestBuilder::new(&digest.from, digest.reply, usize::MAX)
+                    .short(true);
+                for entry in &digest.entries {
+                    all.push_encoded(&entry.owner, entry.stamp, entry.beat);
                 }
                 return all.finish();
             }
@@ -189,10 +198,11 @@ impl RecordSetDeltaPacker<'_> {
 impl AntiEntropyDigestBuilder {
     /// Starts an empty digest from the member `from`, limited to `max_size` octets.
     pub(crate) fn new(from: &MemberId, reply: bool, max_size: usize) -> Self {
-        let mut head = start(kind::DIGEST);
+        let mut head = Vec::new();
         write_member(&mut head, from);
         head.push(u8::from(reply));
         Self {
+            is_short: false,
             head,
             body: Vec::new(),
             count: 0,
@@ -200,14 +210,28 @@ impl AntiEntropyDigestBuilder {
         }
     }
 
+    /// Selects whether the entries have the hashes of their owners' IDs.
+    pub(crate) fn short(self, is_short: bool) -> Self {
+        Self { is_short, ..self }
+    }
+
     /// Adds an entry. Returns `false` if it does not fit.
     pub(crate) fn push(&mut self, entry: &AntiEntropyDigestEntry) -> bool {
+        let mut owner = Vec::new();
+        match self.is_short {
+            true => owner.extend(entry.owner.short()),
+            false => write_member(&mut owner, &entry.owner),
+        }
+        self.push_encoded(&owner, entry.stamp, entry.beat)
+    }
+
+    fn push_encoded(&mut self, owner: &[u8], stamp: RecordSetVersion, beat: u64) -> bool {
         let before = self.body.len();
-        write_member(&mut self.body, &entry.owner);
-        write_set_version(&mut self.body, entry.stamp);
-        write_number(&mut self.body, entry.beat);
-        // A two-octet varint can count up to 16,383 entries.
-        if self.head.len() + 2 + self.body.len() > self.max_size {
+        self.body.extend_from_slice(owner);
+        write_set_version(&mut self.body, stamp);
+        write_number(&mut self.body, beat);
+        // The protocol with the kind, the length and the count each take up to two octets.
+        if self.head.len() + 6 + self.body.len() > self.max_size {
             self.body.truncate(before);
             return false;
         }
@@ -223,7 +247,10 @@ impl AntiEntropyDigestBuilder {
         let mut out = self.head;
         write_count(&mut out, self.count);
         out.extend_from_slice(&self.body);
-        out.into()
+        match self.is_short {
+            true => with_length(kind::SHORT_DIGEST, &out).into(),
+            false => [start(kind::DIGEST), out].concat().into(),
+        }
     }
 }
 

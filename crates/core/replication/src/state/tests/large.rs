@@ -105,13 +105,13 @@ fn digests_of_one_heartbeat_cover_all_sets_and_are_bounded() {
     let mut covered = BTreeSet::new();
     let mut digests = 0;
     for (_, message) in sent(&actions) {
-        if let ClusterMessage::Digest(digest) = message {
+        if let ClusterMessage::ShortDigest(digest) = message {
             digests += 1;
             covered.extend(digest.entries.into_iter().map(|entry| entry.owner));
         }
     }
     assert_eq!(covered.len(), MAX_MEMBERS);
-    assert!((2..=32).contains(&digests), "{digests}");
+    assert!((2..=6).contains(&digests), "{digests}");
 }
 
 fn member(number: usize) -> MemberId {

@@ -16,6 +16,7 @@ const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
     held_sets: false,
     held_rows: false,
     priorities: false,
+    short_digests: false,
 };
 
 #[test]

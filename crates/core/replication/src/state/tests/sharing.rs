@@ -281,7 +281,12 @@ fn exchange_covers_all_members_and_needs_no_reply() {
     let mut fixture = ReplicationFixture::new();
     for number in 0..100 {
         let member = id(&format!("n{number}"), 1);
-        fixture.joined(&member, 2);
+        // One member of an earlier release keeps the digests in their long form.
+        let features = ProtocolFeatures {
+            short_digests: number > 0,
+            ..ProtocolFeatures::OURS
+        };
+        fixture.joined_with(&member, 2, features);
         fixture.receive(&snapshot(&member, 1, number, &[]));
     }
     let Ok(ClusterMessage::Digest(digest)) =
