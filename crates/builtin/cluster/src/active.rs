@@ -24,4 +24,24 @@ impl ActiveClusters {
         let members = clusters.iter().map(|cluster| cluster.members());
         members.flat_map(|members| members.to_vec()).collect()
     }
+
+    /// Returns the members, followed by the absent hosts that are no longer among them.
+    pub fn hosts(&self) -> Vec<MemberStatus> {
+        let mut hosts = self.members();
+        for cluster in self.0.load().iter() {
+            let mut absent = cluster.absent_hosts().to_vec();
+            absent.retain(|host| hosts.iter().all(|listed| listed.address != host.address));
+            hosts.extend(absent);
+        }
+        hosts
+    }
+
+    /// Forgets the absent hosts called `name`, and returns whether there were any.
+    pub async fn forget(&self, name: &str) -> bool {
+        let mut was_absent = false;
+        for cluster in self.0.load_full().iter() {
+            was_absent |= cluster.forget(name).await;
+        }
+        was_absent
+    }
 }

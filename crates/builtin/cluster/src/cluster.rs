@@ -1,7 +1,7 @@
 //! The handle through which the rest of the server uses its cluster member.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -11,7 +11,7 @@ use portolan_replication::MemberStatus;
 use portolan_table::{PublisherElection, RecordChangeBatch};
 use portolan_target::{HealthBallot, PeerHealthVotes};
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -19,7 +19,7 @@ use crate::attachment::{TableAttachment, TableLayerFeed};
 use crate::config::{ClusterConfig, ClusterSettings};
 use crate::messaging::MemberServices;
 use crate::metrics::ClusterMetrics;
-use crate::shared::{SharedClusterState, report_not_started};
+use crate::shared::{ForgetRequest, SharedClusterState, report_not_started};
 use crate::start_error::ClusterStartError;
 use crate::task::ClusterTask;
 use crate::versions::ZoneVersionExchange;
@@ -80,6 +80,8 @@ impl ClusterHandle {
             services,
             leaves_for_good: AtomicBool::new(false),
             members: ArcSwap::default(),
+            absent: ArcSwap::default(),
+            forget_requests: OnceLock::new(),
         });
         let stop = CancellationToken::new();
         let (settings, settings_in) = watch::channel(config.settings.clone());
@@ -189,6 +191,23 @@ impl ClusterHandle {
         self.shared.members.load_full()
     }
 
+    pub(crate) fn absent_hosts(&self) -> Arc<Vec<MemberStatus>> {
+        self.shared.absent.load_full()
+    }
+
+    /// Forgets the absent hosts called `name`, and returns whether there were any.
+    pub(crate) async fn forget(&self, name: &str) -> bool {
+        let Some(requests) = self.shared.forget_requests.get() else {
+            return false;
+        };
+        let (name, (was_absent, reply)) = (name.to_owned(), oneshot::channel());
+        requests
+            .send(ForgetRequest { name, was_absent })
+            .await
+            .is_ok()
+            && reply.await == Ok(true)
+    }
+
     /// Applies new run-time settings.
     pub fn reconfigure(&self, settings: ClusterSettings) {
         self.settings.send_replace(settings);
@@ -286,7 +305,6 @@ mod tests {
     use prometheus::Registry;
 
     use super::*;
-    use crate::config::SeedAddress;
 
     #[tokio::test]
     async fn ended_returns_after_the_task_is_aborted() {
@@ -309,22 +327,8 @@ mod tests {
 
     /// Starts a member whose only seed does not exist.
     async fn start(bind: &str) -> ClusterHandle {
-        let config = ClusterConfig {
-            name: bind.replace(['.', ':'], "-"),
-            bind: bind.parse().unwrap(),
-            advertise: None,
-            host_ips: Vec::new(),
-            label: String::new(),
-            networks: Vec::new(),
-            discovery_port: 0,
-            settings: ClusterSettings {
-                seeds: vec![SeedAddress {
-                    host: "127.44.21.3".to_owned(),
-                    port: 9,
-                }],
-                ..ClusterSettings::default()
-            },
-        };
+        let mut config = crate::testing::config(bind, "127.44.21.3");
+        config.settings.seeds[0].port = 9;
         let families = ClusterMetrics::new(&Registry::new()).unwrap();
         let services = MemberServices {
             settings: SharedSettings::new(StateDirectory::new(None)),

@@ -3,7 +3,7 @@
 //! Missing seeds and members are retried continually, so a partitioned cluster heals as soon as one
 //! attempt succeeds.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -22,10 +22,8 @@ pub(crate) struct JoinScheduler {
     seeds: Vec<SocketAddr>,
     /// The seed addresses at which a member was ever found.
     met: BTreeSet<SocketAddr>,
-    /// Previously seen members, by address.
-    remembered: BTreeMap<SocketAddr, KnownMember>,
-    /// Members that have left, but may still be listed for a moment.
-    left: VecDeque<MemberId>,
+    /// The addresses of the known hosts, each with the interval between attempts.
+    hosts: BTreeMap<SocketAddr, Duration>,
     /// Members found by discovery and the time of their last broadcast, by address.
     discovered: BTreeMap<SocketAddr, (MemberId, Instant)>,
     /// The time of the last attempt per address.
@@ -38,14 +36,6 @@ pub(crate) struct JoinScheduler {
     lost: Option<Instant>,
     /// The number of members that have appeared in quick succession, and the time of the last one.
     arrivals: Option<(usize, Instant)>,
-}
-
-/// A previously seen member that is retried when it goes missing.
-#[derive(Debug)]
-struct KnownMember {
-    id: MemberId,
-    /// The time at which the member was last online.
-    seen: Instant,
 }
 
 /// Maximum number of addresses tried in one round of join attempts.
@@ -63,21 +53,12 @@ const DISCOVERED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The time for which a discovery broadcast stays valid.
 const DISCOVERY_TTL: Duration = Duration::from_secs(15);
 
-/// A member that has been missing for longer than this is retried less often.
-const FAST_RETRY_WINDOW: Duration = Duration::from_secs(3_600);
-
 /// The interval between join attempts for long-missing members, and for seed addresses that lead to
 /// a member that advertises another address.
 const SLOW_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The time after which a missing member is forgotten.
-const FORGET_AFTER: Duration = Duration::from_secs(24 * 3_600);
-
-/// Maximum number of previously seen members, and likewise of discovered ones.
-const MAX_REMEMBERED: usize = 512;
-
-/// Maximum number of departed members that are remembered.
-const MAX_LEFT: usize = 256;
+/// Maximum number of discovered members.
+const MAX_DISCOVERED: usize = 512;
 
 /// The number of members that must appear in quick succession before gossip is likely to have missed
 /// one.
@@ -90,8 +71,7 @@ impl JoinScheduler {
             rng: StdRng::seed_from_u64(seed),
             seeds: Vec::new(),
             met: BTreeSet::new(),
-            remembered: BTreeMap::new(),
-            left: VecDeque::new(),
+            hosts: BTreeMap::new(),
             discovered: BTreeMap::new(),
             tried: BTreeMap::new(),
             succeeded: BTreeMap::new(),
@@ -103,7 +83,6 @@ impl JoinScheduler {
 
     /// Updates our own advertised address.
     pub(crate) fn set_own(&mut self, own: SocketAddr) {
-        self.remembered.remove(&self.own);
         self.own = own;
     }
 
@@ -115,42 +94,34 @@ impl JoinScheduler {
     /// member found during an earlier call still counts.
     pub(crate) fn has_met_seeds(&mut self, count: usize) -> bool {
         let is_met = |it: &&SocketAddr| {
-            **it == self.own
-                || self.met.contains(it)
-                || self.succeeded.contains_key(it)
-                || self.remembered.contains_key(it)
+            **it == self.own || self.met.contains(it) || self.succeeded.contains_key(it)
         };
         self.met = self.seeds.iter().filter(is_met).copied().collect();
         self.seeds.len() >= count && self.seeds.iter().all(|seed| self.met.contains(seed))
     }
 
-    /// Records that a member is online.
-    pub(crate) fn joined(&mut self, id: &MemberId, address: SocketAddr, now: Instant) {
-        if self.left.contains(id) {
-            return;
-        }
-        let seen = KnownMember {
-            id: id.clone(),
-            seen: now,
-        };
-        self.remembered.insert(address, seen);
-        if self.remembered.len() > MAX_REMEMBERED {
-            let oldest = self.remembered.iter().min_by_key(|(_, known)| known.seen);
-            if let Some(address) = oldest.map(|(address, _)| *address) {
-                self.remembered.remove(&address);
-            }
+    /// Sets the addresses of the known hosts, each with whether it was a member recently.
+    pub(crate) fn set_hosts(&mut self, hosts: impl IntoIterator<Item = (SocketAddr, bool)>) {
+        let intervals = hosts
+            .into_iter()
+            .map(|(address, is_recent)| match is_recent {
+                true => (address, MIN_RETRY_INTERVAL),
+                false => (address, SLOW_RETRY_INTERVAL),
+            });
+        self.hosts = intervals.collect();
+    }
+
+    /// Records that a member is online at `address`.
+    pub(crate) fn on_joined(&mut self, address: SocketAddr) {
+        if self.seeds.contains(&address) {
+            self.met.insert(address);
         }
     }
 
-    /// Forgets a member that has left, so that it is not retried.
-    pub(crate) fn forget(&mut self, id: &MemberId) {
-        self.remembered.retain(|_, known| known.id != *id);
+    /// Forgets the broadcasts of a member that has left, so that it is not retried.
+    pub(crate) fn on_leave(&mut self, id: &MemberId) {
         self.discovered
             .retain(|_, (discovered, _)| discovered != id);
-        self.left.push_back(id.clone());
-        if self.left.len() > MAX_LEFT {
-            self.left.pop_front();
-        }
     }
 
     /// Records the result of a join attempt. A member may be reachable at another address than it
@@ -168,14 +139,14 @@ impl JoinScheduler {
     pub(crate) fn knows(&self, address: &SocketAddr) -> bool {
         self.seeds.contains(address)
             || self.discovered.contains_key(address)
-            || self.remembered.contains_key(address)
+            || self.hosts.contains_key(address)
     }
 
     /// Records a member that was found by discovery.
     pub(crate) fn on_discovered(&mut self, id: MemberId, address: SocketAddr, now: Instant) {
         self.discovered
             .retain(|_, (_, at)| now.saturating_duration_since(*at) < DISCOVERY_TTL);
-        if self.discovered.len() < MAX_REMEMBERED || self.discovered.contains_key(&address) {
+        if self.discovered.len() < MAX_DISCOVERED || self.discovered.contains_key(&address) {
             self.discovered.insert(address, (id, now));
         }
     }
@@ -217,20 +188,13 @@ impl JoinScheduler {
         let discovered = discovered
             .map(|(address, _)| address)
             .filter(|a| waited(a, DISCOVERED_RETRY_INTERVAL));
-        let remembered = self.remembered.iter().filter(|(address, known)| {
-            let gone = now.saturating_duration_since(known.seen);
-            waited(
-                address,
-                if gone < FAST_RETRY_WINDOW {
-                    MIN_RETRY_INTERVAL
-                } else {
-                    SLOW_RETRY_INTERVAL
-                },
-            )
-        });
+        let hosts = self
+            .hosts
+            .iter()
+            .filter(|(address, interval)| waited(address, **interval));
         let all = seeds
             .chain(discovered)
-            .chain(remembered.map(|(address, _)| address));
+            .chain(hosts.map(|(address, _)| address));
         let wanted = |address: &&SocketAddr| **address != self.own && !there.contains(address);
         let all: BTreeSet<SocketAddr> = all.filter(wanted).copied().collect();
         let mut tries: Vec<SocketAddr> = all.into_iter().collect();
@@ -267,8 +231,8 @@ impl JoinScheduler {
 
     /// Records the online members and expires old entries.
     fn observe(&mut self, online: &[(MemberId, SocketAddr)], now: Instant) {
-        for (id, address) in online {
-            self.joined(id, *address, now);
+        for (_, address) in online {
+            self.on_joined(*address);
         }
         let present: BTreeSet<MemberId> = online.iter().map(|(id, _)| id.clone()).collect();
         if !self.present.is_subset(&present) {
@@ -280,8 +244,6 @@ impl JoinScheduler {
         }
         self.present = present;
         let age = |at: Instant| now.saturating_duration_since(at);
-        self.remembered
-            .retain(|_, known| age(known.seen) < FORGET_AFTER);
         self.discovered
             .retain(|_, (_, at)| age(*at) < DISCOVERY_TTL);
         self.tried.retain(|_, at| age(*at) < SLOW_RETRY_INTERVAL);
@@ -333,6 +295,7 @@ mod tests {
         // Retry every thirty seconds, in case another member is at the address by now.
         assert_eq!(tries(&mut joiner, now), 1);
         joiner.record_attempt(address(22), true, now + ROUND_INTERVAL * 15);
+        joiner.set_hosts([(address(2), true)]);
         let lost = now + ROUND_INTERVAL * 16;
         let tries: BTreeSet<_> = joiner.round(&both[..1], lost).into_iter().collect();
         assert_eq!(tries, BTreeSet::from([address(2), address(22)]));
@@ -351,36 +314,13 @@ mod tests {
     }
 
     #[test]
-    fn lost_member_is_retried_for_a_day_but_departed_one_is_not() {
-        let mut joiner = JoinScheduler::new(address(1), 7);
-        let now = start();
-        joiner.joined(&id(2), address(2), now);
-        joiner.joined(&id(3), address(3), now);
-        joiner.forget(&id(3));
-        let online = [(id(2), address(2))];
-        assert_eq!(joiner.round(&online, now + Duration::from_secs(100)), []);
-        let lost = now + Duration::from_secs(102);
-        assert_eq!(joiner.round(&[], lost), [address(2)]);
-        assert_eq!(joiner.round(&[], lost + ROUND_INTERVAL), [address(2)]);
-        let later = lost + Duration::from_secs(2 * 3_600);
-        assert_eq!(joiner.round(&[], later), [address(2)]);
-        assert_eq!(joiner.round(&[], later + ROUND_INTERVAL), []);
-        assert_eq!(joiner.round(&[], later + SLOW_RETRY_INTERVAL), [address(2)]);
-        assert_eq!(joiner.round(&[], lost + FORGET_AFTER), []);
-    }
-
-    #[test]
-    fn departed_member_is_forgotten_although_still_listed() {
-        let mut joiner = JoinScheduler::new(address(1), 7);
-        let now = start();
-        let listed = [(id(2), address(2))];
-        joiner.joined(&id(2), address(2), now);
-        joiner.forget(&id(2));
-        assert_eq!(joiner.round(&listed, now), []);
-        assert_eq!(joiner.round(&[], now + ROUND_INTERVAL), []);
-        // The next process at that address is a different member.
-        joiner.joined(&id(3), address(2), now + ROUND_INTERVAL);
-        assert_eq!(joiner.round(&[], now + ROUND_INTERVAL * 2), [address(2)]);
+    fn a_host_that_has_been_away_for_long_is_retried_slowly() {
+        let (mut joiner, now) = (JoinScheduler::new(address(1), 7), start());
+        joiner.set_hosts([(address(2), true), (address(3), false)]);
+        assert_eq!(joiner.round(&[(id(2), address(2))], now), [address(3)]);
+        assert_eq!(joiner.round(&[], now), [address(2)]);
+        assert_eq!(joiner.round(&[], now + ROUND_INTERVAL), [address(2)]);
+        assert_eq!(joiner.round(&[], now + SLOW_RETRY_INTERVAL).len(), 2);
     }
 
     #[test]
@@ -388,9 +328,7 @@ mod tests {
         let mut joiner = JoinScheduler::new(address(1), 7);
         let now = start();
         joiner.set_seeds(vec![address(2)]);
-        for n in 3..303 {
-            joiner.joined(&id(n), address(n), now);
-        }
+        joiner.set_hosts((3..303).map(|n| (address(n), true)));
         for n in 0..20 {
             let tries = joiner.round(&[], now + ROUND_INTERVAL * n);
             assert_eq!(tries.len(), MAX_TRIES);
@@ -422,16 +360,6 @@ mod tests {
     }
 
     #[test]
-    fn restarted_member_replaces_its_predecessor() {
-        let mut joiner = JoinScheduler::new(address(1), 7);
-        let now = start();
-        joiner.joined(&id(2), address(2), now);
-        joiner.joined(&id(3), address(2), now);
-        joiner.forget(&id(2));
-        assert_eq!(joiner.round(&[], now), [address(2)]);
-    }
-
-    #[test]
     fn round_is_bounded_and_shuffled() {
         let now = start();
         let seeds: Vec<SocketAddr> = (2..202).map(address).collect();
@@ -445,12 +373,9 @@ mod tests {
         assert_ne!(round(1), round(2));
         let mut joiner = JoinScheduler::new(address(1), 7);
         for n in 2..2_000 {
-            joiner.joined(&id(n), address(n), now + Duration::from_millis(n.into()));
             joiner.on_discovered(id(n), address(n), now);
         }
-        assert_eq!(joiner.remembered.len(), MAX_REMEMBERED);
-        assert_eq!(joiner.discovered.len(), MAX_REMEMBERED);
-        assert!(joiner.remembered.contains_key(&address(1_999)));
+        assert_eq!(joiner.discovered.len(), MAX_DISCOVERED);
     }
 
     #[test]

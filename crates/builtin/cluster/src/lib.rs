@@ -4,8 +4,8 @@
 //!
 //! [`portolan_replication`] is the protocol, and this crate connects it to the network. [`gossip`]
 //! provides SWIM membership (the memberlist crate, over a guarded transport). [`seeds`] and
-//! [`discovery`] find members, and [`task`] joins them, on a separate runtime that no query waits
-//! for.
+//! [`discovery`] find members, [`known_hosts`] remembers them, and [`task`] joins them, on a separate
+//! runtime that no query waits for.
 //!
 //! Besides records, members exchange the [`versions`] of their zones and their desired records for
 //! external DNS servers. [`messaging`] carries the shared settings, and requests
@@ -26,6 +26,7 @@ mod discovery;
 mod gossip;
 mod join_errors;
 mod joiner;
+mod known_hosts;
 mod local_sources;
 mod messaging;
 mod metrics;
@@ -51,5 +52,6 @@ pub use metrics::ClusterMetrics;
 pub use portolan_replication::{
     HOLD_LIMIT, MemberState, MemberStatus, ReplicationRules, ZoneVersion,
 };
+pub use problems::MEMBER_ABSENT;
 pub use start_error::ClusterStartError;
 pub use versions::ZoneVersionExchange;

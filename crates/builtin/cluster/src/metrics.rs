@@ -276,8 +276,6 @@ fn set_all(gauges: &IntGaugeVec, before: &mut BTreeSet<String>, now: &BTreeMap<S
 mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    use portolan_replication::MemberId;
-
     use super::*;
 
     #[test]
@@ -348,19 +346,10 @@ mod tests {
         version: u64,
     ) -> MemberReplicationStatus {
         MemberReplicationStatus {
-            id: MemberId::new(name, boot),
-            address: None,
-            state,
-            epoch: 1,
             version,
             records,
             served: true,
-            is_held: false,
-            is_ignored: false,
-            complete: true,
-            in_sync: true,
-            joined_at: None,
-            heard_at: None,
+            ..crate::testing::view(name, boot, 1, state)
         }
     }
 

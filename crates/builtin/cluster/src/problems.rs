@@ -9,6 +9,7 @@ use portolan_replication::{HOLD_LIMIT, MemberId, OUTSIDE_ZONES};
 
 use crate::config::SeedAddress;
 use crate::gossip::PeerMismatch;
+use crate::known_hosts::KnownHost;
 use crate::start_error::ClusterStartError;
 
 pub(crate) const ALONE: ProblemKind = ProblemKind::critical("alone");
@@ -30,6 +31,8 @@ pub(crate) const SETTINGS_NOT_SHARED: ProblemKind = ProblemKind::warning("settin
 pub(crate) const RECORDS_IGNORED: ProblemKind = ProblemKind::notice("member_records_ignored");
 pub(crate) const SERVICE_CLASH: ProblemKind = ProblemKind::notice("cluster_service_clash");
 pub(crate) const MEMBER_INDIRECT: ProblemKind = ProblemKind::info("member_indirect");
+/// The problem of a known host that is not a member at present.
+pub const MEMBER_ABSENT: ProblemKind = ProblemKind::info("member_absent");
 pub(crate) const SHARED_NAME: ProblemKind = ProblemKind::info("cluster_shared_name");
 pub(crate) const RECORDS_HOST_LOCAL: ProblemKind = ProblemKind::info("records_host_local");
 pub(crate) const SENSITIVE_NAME: ProblemKind = ProblemKind::info("member_sensitive_name");
@@ -146,7 +149,7 @@ pub(crate) fn member_failed(
             format!("It stopped responding at {address}."),
             format!(
                 "On {name}, {}. If {} is not its address, correct cluster_advertise_addr there. \
-                 If the host was removed, this problem clears after an hour.",
+                 If the host was removed, run portolan members forget {name}.",
                 checks(address.port()),
                 address.ip()
             ),
@@ -156,6 +159,19 @@ pub(crate) fn member_failed(
     problem(MEMBER_FAILED, name, title)
         .with_detail(format!("{cause} {records}"))
         .with_remedy(remedy)
+}
+
+pub(crate) fn member_absent(host: &KnownHost) -> Problem {
+    let (name, address) = (host.id.name(), host.address);
+    problem(
+        MEMBER_ABSENT,
+        name,
+        format!("The host {name} is absent from the cluster."),
+    )
+    .with_detail(format!("It was last a member at {address}."))
+    .with_remedy(format!(
+        "Start Portolan on {name}. If the host was removed, run portolan members forget {name}."
+    ))
 }
 
 pub(crate) fn member_indirect(host: &str, member: &str, port: u16) -> Problem {

@@ -1,7 +1,7 @@
 //! The state that the cluster task shares with its handle, and the report of a failed start.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
@@ -9,7 +9,7 @@ use portolan_problems::ProblemReporter;
 use portolan_replication::MemberStatus;
 use portolan_table::PublisherElection;
 use portolan_target::{HealthBallot, PeerHealthVotes};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use crate::attachment::TableAttachmentState;
 use crate::config::ClusterConfig;
@@ -39,6 +39,17 @@ pub(crate) struct SharedClusterState {
     pub(crate) leaves_for_good: AtomicBool,
     /// The current status of all members.
     pub(crate) members: ArcSwap<Vec<MemberStatus>>,
+    /// The known hosts that are absent. Their last processes may still be among `members`.
+    pub(crate) absent: ArcSwap<Vec<MemberStatus>>,
+    /// The way to the cluster task, once that runs.
+    pub(crate) forget_requests: OnceLock<mpsc::Sender<ForgetRequest>>,
+}
+
+/// A request to forget the absent hosts that have a name.
+#[derive(Debug)]
+pub(crate) struct ForgetRequest {
+    pub(crate) name: String,
+    pub(crate) was_absent: oneshot::Sender<bool>,
 }
 
 impl SharedClusterState {

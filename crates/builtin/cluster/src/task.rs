@@ -33,6 +33,7 @@ use crate::discovery::DiscoveredPeer;
 use crate::gossip::{DropCounts, GossipConfig, GossipNode};
 use crate::join_errors::JoinErrors;
 use crate::joiner::JoinScheduler;
+use crate::known_hosts::{KnownHostStore, KnownHosts};
 use crate::local_sources::LocalSourceIds;
 use crate::messaging::{MemberMessaging, MemberRoster};
 use crate::metrics::ClusterMetrics;
@@ -42,10 +43,10 @@ use crate::shared::SharedClusterState;
 use crate::start_error::ClusterStartError;
 use crate::{advertise, gossip, problems, secret};
 
-mod absences;
 mod address_change;
 mod desired;
 mod health;
+mod hosts;
 mod joining;
 mod outgoing;
 mod roster;
@@ -85,6 +86,8 @@ pub(crate) struct ClusterTask {
     published: Option<AnnouncedTableLayer>,
     /// The records that our sources want `publish` to write to external DNS servers.
     local_desired: LocalDesiredRecords,
+    hosts: KnownHosts,
+    host_store: KnownHostStore,
     joiner: JoinScheduler,
     /// The results of join attempts.
     joins: mpsc::Receiver<JoinResult>,
@@ -159,6 +162,9 @@ impl ClusterTask {
         let keys = keys(secrets.clone())
             .await
             .ok_or(ClusterStartError::Interrupted)?;
+        let directory = shared.services.settings.directory();
+        let (host_store, hosts) =
+            KnownHostStore::open(directory, &config, keys.first().cloned(), now()).await;
         let (events_out, events) = mpsc::channel(MAX_QUEUED_EVENTS);
         let exchange = Arc::new(ArcSwap::from_pointee(Bytes::new()));
         let gossip = start_gossip(&config, &me, &advertised, keys, events_out, &exchange).await?;
@@ -192,6 +198,8 @@ impl ClusterTask {
             known: Vec::new(),
             published: None,
             local_desired: LocalDesiredRecords::new(),
+            hosts,
+            host_store,
             joiner: JoinScheduler::new(advertised.address, rand::random()),
             advertised,
             config,
@@ -234,6 +242,8 @@ impl ClusterTask {
         let mut offers = self.shared.election.offers.subscribe();
         let (mut ballot, mut has_voted) = (self.shared.ballot.subscribe(), true);
         let mut are_settings_open = self.shared.services.settings.opened();
+        let (sender, mut forget_requests) = mpsc::channel(1);
+        self.shared.forget_requests.get_or_init(|| sender);
         let mut round = Instant::now();
         self.refresh();
         loop {
@@ -249,6 +259,7 @@ impl ClusterTask {
                 Ok(()) = are_settings_open.changed() => self.is_dirty = true,
                 Ok(()) = ballot.changed() => (self.is_dirty, has_voted) = (true, true),
                 _ = roster.tick() => self.on_roster().await,
+                Some(request) = forget_requests.recv() => self.on_forget(request).await,
                 Some(event) = self.events.recv() => self.on_event(event).await,
                 Some(joined) = self.joins.recv() => self.on_join(&joined),
                 Some((id, response)) = self.probes.recv() => self.on_probe(&id, response).await,
@@ -290,7 +301,7 @@ impl ClusterTask {
         let actions = match event {
             gossip::GossipEvent::Joined(id, address, features) => {
                 self.start.last_change = Instant::now();
-                self.joiner.joined(&id, address, now());
+                self.joiner.on_joined(address);
                 self.replication.joined(id, address, features, now())
             }
             gossip::GossipEvent::Left(id) => self.replication.left(id, now()),
@@ -335,12 +346,14 @@ impl ClusterTask {
             Some(keys) => self
                 .gossip
                 .set_keys(&keys)
+                .map(|()| keys)
                 .map_err(|error| error.to_string()),
             None => Err("cannot derive a key from the cluster secret".to_owned()),
         };
         let reporter = &self.health.reporter;
         match changed {
-            Ok(()) => {
+            Ok(keys) => {
+                self.host_store.key = keys.into_iter().next();
                 self.secrets = secrets;
                 reporter.clear(problems::SECRET_NOT_APPLIED, "");
             }

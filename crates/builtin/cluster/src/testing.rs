@@ -1,10 +1,13 @@
 //! Simulated time for tests that use real sockets.
 
-use std::net::UdpSocket;
+use std::net::{SocketAddr, UdpSocket};
 use std::sync::mpsc::{self, RecvTimeoutError, SyncSender};
 use std::time::Duration;
 
+use portolan_replication::{MemberId, MemberReplicationStatus, MemberState};
 use tokio::task::JoinSet;
+
+use crate::config::{ClusterConfig, ClusterSettings, SeedAddress};
 
 /// Makes the paused clock of the current runtime advance in small steps, until it is dropped.
 ///
@@ -49,5 +52,49 @@ impl SteppedClock {
             _ticker: ticker,
             _watchdog: watchdog,
         }
+    }
+}
+
+/// Returns the status of a member without records.
+pub(crate) fn view(
+    name: &str,
+    boot: u64,
+    port: u16,
+    state: MemberState,
+) -> MemberReplicationStatus {
+    MemberReplicationStatus {
+        id: MemberId::new(name, boot),
+        address: Some(SocketAddr::from(([192, 0, 2, 1], port))),
+        state,
+        epoch: 1,
+        version: 1,
+        records: 0,
+        served: false,
+        is_held: false,
+        is_ignored: false,
+        complete: true,
+        in_sync: true,
+        joined_at: None,
+        heard_at: None,
+    }
+}
+
+/// Returns the configuration of a member with one seed.
+pub(crate) fn config(bind: &str, seed: &str) -> ClusterConfig {
+    ClusterConfig {
+        name: "a".to_owned(),
+        bind: bind.parse().unwrap(),
+        advertise: None,
+        host_ips: Vec::new(),
+        label: String::new(),
+        networks: Vec::new(),
+        discovery_port: 0,
+        settings: ClusterSettings {
+            seeds: vec![SeedAddress {
+                host: seed.to_owned(),
+                port: 7_946,
+            }],
+            ..ClusterSettings::default()
+        },
     }
 }

@@ -15,7 +15,7 @@ pub struct MemberId(Arc<str>);
 pub(crate) type ShortMemberId = [u8; 8];
 
 /// The status of a cluster member as this server sees it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Member")]
 pub struct MemberStatus {
     /// The ID of the member's process.
@@ -47,7 +47,7 @@ pub struct MemberStatus {
 }
 
 /// The state of a cluster member as this server sees it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberState {
     /// The member is this server.
@@ -61,6 +61,9 @@ pub enum MemberState {
     Failed,
     /// The failure detector takes the member for alive, but its heartbeats do not arrive.
     Silent,
+    /// The host is only remembered.
+    #[default]
+    Absent,
 }
 
 impl MemberState {
@@ -81,6 +84,7 @@ impl MemberState {
             Self::Leaving => "leaving",
             Self::Failed => "failed",
             Self::Silent => "silent",
+            Self::Absent => "absent",
         }
     }
 

@@ -108,22 +108,7 @@ fn real_host_has_a_loopback_interface_and_route() {
 
 #[tokio::test]
 async fn loopback_seed_selects_the_loopback_address() {
-    let config = ClusterConfig {
-        name: "a".to_owned(),
-        bind: "0.0.0.0:7946".parse().unwrap(),
-        advertise: None,
-        host_ips: Vec::new(),
-        label: String::new(),
-        networks: Vec::new(),
-        discovery_port: 8_889,
-        settings: crate::config::ClusterSettings {
-            seeds: vec![crate::config::SeedAddress {
-                host: "localhost".to_owned(),
-                port: 7_946,
-            }],
-            ..crate::config::ClusterSettings::default()
-        },
-    };
+    let config = crate::testing::config("0.0.0.0:7946", "localhost");
     let found = decide(&config, &SeedResolver::default()).await.unwrap();
     assert_eq!(found.address, "127.0.0.1:7946".parse().unwrap());
     assert_eq!(found.reason, "the seed 127.0.0.1 is on this machine");

@@ -10,10 +10,10 @@ use portolan_replication::{
     ReplicationState, TOO_MANY_RECORDS,
 };
 
-use super::absences::{KnownMember, MemberAbsences, is_live};
 use super::{ClusterTask, now};
 use crate::config::SeedAddress;
 use crate::gossip::{JoinError, PeerMismatch};
+use crate::known_hosts::{KnownHost, KnownHosts, latest_by_name};
 use crate::problems::{
     AbsentMemberNames, MemberIsolationCause, PLUGIN, {self},
 };
@@ -24,9 +24,6 @@ use crate::{advertise, shared_names};
 #[derive(Debug, Default)]
 pub(super) struct ClusterHealth {
     pub(super) reporter: ProblemReporter,
-    pub(super) absences: MemberAbsences,
-    /// The last member that has left, unless one has joined since.
-    last_to_leave: Option<(MemberId, SocketAddr)>,
     /// Whether records have changed since the last search for shared names.
     pub(super) have_records_changed: bool,
     /// Members whose record sets exceed the limit, with the number of their records.
@@ -63,7 +60,6 @@ impl ClusterTask {
             match notice {
                 ReplicationNotice::Joined(id, address) => {
                     self.gossip.forget_mismatch(address.ip());
-                    health.last_to_leave = None;
                     // A member that returns does not send its records again.
                     health.invalid.entry(id.clone()).or_default();
                 }
@@ -73,10 +69,6 @@ impl ClusterTask {
                     limit,
                     source,
                 } => health.report_unshared(*unshared, *shared, *limit, source.as_deref()),
-                ReplicationNotice::Left(id) => {
-                    let address = health.absences.on_leave(id);
-                    health.last_to_leave = address.map(|address| (id.clone(), address));
-                }
                 ReplicationNotice::Refused {
                     member,
                     records,
@@ -92,8 +84,8 @@ impl ClusterTask {
 
     /// Raises and clears the problems that concern other members and seeds.
     pub(super) fn report_membership(&mut self, views: &[MemberReplicationStatus]) {
-        self.health.absences.update(views, now());
-        for view in views.iter().filter(|view| is_live(view)) {
+        self.update_hosts(views);
+        for view in views.iter().filter(|view| view.state.is_live()) {
             self.join_errors
                 .retain(|address| Some(*address) != view.address);
         }
@@ -102,15 +94,16 @@ impl ClusterTask {
             && views
                 .iter()
                 .all(|view| view.state == MemberState::Local || view.is_held)
-            && self.health.absences.failed().next().is_none();
+            && self.hosts.failed().next().is_none();
         let mismatches = self.mismatches(&seeds, is_alone);
         let reporter = &self.health.reporter;
         let alone = is_alone.then(|| self.isolation(&seeds, &mismatches));
+        self.report_absences(alone.as_ref());
         let is_held = views.iter().any(|view| view.is_held);
         let alone = alone.map(|cause| problems::alone(&self.config.name, &cause, is_held));
         // One member has to start first, so this is logged as a warning.
         reporter.replace_with(problems::ALONE, alone, portolan_problems::log_as_warning);
-        self.health.report_failures(views, &mismatches);
+        self.health.report_failures(&self.hosts, views, &mismatches);
         let refused = mismatches.iter();
         let refused = refused.map(|(ip, mismatch)| problems::member_refused(*ip, *mismatch));
         reporter.replace(problems::MEMBER_REFUSED, refused);
@@ -127,8 +120,23 @@ impl ClusterTask {
         self.report_exposure();
     }
 
+    /// Names the absent hosts that no other problem names.
+    fn report_absences(&self, isolation: Option<&MemberIsolationCause<'_>>) {
+        let mut absent = latest_by_name(self.hosts.absent());
+        absent.retain(|_, host| self.start.is_over && !host.has_failed());
+        if let Some(MemberIsolationCause::MemberLeft { member, .. }) = isolation {
+            absent.remove(member);
+        }
+        let absent = absent.into_values().map(problems::member_absent);
+        self.health
+            .reporter
+            .replace(problems::MEMBER_ABSENT, absent);
+    }
+
     fn report_out_of_sync(&self, views: &[MemberReplicationStatus]) {
-        let behind = views.iter().filter(|view| is_live(view) && !view.in_sync);
+        let behind = views
+            .iter()
+            .filter(|view| view.state.is_live() && !view.in_sync);
         let behind = behind.filter_map(|view| {
             let link = self.gossip.broken_link(view.id.name(), view.address?);
             Some(problems::out_of_sync(link, view.served))
@@ -166,11 +174,7 @@ impl ClusterTask {
     /// A different label or an excluded network is the normal way for separate clusters to share a
     /// network, so those are reported only for a peer that is expected to be a member.
     fn mismatches(&self, seeds: &[SeedLookup], is_alone: bool) -> PeerConfigMismatches {
-        let failed = self
-            .health
-            .absences
-            .failed()
-            .map(|(_, member)| &member.address);
+        let failed = self.hosts.failed().map(|host| &host.address);
         let expected = seeds.iter().flat_map(|it| &it.addresses).chain(failed);
         let is_expected = |ip| expected.clone().any(|address| address.ip() == ip);
         let mut all = PeerConfigMismatches::new();
@@ -204,7 +208,7 @@ impl ClusterTask {
     ) -> MemberIsolationCause<'s> {
         if let Some((ip, mismatch)) = mismatches.first_key_value() {
             MemberIsolationCause::Refused(*ip, *mismatch)
-        } else if let Some((id, address)) = &self.health.last_to_leave {
+        } else if let Some(KnownHost { id, address, .. }) = self.hosts.last_stopped() {
             MemberIsolationCause::MemberLeft {
                 member: id.name(),
                 port: address.port(),
@@ -245,9 +249,9 @@ impl ClusterTask {
     /// Returns the problem of a seed that cannot be joined, unless another problem covers it.
     fn unreachable(&self, seed: &SeedLookup, mismatches: &PeerConfigMismatches) -> Option<Problem> {
         let (address, error) = self.join_error(seed)?;
-        let mut failed = self.health.absences.failed();
+        let mut failed = self.hosts.failed();
         let is_covered = mismatches.contains_key(&address.ip())
-            || failed.any(|(_, member)| seed.addresses.contains(&member.address));
+            || failed.any(|host| seed.addresses.contains(&host.address));
         (!is_covered).then(|| problems::seed_unreachable(&seed.seed, address, &error.to_string()))
     }
 
@@ -316,16 +320,14 @@ impl ClusterTask {
 impl ClusterHealth {
     fn report_failures(
         &self,
+        hosts: &KnownHosts,
         views: &[MemberReplicationStatus],
         mismatches: &PeerConfigMismatches,
     ) {
-        // A host whose server keeps crashing has one entry for each process.
-        let mut latest: Vec<_> = self.absences.failed().collect();
-        latest.sort_by_key(|(_, member)| member.since);
-        let latest: BTreeMap<_, _> = latest.into_iter().map(|it| (it.0.name(), it)).collect();
+        let latest = latest_by_name(hosts.failed());
         self.reporter
             .retain(problems::MEMBER_FAILED, |name| latest.contains_key(name));
-        for (member, (id, KnownMember { address, .. })) in latest {
+        for (member, KnownHost { id, address, .. }) in latest {
             let names = match views.iter().find(|view| view.id == *id) {
                 Some(view) if view.is_held => AbsentMemberNames::Held,
                 Some(view) if view.served => AbsentMemberNames::Served,
@@ -441,104 +443,5 @@ impl ClusterHealth {
                 "records of a member ignored"
             );
         });
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::{Duration, Instant};
-
-    use portolan_replication::MISSING_GRACE;
-
-    use super::*;
-
-    fn view(name: &str, boot: u64, port: u16, state: MemberState) -> MemberReplicationStatus {
-        MemberReplicationStatus {
-            id: MemberId::new(name, boot),
-            address: Some(SocketAddr::from(([192, 0, 2, 1], port))),
-            state,
-            epoch: 1,
-            version: 1,
-            records: 0,
-            served: false,
-            is_held: false,
-            is_ignored: false,
-            complete: true,
-            in_sync: true,
-            joined_at: None,
-            heard_at: None,
-        }
-    }
-
-    fn reported(
-        health: &mut ClusterHealth,
-        views: &[MemberReplicationStatus],
-        now: Instant,
-    ) -> usize {
-        health.absences.update(views, now);
-        health.report_failures(views, &PeerConfigMismatches::new());
-        health.reporter.active().len()
-    }
-
-    #[test]
-    fn failed_member_is_reported_for_an_hour_after_replication_forgets_it() {
-        let (mut health, start) = (ClusterHealth::default(), now());
-        assert_eq!(
-            reported(&mut health, &[view("b", 1, 2, MemberState::Failed)], start),
-            1
-        );
-        let second = Duration::from_secs(1);
-        assert_eq!(
-            reported(&mut health, &[], start + MISSING_GRACE - second),
-            1
-        );
-        assert_eq!(reported(&mut health, &[], start + MISSING_GRACE), 0);
-    }
-
-    #[test]
-    fn a_namesake_that_ran_at_the_same_time_does_not_end_a_failure() {
-        let (start, second) = (now(), Duration::from_secs(1));
-        for (joined_at, left) in [(start, 1), (start + 2 * second, 0)] {
-            let (mut failed, mut namesake) = (
-                view("b", 1, 2, MemberState::Failed),
-                view("b", 2, 3, MemberState::Alive),
-            );
-            (failed.heard_at, namesake.joined_at) = (Some(start + second), Some(joined_at));
-            let mut health = ClusterHealth::default();
-            assert_eq!(reported(&mut health, &[failed, namesake], start), left);
-        }
-    }
-
-    #[test]
-    fn a_member_that_has_left_is_absent_but_no_problem() {
-        let mut health = ClusterHealth::default();
-        assert_eq!(
-            reported(&mut health, &[view("b", 1, 2, MemberState::Alive)], now()),
-            0
-        );
-        assert_eq!(health.absences.all().count(), 0);
-        assert_eq!(reported(&mut health, &[], now()), 0);
-        assert_eq!(health.absences.all().count(), 1);
-        reported(&mut health, &[view("b", 2, 2, MemberState::Alive)], now());
-        assert_eq!(health.absences.all().count(), 0);
-    }
-
-    #[test]
-    fn a_successor_with_the_same_name_or_address_ends_a_failure() {
-        for (successor, left) in [
-            (view("b", 2, 3, MemberState::Alive), 0),
-            (view("c", 2, 2, MemberState::Alive), 0),
-            (view("c", 2, 3, MemberState::Alive), 1),
-        ] {
-            let (mut health, failed) = (
-                ClusterHealth::default(),
-                view("b", 1, 2, MemberState::Failed),
-            );
-            assert_eq!(
-                reported(&mut health, std::slice::from_ref(&failed), now()),
-                1
-            );
-            assert_eq!(reported(&mut health, &[failed, successor], now()), left);
-        }
     }
 }

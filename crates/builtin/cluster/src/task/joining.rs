@@ -130,6 +130,13 @@ impl ClusterTask {
     pub(super) async fn join(&mut self) {
         let online = self.gossip.online().await.into_iter();
         let online: Vec<_> = online.map(|(id, address, _)| (id, address)).collect();
+        // The start does not wait for a host that has been away for long.
+        let hosts = self
+            .hosts
+            .joinable()
+            .filter(|host| self.start.is_over || host.is_recent());
+        self.joiner
+            .set_hosts(hosts.map(|host| (host.address, host.is_recent())));
         let addresses = self.joiner.round(&online, now());
         self.join_errors
             .retain(|address| self.joiner.knows(address));

@@ -116,7 +116,8 @@ impl ClusterTask {
         }
         for notice in &notices {
             if let ReplicationNotice::Left(id) = notice {
-                self.joiner.forget(id);
+                self.joiner.on_leave(id);
+                self.hosts.on_leave(id);
             }
         }
         self.note_problems(&notices);

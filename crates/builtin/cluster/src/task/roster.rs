@@ -1,10 +1,9 @@
 //! Tells the messaging layer which members it can reach.
 
-use std::collections::BTreeMap;
-
 use portolan_replication::{MemberId, MemberReplicationStatus};
 
 use super::ClusterTask;
+use crate::known_hosts::latest_by_name;
 use crate::messaging::{MemberRoster, RosterMember};
 
 impl ClusterTask {
@@ -21,14 +20,14 @@ impl ClusterTask {
                 roster.live.insert(view.id.clone(), member);
             }
         }
-        // A host whose server keeps crashing has failed under several IDs, but is named once.
-        let absences = &self.health.absences;
-        let absent = absences
-            .all()
-            .map(|(id, _)| id)
-            .filter(|id| !roster.live.contains_key(id));
-        let absent: BTreeMap<_, _> = absent.map(|id| (id.name(), id)).collect();
-        roster.absent = absent.into_values().cloned().collect();
+        let recent = self.hosts.absent().filter(|host| host.is_recent());
+        let absent = recent
+            .clone()
+            .filter(|host| !roster.live.contains_key(&host.id));
+        roster.absent = latest_by_name(absent)
+            .values()
+            .map(|host| host.id.clone())
+            .collect();
         // A seed that cannot be joined is a member too, whose name is not known yet.
         for seed in self
             .seeds
@@ -36,9 +35,9 @@ impl ClusterTask {
             .iter()
             .filter(|seed| self.join_error(seed).is_some())
         {
-            if !absences
-                .all()
-                .any(|(_, member)| seed.addresses.contains(&member.address))
+            if !recent
+                .clone()
+                .any(|host| seed.addresses.contains(&host.address))
             {
                 roster.absent.push(MemberId::new(&seed.seed.host, 0));
             }

@@ -40,7 +40,7 @@ pub(super) struct DesiredRecordsExchange {
     /// sending.
     requesters: BTreeMap<MemberId, SendBudget>,
     /// The members that failed or fell silent, with their address and the time.
-    missing: BTreeMap<MemberId, (SocketAddr, Instant)>,
+    pub(super) missing: BTreeMap<MemberId, (SocketAddr, Instant)>,
     /// The time since which this member has offered to run a `publish` job, or `None` if it offers
     /// none.
     offering: Option<Instant>,

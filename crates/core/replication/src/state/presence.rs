@@ -83,6 +83,20 @@ impl ReplicationState {
         actions
     }
 
+    /// Drops the members called `name` that have left or failed, with their held records. Publishers stop
+    /// waiting for them. They can still return.
+    pub fn forget(&mut self, name: &str, now: Instant) -> ReplicationActions {
+        let mut actions = self.begin(now);
+        let is_gone =
+            |id: &MemberId, member: &mut RemoteMember| id.name() == name && !member.is_online();
+        for (id, mut member) in self.members.extract_if(.., is_gone) {
+            let why = serve::withdrawal_reason(&member, now);
+            serve::withdraw(&id, &mut member, why, &mut actions);
+        }
+        self.desired_sets.missing.retain(|id, _| id.name() != name);
+        actions
+    }
+
     /// Records that a peer mentioned an unknown member, whose join event is probably on its way.
     pub(super) fn await_member(&mut self, id: &MemberId, now: Instant) {
         // A member with our name is most likely a previous instance of this one.

@@ -1,0 +1,206 @@
+//! The other hosts of the cluster, which are remembered while they are absent and across restarts.
+//!
+//! Replication knows processes, and forgets one within minutes. This list decides which host a new
+//! process stands for, which hosts are joined again, and which are reported as missing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use portolan_replication::{
+    MAX_MEMBERS, MISSING_GRACE, MemberId, MemberReplicationStatus, MemberState,
+};
+
+pub(crate) use self::store::KnownHostStore;
+
+mod store;
+#[cfg(test)]
+mod tests;
+
+/// The other hosts, by the IDs of their latest processes.
+#[derive(Debug, Default)]
+pub(crate) struct KnownHosts {
+    hosts: BTreeMap<MemberId, KnownHost>,
+    /// The processes that replication listed at the last update.
+    listed: BTreeSet<MemberId>,
+}
+
+/// A host that is or was a member.
+#[derive(Clone, Debug)]
+pub(crate) struct KnownHost {
+    pub(crate) id: MemberId,
+    pub(crate) address: SocketAddr,
+    presence: HostPresence,
+    /// The time for which this server has been running without the host. It needs no clock.
+    absent_for: Duration,
+    /// The time up to which `absent_for` is counted.
+    updated: Instant,
+    /// Whether the host is known only from the file, so that its state may have changed since.
+    is_restored: bool,
+    /// Whether replication lists its process.
+    is_listed: bool,
+    /// Whether a seed has led to its address.
+    was_seed: bool,
+    heard_at: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum HostPresence {
+    Live,
+    /// The host has announced that it stops.
+    Stopped,
+    /// The host is away, and has not announced that.
+    Lost,
+}
+
+/// The time after which an absent host is forgotten.
+const MAX_ABSENCE: Duration = Duration::from_hours(30 * 24);
+
+/// The time for which this server tries to join a lost host.
+const REJOIN_TIME: Duration = Duration::from_hours(24);
+
+const MAX_KNOWN_HOSTS: usize = 2 * MAX_MEMBERS;
+
+impl KnownHosts {
+    /// Follows the states of all members. `seeds` has the addresses of the seeds, if all are known.
+    pub(crate) fn update(
+        &mut self,
+        views: &[MemberReplicationStatus],
+        seeds: Option<&[SocketAddr]>,
+        now: Instant,
+    ) {
+        for host in self.hosts.values_mut() {
+            let elapsed = now - std::mem::replace(&mut host.updated, now);
+            host.is_listed = false;
+            match host.presence {
+                // Replication drops a member at once only after a leave notice or a restart.
+                HostPresence::Live => host.presence = HostPresence::Stopped,
+                HostPresence::Stopped | HostPresence::Lost => host.absent_for += elapsed,
+            }
+        }
+        for view in views {
+            self.observe(view, now);
+        }
+        self.listed = views.iter().map(|view| view.id.clone()).collect();
+        let live = || views.iter().filter(|view| view.state.is_live());
+        self.hosts.retain(|_, host| {
+            let is_seed = seeds.map(|seeds| seeds.contains(&host.address));
+            host.was_seed |= is_seed == Some(true);
+            // A pod is replaced under another name and address, and the seed's name follows that.
+            let is_retired = host.was_seed
+                && is_seed == Some(false)
+                && (!host.has_failed() || live().any(|view| view.joined_at > host.heard_at));
+            let is_replaced = || live().any(|view| host.is_replaced_by(view));
+            host.presence == HostPresence::Live
+                || !(is_retired || host.absent_for >= MAX_ABSENCE || is_replaced())
+        });
+        while self.hosts.len() > MAX_KNOWN_HOSTS
+            && let Some(oldest) = self.absent().max_by_key(|host| host.absent_for)
+        {
+            self.hosts.remove(&oldest.id.clone());
+        }
+    }
+
+    fn observe(&mut self, view: &MemberReplicationStatus, now: Instant) {
+        let Some(address) = view.address.filter(|_| view.state != MemberState::Local) else {
+            return;
+        };
+        let presence = match view.state {
+            MemberState::Alive => HostPresence::Live,
+            MemberState::Leaving => HostPresence::Stopped,
+            _ => HostPresence::Lost,
+        };
+        let known = self.hosts.get(&view.id);
+        // Replication still lists a process for a while after its host was replaced or forgotten.
+        if known.is_none() && presence != HostPresence::Live && self.listed.contains(&view.id) {
+            return;
+        }
+        let absent = known.filter(|_| presence != HostPresence::Live);
+        let host = KnownHost {
+            id: view.id.clone(),
+            address,
+            presence,
+            absent_for: absent.map(|host| host.absent_for).unwrap_or_default(),
+            updated: now,
+            is_restored: false,
+            is_listed: true,
+            was_seed: known.is_some_and(|host| host.was_seed),
+            heard_at: view.heard_at,
+        };
+        self.hosts.insert(view.id.clone(), host);
+    }
+
+    /// Records a leave notice, which may follow the report of a failure.
+    pub(crate) fn on_leave(&mut self, id: &MemberId) {
+        if let Some(host) = self.hosts.get_mut(id) {
+            host.presence = HostPresence::Stopped;
+        }
+    }
+
+    /// Forgets the absent hosts called `name`.
+    pub(crate) fn forget(&mut self, name: &str) {
+        self.hosts
+            .retain(|id, host| id.name() != name || host.presence == HostPresence::Live);
+    }
+
+    /// Returns the absent hosts. One whose server keeps crashing may appear several times.
+    pub(crate) fn absent(&self) -> impl Iterator<Item = &KnownHost> + Clone {
+        self.hosts
+            .values()
+            .filter(|host| host.presence != HostPresence::Live)
+    }
+
+    /// Returns the hosts whose failure is an alarm.
+    pub(crate) fn failed(&self) -> impl Iterator<Item = &KnownHost> + Clone {
+        self.hosts.values().filter(|host| host.has_failed())
+    }
+
+    /// Returns the host that went away last, if this process has seen it stop.
+    pub(crate) fn last_stopped(&self) -> Option<&KnownHost> {
+        let last = self.absent().min_by_key(|host| host.absent_for);
+        last.filter(|host| host.presence == HostPresence::Stopped && !host.is_restored)
+    }
+
+    /// Returns the hosts that should be joined if they are not online. One that has stopped joins by
+    /// itself when it returns, unless it now belongs to another cluster.
+    pub(crate) fn joinable(&self) -> impl Iterator<Item = &KnownHost> {
+        self.hosts
+            .values()
+            .filter(|host| host.presence != HostPresence::Stopped && host.absent_for < REJOIN_TIME)
+    }
+}
+
+impl KnownHost {
+    /// Returns whether the host was a member within the last hour.
+    pub(crate) fn is_recent(&self) -> bool {
+        self.is_listed || self.absent_for < MISSING_GRACE
+    }
+
+    /// Returns whether this process has seen the host fail within the last hour.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.presence == HostPresence::Lost && !self.is_restored && self.is_recent()
+    }
+
+    /// Returns whether a live process stands for this absent host. One that has the same name is another
+    /// host if both were running at the same time.
+    fn is_replaced_by(&self, live: &MemberReplicationStatus) -> bool {
+        let has_overlapped = match self.is_restored {
+            true => live.state == MemberState::Local,
+            false => self.presence == HostPresence::Lost && self.heard_at > live.joined_at,
+        };
+        live.address == Some(self.address) || live.id.name() == self.id.name() && !has_overlapped
+    }
+}
+
+/// Returns, for each name among `hosts`, the one that went away last.
+pub(crate) fn latest_by_name<'a>(
+    hosts: impl Iterator<Item = &'a KnownHost>,
+) -> BTreeMap<&'a str, &'a KnownHost> {
+    let mut hosts = Vec::from_iter(hosts);
+    hosts.sort_by_key(|host| host.absent_for);
+    hosts
+        .into_iter()
+        .rev()
+        .map(|host| (host.id.name(), host))
+        .collect()
+}

@@ -1,0 +1,156 @@
+//! Keeps the known hosts in `cluster-PORT.hosts`, a [`RecoveryFile`] with a [`StoredHosts`].
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use portolan_replication::MemberId;
+use portolan_state::{RecoveryFile, StateDirectory};
+use ring::hmac;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{HostPresence, KnownHost, KnownHosts, MAX_KNOWN_HOSTS};
+use crate::config::{ClusterConfig, SeedAddress};
+
+/// The file of known hosts, and the settings of the cluster that they belong to.
+pub(crate) struct KnownHostStore {
+    label: String,
+    /// The seeds that have led to the hosts.
+    pub(crate) seeds: Vec<SeedAddress>,
+    /// The key that encrypts, if there is one.
+    pub(crate) key: Option<Vec<u8>>,
+    content: watch::Sender<StoredHosts>,
+    _writer: AbortOnDropHandle<()>,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+struct StoredHosts {
+    /// The start of an HMAC of the label and the seeds, made with the key.
+    cluster: [u8; 4],
+    hosts: Vec<StoredHost>,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+struct StoredHost {
+    name: String,
+    address: SocketAddr,
+    has_stopped: bool,
+    was_seed: bool,
+    absent_hours: u16,
+}
+
+/// The shortest time between two writes.
+const WRITE_INTERVAL: Duration = Duration::from_millis(500);
+
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+impl KnownHostStore {
+    /// Returns the store and its hosts. Those of a cluster with other settings are ignored.
+    pub(crate) async fn open(
+        directory: &StateDirectory,
+        config: &ClusterConfig,
+        key: Option<Vec<u8>>,
+        now: Instant,
+    ) -> (Self, KnownHosts) {
+        let name = format!("cluster-{}.hosts", config.bind.port());
+        let file = Arc::new(RecoveryFile::<StoredHosts>::new(directory, &name));
+        let reader = Arc::clone(&file);
+        let stored = spawn_blocking(move || reader.read()).await.ok().flatten();
+        let (label, seeds) = (config.label.clone(), config.settings.seeds.clone());
+        let cluster = fingerprint(&label, &seeds, key.as_deref());
+        let stored = stored.filter(|stored| stored.cluster == cluster);
+        let hosts = stored.unwrap_or_default().hosts;
+        let known = (0..)
+            .zip(&hosts)
+            .take(MAX_KNOWN_HOSTS)
+            .map(|(number, host)| host.restore(number, now));
+        let known = KnownHosts {
+            hosts: known.map(|host| (host.id.clone(), host)).collect(),
+            ..KnownHosts::default()
+        };
+        let (content, changes) = watch::channel(StoredHosts { cluster, hosts });
+        let writer = tokio::runtime::Handle::current().spawn(write_changes(
+            directory.clone(),
+            file,
+            changes,
+        ));
+        let store = Self {
+            label,
+            seeds,
+            key,
+            content,
+            _writer: AbortOnDropHandle::new(writer),
+        };
+        (store, known)
+    }
+
+    /// Has the file written in the background, if its content has changed.
+    pub(crate) fn save(&self, hosts: &KnownHosts) {
+        let content = StoredHosts {
+            cluster: fingerprint(&self.label, &self.seeds, self.key.as_deref()),
+            hosts: hosts.hosts.values().map(StoredHost::new).collect(),
+        };
+        self.content
+            .send_if_modified(|saved| std::mem::replace(saved, content) != *saved);
+    }
+}
+
+impl StoredHost {
+    fn new(host: &KnownHost) -> Self {
+        Self {
+            name: host.id.name().to_owned(),
+            address: host.address,
+            has_stopped: host.presence == HostPresence::Stopped,
+            was_seed: host.was_seed,
+            absent_hours: u16::try_from(host.absent_for.as_secs() / 3_600).unwrap_or(u16::MAX),
+        }
+    }
+
+    /// Returns the host as absent. `number` tells hosts with the same name apart.
+    fn restore(&self, number: u64, now: Instant) -> KnownHost {
+        KnownHost {
+            id: MemberId::new(&self.name, number),
+            address: self.address,
+            presence: match self.has_stopped {
+                true => HostPresence::Stopped,
+                false => HostPresence::Lost,
+            },
+            absent_for: Duration::from_hours(self.absent_hours.into()),
+            updated: now,
+            is_restored: true,
+            is_listed: false,
+            was_seed: self.was_seed,
+            heard_at: None,
+        }
+    }
+}
+
+fn fingerprint(label: &str, seeds: &[SeedAddress], key: Option<&[u8]>) -> [u8; 4] {
+    let seeds = BTreeSet::from_iter(seeds.iter().map(|seed| (&seed.host, seed.port)));
+    let settings = serde_json::to_vec(&(label, seeds)).unwrap_or_default();
+    let key = hmac::Key::new(hmac::HMAC_SHA256, key.unwrap_or_default());
+    let tag = hmac::sign(&key, &settings);
+    tag.as_ref().first_chunk().copied().unwrap_or_default()
+}
+
+async fn write_changes(
+    directory: StateDirectory,
+    file: Arc<RecoveryFile<StoredHosts>>,
+    mut changes: watch::Receiver<StoredHosts>,
+) {
+    directory.wait_for_final_user().await;
+    while file.path().is_some() && changes.changed().await.is_ok() {
+        let (file, content) = (Arc::clone(&file), changes.borrow_and_update().clone());
+        // A cluster works without the file, so a failure is not a problem.
+        if let Ok(Err(error)) = spawn_blocking(move || file.write(&content)).await {
+            tracing::debug!(plugin = "docker-cluster", %error, "cannot store the known hosts");
+            changes.mark_changed();
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        tokio::time::sleep(WRITE_INTERVAL).await;
+    }
+}

@@ -1,0 +1,111 @@
+use std::path::Path;
+
+use portolan_replication::MemberState::{Alive, Failed, Leaving};
+use portolan_runtime::clock::now;
+use portolan_state::StateDirectory;
+
+use super::*;
+use crate::testing::{config, view};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Applies the views, and returns the numbers of absent, failed and joinable hosts.
+fn update(hosts: &mut KnownHosts, views: &[MemberReplicationStatus], now: Instant) -> [usize; 3] {
+    hosts.update(views, None, now);
+    [
+        hosts.absent().count(),
+        hosts.failed().count(),
+        hosts.joinable().count(),
+    ]
+}
+
+#[test]
+fn a_failed_host_is_an_alarm_for_an_hour_joined_for_a_day_and_absent_for_a_month() {
+    let (mut hosts, start) = (KnownHosts::default(), now());
+    let mut before = update(&mut hosts, &[view("b", 1, 2, Failed)], start);
+    assert_eq!(before, [1, 1, 1]);
+    for (time, after) in [
+        (MISSING_GRACE, [1, 0, 1]),
+        (REJOIN_TIME, [1, 0, 0]),
+        (MAX_ABSENCE, [0, 0, 0]),
+    ] {
+        assert_eq!(update(&mut hosts, &[], start + time - SECOND), before);
+        assert_eq!(update(&mut hosts, &[], start + time), after);
+        before = after;
+    }
+}
+
+#[test]
+fn a_namesake_that_ran_at_the_same_time_does_not_end_a_failure() {
+    let start = now();
+    for (joined_at, left) in [(start, 1), (start + 2 * SECOND, 0)] {
+        let (mut failed, mut namesake) = (view("b", 1, 2, Failed), view("b", 2, 3, Alive));
+        (failed.heard_at, namesake.joined_at) = (Some(start + SECOND), Some(joined_at));
+        let counts = update(&mut KnownHosts::default(), &[failed, namesake], start);
+        assert_eq!(counts, [left, left, left + 1]);
+    }
+}
+
+#[test]
+fn a_member_that_has_left_is_absent_but_no_alarm_and_is_not_joined() {
+    let mut hosts = KnownHosts::default();
+    for boot in [1, 2] {
+        let views = [view("b", boot, 2, Alive)];
+        assert_eq!(update(&mut hosts, &views, now()), [0, 0, 1]);
+        assert_eq!(update(&mut hosts, &[], now()), [1, 0, 0]);
+    }
+}
+
+#[test]
+fn a_successor_with_the_same_name_or_address_ends_a_failure() {
+    for (name, port, left) in [("b", 3, 0), ("c", 2, 0), ("c", 3, 1)] {
+        let mut hosts = KnownHosts::default();
+        let views = [view("b", 1, 2, Failed), view(name, 2, port, Alive)];
+        assert_eq!(update(&mut hosts, &views[..1], now()), [1, 1, 1]);
+        assert_eq!(update(&mut hosts, &views, now()), [left, left, left + 1]);
+    }
+}
+
+#[test]
+fn a_replaced_pod_leaves_no_entry() {
+    for state in [Leaving, Failed] {
+        let mut hosts = KnownHosts::default();
+        let mut views = [view("old", 1, 2, state), view("new", 1, 3, Alive)];
+        views[1].joined_at = Some(now());
+        // The old process stays in the views for a while.
+        for (seed, absent) in [(0, 1), (1, 0), (1, 0)] {
+            hosts.update(&views, Some(views[seed].address.as_slice()), now());
+            assert_eq!(hosts.absent().count(), absent, "{state:?}");
+        }
+    }
+}
+
+#[test]
+fn a_full_list_loses_the_hosts_that_have_been_absent_longest() {
+    let (mut hosts, start) = (KnownHosts::default(), now());
+    for port in 0..600 {
+        let views = [view(&port.to_string(), 1, port, Failed)];
+        update(&mut hosts, &views, start + SECOND * port.into());
+    }
+    let ports = hosts.absent().map(|host| usize::from(host.address.port()));
+    assert_eq!(ports.min(), Some(600 - MAX_KNOWN_HOSTS));
+}
+
+#[tokio::test]
+async fn the_file_of_version_1_is_used_only_with_the_same_seeds_secret_and_label() {
+    let samples = StateDirectory::new(Some(Path::new(env!("CARGO_MANIFEST_DIR")).join("samples")));
+    for (seed, key, label, expected) in [
+        ("192.0.2.1", "0123456789abcdef", "", [2, 0, 1]),
+        ("192.0.2.2", "0123456789abcdef", "", [0; 3]),
+        ("192.0.2.1", "fedcba9876543210", "", [0; 3]),
+        ("192.0.2.1", "0123456789abcdef", "lab", [0; 3]),
+    ] {
+        let mut config = config("0.0.0.0:7946", seed);
+        config.label = label.to_owned();
+        let (_, mut hosts) = KnownHostStore::open(&samples, &config, Some(key.into()), now()).await;
+        assert_eq!(update(&mut hosts, &[], now()), expected);
+        // One of the two has an hour left.
+        let [absent, ..] = update(&mut hosts, &[], now() + Duration::from_hours(1));
+        assert_eq!(absent, expected[0] / 2);
+    }
+}

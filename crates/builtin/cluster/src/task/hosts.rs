@@ -1,0 +1,53 @@
+//! Keeps the list of known hosts current, and shows it to the rest of the server.
+
+use std::sync::Arc;
+
+use portolan_replication::{MemberReplicationStatus, MemberState, MemberStatus};
+
+use super::{ClusterTask, now};
+use crate::known_hosts::{KnownHost, latest_by_name};
+use crate::shared::ForgetRequest;
+
+impl ClusterTask {
+    pub(super) fn update_hosts(&mut self, views: &[MemberReplicationStatus]) {
+        let lookups = self.seeds.lookups();
+        let addresses = Vec::from_iter(lookups.iter().flat_map(|seed| &seed.addresses).copied());
+        let are_resolved =
+            !lookups.is_empty() && lookups.iter().all(|seed| !seed.addresses.is_empty());
+        self.hosts
+            .update(views, are_resolved.then_some(&addresses), now());
+        // A member stays in its cluster when a reload changes the seeds. Unless those lead to the same
+        // cluster, the list must not bring it back there after the next start.
+        let alive = views.iter().filter(|view| view.state == MemberState::Alive);
+        if alive
+            .filter_map(|view| view.address)
+            .any(|address| addresses.contains(&address))
+        {
+            self.host_store.seeds = lookups.into_iter().map(|lookup| lookup.seed).collect();
+        }
+        self.host_store.save(&self.hosts);
+        let absent = latest_by_name(self.hosts.absent()).into_values();
+        self.shared
+            .absent
+            .store(Arc::new(absent.map(absent_status).collect()));
+    }
+
+    pub(super) async fn on_forget(&mut self, ForgetRequest { name, was_absent }: ForgetRequest) {
+        let is_absent = self.hosts.absent().any(|host| host.id.name() == name);
+        self.hosts.forget(&name);
+        let actions = self.replication.forget(&name, now());
+        self.perform(actions).await;
+        self.refresh();
+        // The requester may have given up.
+        _ = was_absent.send(is_absent);
+    }
+}
+
+fn absent_status(host: &KnownHost) -> MemberStatus {
+    MemberStatus {
+        id: host.id.to_string(),
+        name: host.id.name().to_owned(),
+        address: Some(host.address.to_string()),
+        ..MemberStatus::default()
+    }
+}
