@@ -27,7 +27,7 @@ use self::containers::container_routes;
 use self::dismiss::dismissal_routes;
 use self::editor::editor_routes;
 use self::login::login_routes;
-use self::members::members_page;
+use self::members::{forget_route, members_page};
 pub use self::pages::show_home;
 use self::pages::{show_explain, show_records};
 use self::tokens::token_routes;
@@ -38,7 +38,11 @@ use crate::page::{HEALTHY_ICON, HOME_SCREEN_ICON, SCRIPT, STYLE, UNHEALTHY_ICON}
 pub fn all_routes(console: &Console) -> Vec<AdminRoute> {
     let mut routes = page_routes(console);
     routes.extend(api_routes(console));
-    routes.extend([flush_route(console), serving_route(console)]);
+    routes.extend([
+        flush_route(console),
+        forget_route(console),
+        serving_route(console),
+    ]);
     routes.extend(container_routes(console));
     routes.extend(login_routes(console));
     routes.extend(token_routes(console));

@@ -3,8 +3,8 @@
 //! `report` is the content, `own` collects this member's, `exchange` keeps the copies in `store`
 //! current, and `problems` merges their problems. `differences` compares two reports,
 //! `reachability` probes the DNS port of the others, `confirm` asks for the effect of a change, and
-//! `serving` decides whether this host should get the queries. `sightings` shares what is known of devices, and
-//! `containers` asks for the details of containers.
+//! `serving` decides whether this host should get the queries. `sightings` shares what is known of devices,
+//! `containers` asks for the details of containers, and `forget` removes an absent host.
 
 #![forbid(unsafe_code)]
 
@@ -12,6 +12,7 @@ mod confirm;
 mod containers;
 mod differences;
 mod exchange;
+mod forget;
 mod own;
 mod problems;
 mod reachability;
@@ -48,6 +49,10 @@ impl MemberReporter {
         });
         self.answer_members(containers::TOPIC, async |reporter, _| {
             Ok(report::json(&reporter.view.ask_engines().await).into_bytes())
+        });
+        self.answer_members(forget::TOPIC, async |reporter, request| {
+            let name = String::from_utf8_lossy(&request.body);
+            Ok(report::json(&reporter.view.clusters.forget(&name).await).into_bytes())
         });
         tasks.spawn(sightings::compare(Arc::clone(self)));
         tasks.spawn_to_end(sightings::store(Arc::clone(self), tasks.clone()));

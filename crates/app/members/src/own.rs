@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::Ordering;
 
-use portolan_cluster::MemberState;
+use portolan_cluster::{MEMBER_ABSENT, MemberState};
 use portolan_household::SettingKind;
 use portolan_inspection::ActiveConfigSnapshot;
 use portolan_inspection::status::problems;
@@ -28,6 +28,8 @@ impl MemberReporter {
     pub(crate) fn own_report(&self) -> MemberReport {
         let number = self.reports.next_number.fetch_add(1, Ordering::Relaxed);
         let mut problems = problems::own(self.view.redact);
+        // Each member has its own list of hosts, and a restart would make all of them send new reports.
+        problems.retain(|problem| problem.item.code != MEMBER_ABSENT.code);
         // Each member finds the other differences by itself, but none can test its own firewall.
         let unreachable = self
             .reports

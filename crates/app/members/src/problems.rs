@@ -156,7 +156,7 @@ mod tests {
                 assert_eq!(status.state, "healthy");
                 assert_eq!(
                     status.title == "All is well.",
-                    kind.severity == Severity::Info
+                    kind.severity == Severity::Info && kind != portolan_cluster::MEMBER_ABSENT
                 );
             }
         }

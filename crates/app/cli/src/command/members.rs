@@ -1,8 +1,9 @@
-//! `portolan members`: lists the members of the cluster.
+//! `portolan members`: lists the members of the cluster, or forgets one.
 
 use anyhow::Context as _;
 use portolan_admin::RouteMethod;
-use portolan_cluster::MemberStatus;
+use portolan_admin::url::escaped;
+use portolan_cluster::{MemberState, MemberStatus};
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::log;
 
@@ -20,13 +21,39 @@ pub(super) struct ClusterMembersArgs {
     /// Print JSON
     #[arg(long)]
     json: bool,
+    #[command(subcommand)]
+    action: Option<MembersAction>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum MembersAction {
+    /// Forget a host that was removed from the cluster, on all members
+    Forget {
+        /// Name of the absent host
+        name: String,
+        #[command(flatten)]
+        address: HealthAddressArgs,
+    },
 }
 
 /// Runs `portolan members`.
 pub(super) fn run(options: &ServerOptions, args: &ClusterMembersArgs) -> anyhow::Result<()> {
-    let (server, body) = args
-        .address
-        .request(options, RouteMethod::Get, "/members")?;
+    if let Some(MembersAction::Forget { name, address }) = &args.action {
+        let address = address.explicit().map_or(&args.address, |_| address);
+        let path = format!("/members/forget?name={}", escaped(name));
+        print(
+            address
+                .request(options, RouteMethod::Post, &path)?
+                .1
+                .trim_end(),
+        );
+        return Ok(());
+    }
+    let path = match args.json {
+        true => "/members",
+        false => "/members?absent=true",
+    };
+    let (server, body) = args.address.request(options, RouteMethod::Get, path)?;
     let members: Vec<MemberStatus> =
         serde_json::from_str(&body).context("the server did not return a valid list of members")?;
     print(&if args.json {
@@ -83,7 +110,10 @@ fn row(member: &MemberStatus) -> [String; 6] {
             (false, false) => "no",
         }
         .to_owned(),
-        format!("{}.{}", member.epoch, member.version),
+        match member.state {
+            MemberState::Absent => "-".to_owned(),
+            _ => format!("{}.{}", member.epoch, member.version),
+        },
     ]
 }
 
@@ -96,7 +126,7 @@ mod tests {
             id: format!("{name}#0000000000000001"),
             name: name.to_owned(),
             address: Some("192.0.2.1:7946".to_owned()),
-            state: portolan_cluster::MemberState::Alive,
+            state: MemberState::Alive,
             epoch: 1,
             version: 12,
             records,

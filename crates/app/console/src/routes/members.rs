@@ -1,11 +1,14 @@
-//! The page that lists the members of the cluster.
+//! The page that lists the members of the cluster, and the route that forgets one.
 
 use std::future::ready;
 use std::time::{Duration, SystemTime};
 
 use askama::Template;
-use portolan_admin::handler::json;
-use portolan_admin::{AdminRequest, AdminResponse};
+use portolan_admin::fields::Fields;
+use portolan_admin::handler::{get, json};
+use portolan_admin::{
+    AdminRequest, AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteMethod,
+};
 use portolan_cluster::{MemberState, MemberStatus};
 use portolan_inspection::status::StatusCollector;
 use portolan_inspection::text::age::age;
@@ -15,6 +18,7 @@ use portolan_state::{
     MEMBER_REPLY_TIMEOUT, MemberFailure, MemberFailureReason, MemberReplies, MemberRequests,
 };
 use portolan_table::{NameCounts, RecordSourceGroup};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
@@ -35,7 +39,7 @@ struct MembersPage {
 
 struct MemberLine {
     name: String,
-    /// The state of the member, or `None` if it has left.
+    /// The state of the member, or `None` for a seed that cannot be joined.
     member: Option<MemberStatus>,
     /// The way in which the member is not in sync with this one.
     fault: Option<&'static str>,
@@ -56,6 +60,11 @@ struct MemberActivity {
     queries: u64,
 }
 
+#[derive(Deserialize, JsonSchema)]
+struct ForgetParameters {
+    name: String,
+}
+
 /// The topic of a request whose reply is a [`MemberActivity`] as JSON.
 const ACTIVITY_TOPIC: &str = "activity/1";
 
@@ -74,6 +83,21 @@ pub fn answer_members(requests: &MemberRequests, status: &StatusCollector) {
     });
 }
 
+pub(super) fn forget_route(console: &Console) -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::Health,
+        method: RouteMethod::Post,
+        access: RouteAccessLevel::Local,
+        ..get("/members/forget", console, async |console, request| {
+            let result = match Fields::parse_verbatim(&request.query).and_then(Fields::finish) {
+                Ok(ForgetParameters { name }) => console.members.forget_host(&name).await,
+                Err(error) => Err(error.detail),
+            };
+            result.map_or_else(AdminResponse::BadRequest, AdminResponse::Text)
+        })
+    }
+}
+
 pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> AdminResponse {
     let _turn = TURN.lock().await;
     let ask = |topic| {
@@ -90,7 +114,7 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
     let (problems, _) = console
         .members
         .all_problems(request.identity.author().is_some());
-    let all = console.view.clusters.members();
+    let all = console.view.clusters.hosts();
     // After a crash, the former process of a host stays in the list for a while.
     let is_replaced = |member: &MemberStatus| {
         !member.held
@@ -109,6 +133,7 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
                     || console.members.reports.is_reporting(&member.id),
                 problems: count_problems(&member, &problems),
                 version: match member.state {
+                    MemberState::Absent => "unknown".to_owned(),
                     MemberState::Local => console.status.version.to_owned(),
                     _ => version_of(&member, &versions),
                 },
@@ -214,6 +239,7 @@ fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'stat
         MemberState::Local => None,
         _ if member.held => Some("down, names held"),
         MemberState::Failed | MemberState::Silent => Some("unreachable"),
+        MemberState::Absent => Some("stopped or unreachable"),
         MemberState::Leaving => Some(MemberState::Leaving),
         _ if member.behind || has("member_out_of_sync") => Some("names differ"),
         _ if has("settings_differ") => Some("settings differ"),

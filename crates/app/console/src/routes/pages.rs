@@ -217,7 +217,7 @@ fn source_lines(
         others.push((count(more, "more source"), String::new()));
     }
     let mut members: BTreeMap<String, String> = BTreeMap::new();
-    for member in console.view.clusters.members() {
+    for member in console.view.clusters.hosts() {
         let summary = match member.state {
             MemberState::Local => continue,
             _ if member.held => {
@@ -229,6 +229,7 @@ fn source_lines(
                 Some((names, _)) => format!("unreachable, {} removed", count(names, "name")),
                 None => "unreachable".to_owned(),
             },
+            MemberState::Absent => "absent".to_owned(),
             _ if member.behind => "out of sync".to_owned(),
             _ => count(elsewhere.get(&*member.id).copied().unwrap_or(0), "name"),
         };

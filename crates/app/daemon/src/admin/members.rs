@@ -17,8 +17,12 @@ pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {
         access: RouteAccessLevel::Anyone,
         named_tokens: NamedTokenAccess::Full,
         method_hint: None,
-        handler: RouteHandler::new(move |_| {
-            ready(AdminResponse::Json(to_json(&clusters.members())))
+        handler: RouteHandler::new(move |query| {
+            let members = match &*query {
+                "absent=true" => clusters.hosts(),
+                _ => clusters.members(),
+            };
+            ready(AdminResponse::Json(to_json(&members)))
         }),
     }
 }

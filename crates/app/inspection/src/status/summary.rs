@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use portolan_cluster::MEMBER_ABSENT;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -289,6 +290,11 @@ impl ServerStatusOverview {
     }
 
     fn headline(&self, malfunctions: usize) -> (String, String) {
+        let absent = self
+            .problems
+            .iter()
+            .filter(|problem| problem.code == MEMBER_ABSENT.code)
+            .count();
         match self.problems.first().filter(|it| it.can_be_headline()) {
             _ if self.is_stopping => ("The server is shutting down.".to_owned(), String::new()),
             Some(worst) => (worst.title.clone(), worst.text.clone()),
@@ -300,6 +306,13 @@ impl ServerStatusOverview {
                 format!(
                     "The server is running, with {}.",
                     count(malfunctions, "notice")
+                ),
+                self.summary(),
+            ),
+            None if absent > 0 => (
+                format!(
+                    "The server is running, with {} absent.",
+                    count(absent, "host")
                 ),
                 self.summary(),
             ),

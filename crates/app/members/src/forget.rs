@@ -1,0 +1,52 @@
+//! Makes all members forget an absent host.
+
+use portolan_inspection::MAX_NAMED_MEMBERS;
+use portolan_inspection::text::join_abridged;
+
+use crate::reporter::MemberReporter;
+use crate::requests::{MEMBER_TRAVEL_TIME, unreached_members};
+
+/// The topic of a request whose body is a host's name. Its reply says in JSON whether that was absent.
+pub(crate) const TOPIC: &str = "forget/1";
+
+impl MemberReporter {
+    /// Forgets the absent host `name` here and on the other members, and describes the result.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no member knows such a host.
+    pub async fn forget_host(&self, name: &str) -> Result<String, String> {
+        let clusters = &self.view.clusters;
+        let was_absent = clusters.forget(name).await;
+        if !was_absent && clusters.members().iter().any(|member| member.name == name) {
+            return Err(format!(
+                "{name} is still a member: stop Portolan there first"
+            ));
+        }
+        let outcome = self
+            .requests
+            .send(TOPIC, name.as_bytes(), MEMBER_TRAVEL_TIME)
+            .await;
+        let confirmed = outcome
+            .replies
+            .into_iter()
+            .filter(|reply| serde_json::from_slice(&reply.body).unwrap_or(false));
+        let mut members = Vec::from_iter(was_absent.then(|| self.view.host()));
+        members.extend(confirmed.map(|reply| reply.member.name));
+        if members.is_empty() {
+            return Err(format!(
+                "no absent host is called {name:?}: portolan members lists the names"
+            ));
+        }
+        let result = format!(
+            "{name} is forgotten on {}.",
+            join_abridged(&members, MAX_NAMED_MEMBERS)
+        );
+        Ok(match unreached_members(&outcome.failures) {
+            Some(warning) => {
+                format!("{result} {warning} Repeat the command on a member that still lists it.")
+            }
+            None => result,
+        })
+    }
+}
