@@ -77,33 +77,25 @@ pub(crate) async fn decide(
     config: &ClusterConfig,
     seeds: &SeedResolver,
 ) -> Result<AdvertisedAddress, AdvertiseError> {
-    let mut facts = AdvertiseInputs {
-        bind: config.bind,
-        configured: config.advertise,
-        host_ips: config.host_ips.clone(),
-        interfaces: interfaces().unwrap_or_default(),
-        container: CONTAINER_FILES.iter().any(|file| Path::new(file).exists()),
-        seed: None,
-        default: ROUTE_PROBES
-            .iter()
-            .filter_map(|probe| source_address_for(*probe).ok())
-            .collect(),
-    };
-    if let Some(known) = facts.without_seeds() {
-        return known;
+    let facts = AdvertiseInputs::read(config);
+    match facts.without_seeds() {
+        Some(known) => known,
+        None => facts
+            .with_routes(&seeds.resolve(&config.settings.seeds).await, &[])
+            .choose(),
     }
-    let found = seeds.resolve(&config.settings.seeds).await;
-    let fitting = found
-        .iter()
-        .map(SocketAddr::ip)
-        .filter(|ip| facts.is_supported(*ip));
-    let mut routes = fitting.filter_map(|to| {
-        source_address_for(to)
-            .ok()
-            .map(|source| SeedRoute { to, source })
-    });
-    facts.seed = routes.next();
-    facts.choose()
+}
+
+/// Chooses the address again, from the present routes to the seeds or else to the known hosts.
+pub(crate) fn reconsider(
+    config: &ClusterConfig,
+    seeds: &[SocketAddr],
+    hosts: &[SocketAddr],
+) -> Option<AdvertisedAddress> {
+    AdvertiseInputs::read(config)
+        .with_routes(seeds, hosts)
+        .choose()
+        .ok()
 }
 
 /// Returns whether the detected address is public. The configuration warns about a configured one.
@@ -112,36 +104,14 @@ pub(crate) fn is_exposed(config: &ClusterConfig, advertised: &AdvertisedAddress)
     !configured && is_public(advertised.address.ip())
 }
 
-/// Returns a replacement for the lost address `current`, or `None` if there is no better one yet.
-/// Other interfaces are considered only if the address has been gone `for_long`. Tunnels never are,
-/// because a VPN that takes over the default route does not lead to the other members.
-pub(crate) async fn find_replacement(
-    current: &AdvertisedAddress,
-    for_long: bool,
-    config: &ClusterConfig,
-    seeds: &SeedResolver,
-) -> Option<AdvertisedAddress> {
-    let interfaces = interfaces().ok()?;
-    if let Some(ip) = successor(current, &interfaces) {
-        let address = SocketAddr::new(ip, current.address.port());
-        return Some(AdvertisedAddress {
-            address,
-            reason: "the current address of its interface".to_owned(),
-            interface: current.interface.clone(),
-        });
-    }
-    if !for_long {
-        return None;
-    }
-    let next = decide(config, seeds).await.ok()?;
-    let is_tunnel = |name: &Option<String>| {
-        let mut named = interfaces
-            .iter()
-            .filter(|it| Some(&it.interface) == name.as_ref());
-        named.any(|interface| interface.is_tunnel)
-    };
-    let is_better = next.address != current.address && !is_tunnel(&next.interface);
-    is_better.then_some(next)
+/// Returns the address that has replaced the lost address `current` on its interface.
+pub(crate) fn find_replacement(current: &AdvertisedAddress) -> Option<AdvertisedAddress> {
+    let ip = successor(current, &interfaces().ok()?)?;
+    Some(AdvertisedAddress {
+        address: SocketAddr::new(ip, current.address.port()),
+        reason: "the current address of its interface".to_owned(),
+        interface: current.interface.clone(),
+    })
 }
 
 /// Returns whether a detected address has disappeared from this machine.
@@ -181,6 +151,37 @@ fn is_public(address: IpAddr) -> bool {
 }
 
 impl AdvertiseInputs {
+    fn read(config: &ClusterConfig) -> Self {
+        Self {
+            bind: config.bind,
+            configured: config.advertise,
+            host_ips: config.host_ips.clone(),
+            interfaces: interfaces().unwrap_or_default(),
+            container: CONTAINER_FILES.iter().any(|file| Path::new(file).exists()),
+            seed: None,
+            default: ROUTE_PROBES
+                .iter()
+                .filter_map(|probe| source_address_for(*probe).ok())
+                .collect(),
+        }
+    }
+
+    /// Looks up the route to the first seed that has one. Without that, a known host stands in for a seed
+    /// if it has a route other than the default one.
+    fn with_routes(self, seeds: &[SocketAddr], hosts: &[SocketAddr]) -> Self {
+        let route = |address: &SocketAddr| {
+            let to = Some(address.ip()).filter(|ip| self.is_supported(*ip))?;
+            let source = source_address_for(to).ok()?;
+            Some(SeedRoute { to, source })
+        };
+        let is_specific = |route: &SeedRoute| !self.default.contains(&route.source);
+        let seed = seeds
+            .iter()
+            .find_map(route)
+            .or_else(|| hosts.iter().filter_map(route).find(is_specific));
+        Self { seed, ..self }
+    }
+
     /// Returns the address if it can be determined without resolving seeds.
     fn without_seeds(&self) -> Option<Result<AdvertisedAddress, AdvertiseError>> {
         if let Some(ClusterAddress { address: ip, port }) = self.configured {

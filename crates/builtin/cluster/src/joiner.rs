@@ -86,6 +86,10 @@ impl JoinScheduler {
         self.own = own;
     }
 
+    pub(crate) fn seeds(&self) -> &[SocketAddr] {
+        &self.seeds
+    }
+
     pub(crate) fn set_seeds(&mut self, addresses: Vec<SocketAddr>) {
         self.seeds = addresses;
     }

@@ -451,7 +451,7 @@ fn checks(port: u16) -> String {
         return "use the cluster's port, which is 7946 by default, and not that of DNS".to_owned();
     }
     format!(
-        "check that the server runs with cluster_enabled, and that the firewall and \
+        "check that the server runs with cluster_enabled, and that the routes, the firewall and \
          cluster_networks let this host reach port {port} over TCP and UDP"
     )
 }

@@ -59,6 +59,8 @@ pub(crate) struct ClusterTask {
     advertised: AdvertisedAddress,
     /// The time since which the advertised address has been missing from this machine.
     lost: Option<Instant>,
+    /// The number of checks of the advertised address since a message has arrived there.
+    silent_checks: u8,
     /// The configuration at start.
     config: ClusterConfig,
     gossip: Arc<GossipNode>,
@@ -186,6 +188,7 @@ impl ClusterTask {
             shared,
             replication: ReplicationState::new(me, rules, rand::random(), now.into_std()),
             lost: None,
+            silent_checks: 0,
             gossip,
             fragments: gossip::FragmentAssembler::default(),
             events,
@@ -298,6 +301,10 @@ impl ClusterTask {
 
     async fn on_event(&mut self, event: gossip::GossipEvent) {
         self.gossip.release(&event);
+        // The other events may come over a connection that this member has opened.
+        if matches!(event, gossip::GossipEvent::Message(_)) {
+            self.silent_checks = 0;
+        }
         let actions = match event {
             gossip::GossipEvent::Joined(id, address, features) => {
                 self.start.last_change = Instant::now();

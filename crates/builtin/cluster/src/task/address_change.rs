@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use super::{ClusterTask, GOSSIP_LEAVE_TIMEOUT, MAX_QUEUED_EVENTS, keys, now, start_gossip};
 use crate::advertise;
 use crate::advertise::AdvertisedAddress;
-use crate::config::ClusterConfig;
 use crate::gossip::GossipNode;
 use crate::shared::report_not_started;
 use crate::start_error::ClusterStartError;
@@ -26,6 +25,10 @@ const MOVE_DELAY: Duration = Duration::from_millis(900);
 /// The time for which an address must be missing before the member moves to another interface.
 const INTERFACE_CHANGE_DELAY: Duration = Duration::from_secs(3);
 
+/// The number of checks without a message from any member, one each second, after which the advertised
+/// address is chosen again. An address that works is kept, whatever the routes are.
+const MAX_SILENT_CHECKS: u8 = 5;
+
 /// The time for which other members keep the records of our old member ID when we rejoin at a new
 /// address.
 const MOVE_HOLD: Duration = Duration::from_secs(3);
@@ -34,29 +37,26 @@ const MOVE_HOLD: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 impl ClusterTask {
-    /// Moves to a new address if the advertised one has disappeared from this machine.
+    /// Moves to a new address if the advertised one has disappeared, or if no member uses it and the
+    /// routes lead to another.
     pub(super) async fn follow_address(&mut self) {
-        if !advertise::is_lost(&self.advertised) {
-            self.lost = None;
-            return;
-        }
-        let gone = self.lost.get_or_insert_with(Instant::now).elapsed();
-        if gone < MOVE_DELAY {
-            return;
-        }
-        // The seeds may have changed since the start.
-        let config = ClusterConfig {
-            settings: self.settings.borrow().clone(),
-            ..self.config.clone()
+        self.silent_checks = self.silent_checks.saturating_add(1);
+        self.lost =
+            advertise::is_lost(&self.advertised).then(|| self.lost.unwrap_or_else(Instant::now));
+        let reconsider = || {
+            let hosts = Vec::from_iter(self.hosts.joinable().map(|host| host.address));
+            advertise::reconsider(&self.config, self.joiner.seeds(), &hosts)
         };
-        let next = advertise::find_replacement(
-            &self.advertised,
-            gone >= INTERFACE_CHANGE_DELAY,
-            &config,
-            &self.seeds,
-        );
-        if let Some(next) = next.await {
-            self.lost = None;
+        let next = match self.lost.map(|since| since.elapsed()) {
+            Some(gone) if gone >= INTERFACE_CHANGE_DELAY => {
+                advertise::find_replacement(&self.advertised).or_else(reconsider)
+            }
+            Some(gone) if gone >= MOVE_DELAY => advertise::find_replacement(&self.advertised),
+            None if self.silent_checks > MAX_SILENT_CHECKS => reconsider(),
+            _ => None,
+        };
+        if let Some(next) = next.filter(|next| next.address != self.advertised.address) {
+            (self.lost, self.silent_checks) = (None, 0);
             self.move_to(next).await;
         }
     }
