@@ -21,7 +21,7 @@ use portolan_replication::{
 use portolan_runtime::clock::now;
 use start::{QUIET_PERIOD, StartupProgress};
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -240,6 +240,7 @@ impl ClusterTask {
     /// Runs the event loop until it is stopped, then leaves the cluster.
     pub(crate) async fn run(mut self) {
         let mut roster = tokio::time::interval(ROSTER_INTERVAL);
+        roster.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let without_seeds = self.settings.borrow().seeds.is_empty();
         self.set_discovery(without_seeds);
         let mut offers = self.shared.election.offers.subscribe();

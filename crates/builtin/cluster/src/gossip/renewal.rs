@@ -27,6 +27,8 @@ pub(super) struct RenewalTimer {
     dead_since: Option<Instant>,
     /// The numbers of live and dead members, and the time since which they are unchanged.
     counts: Option<((usize, usize), Instant)>,
+    /// The time of the last observation before any freeze.
+    observed: Option<Instant>,
 }
 
 /// How urgently the memberlist instance must be replaced.
@@ -64,6 +66,10 @@ const MAX_DEAD_RETENTION: Duration = Duration::from_secs(60);
 
 /// The number of dead members at which they are forgotten at once.
 const MAX_DEAD_MEMBERS: usize = 256;
+
+/// The time without running after which the instance is replaced. Its timers would otherwise make up for
+/// every probe and every round of gossip that they have missed.
+const MAX_FREEZE: Duration = Duration::from_mins(1);
 
 /// The time in which a replaced instance handles the traffic that was already delivered to it.
 const DRAIN_TIME: Duration = Duration::from_millis(20);
@@ -150,8 +156,12 @@ impl GossipNode {
 impl RenewalTimer {
     /// Records the numbers of live and dead members, and returns whether a renewal is needed.
     fn observe(&mut self, live: usize, dead: usize, now: Instant) -> Option<RenewalUrgency> {
+        if now > *self.observed.get_or_insert(now) + MAX_FREEZE {
+            return Some(RenewalUrgency::Overdue);
+        }
+        self.observed = Some(now);
         if dead == 0 {
-            *self = Self::default();
+            (self.dead_since, self.counts) = (None, None);
             return None;
         }
         self.counts.take_if(|(counts, _)| *counts != (live, dead));
@@ -183,6 +193,17 @@ mod tests {
     fn a_dead_member_is_forgotten_after_thirty_seconds() {
         let renewal = first_renewal(|second| usize::from(second >= 100));
         assert_eq!(renewal, Some((130, RenewalUrgency::Due)));
+    }
+
+    #[test]
+    fn a_long_freeze_causes_a_renewal() {
+        let (mut timer, start) = (
+            RenewalTimer::default(),
+            tokio::time::Instant::now().into_std(),
+        );
+        let renewals =
+            [0, 20, 43_200].map(|second| timer.observe(3, 0, start + Duration::from_secs(second)));
+        assert_eq!(renewals, [None, None, Some(RenewalUrgency::Overdue)]);
     }
 
     #[test]
