@@ -2,16 +2,21 @@
 //!
 //! Clients usually have two servers and ask either, so a difference shows as an answer that changes
 //! at random. Members that do not forward are no client's server, and take no part.
+//!
+//! A member's report has a checksum of its setup. Only a setup with another checksum is requested.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher as _;
+use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_config::ValidatedConfig;
+use portolan_members::{MemberReports, RequestSchedule};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::{Name, Rdata};
+use portolan_runtime::clock::{now, tick};
 use portolan_runtime::{Backoff, Tasks};
-use portolan_state::{MEMBER_REPLY_TIMEOUT, MemberFailureReason, MemberRequests};
+use portolan_state::{MemberReply, MemberRequests};
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{RecordSource, TableRecordListing};
 use serde::{Deserialize, Serialize};
@@ -27,6 +32,8 @@ const TOPIC: &str = "setup/1";
 /// The time before the first comparison, in which members that start together can join.
 const FIRST_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_INTERVAL: Duration = Duration::from_mins(1);
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The number of entries of one kind above which only their checksum is compared.
 const MAX_ENTRIES: usize = 1_000;
@@ -59,46 +66,61 @@ struct EntrySet {
 /// Answers the requests of other members with `setup`, and compares it with theirs until `tasks`
 /// are cancelled.
 pub(crate) fn start(setup: Option<MemberSetup>, services: &SharedServices, tasks: &Tasks) {
-    let requests = services.member_requests.clone();
-    match setup {
-        Some(setup) => drop(tasks.spawn(run(setup, services.sources.builder.clone(), requests))),
-        None => requests.unregister(TOPIC),
+    let (requests, reports) = (
+        services.member_requests.clone(),
+        Arc::clone(&services.member_reports),
+    );
+    if let Some(setup) = setup {
+        tasks.spawn(run(
+            setup,
+            services.sources.builder.clone(),
+            requests,
+            reports,
+        ));
+    } else {
+        requests.unregister(TOPIC);
+        reports.announce(TOPIC, None);
     }
 }
 
-async fn run(configured: MemberSetup, table: TableBuilderHandle, requests: MemberRequests) {
+async fn run(
+    configured: MemberSetup,
+    table: TableBuilderHandle,
+    requests: MemberRequests,
+    reports: Arc<MemberReports>,
+) {
     let reporter = ProblemReporter::new();
     let mut intervals = Backoff::new(FIRST_INTERVAL, MAX_INTERVAL);
-    loop {
-        tokio::time::sleep(intervals.next(rand::random())).await;
-        let Some(own) = configured.clone().with_hosts_files(&table).await else {
-            return;
-        };
+    let mut schedule = RequestSchedule::new(TOPIC, MAX_INTERVAL, now());
+    let mut differing = BTreeMap::new();
+    tokio::time::sleep(intervals.next(0.0)).await;
+    while let Some(own) = configured.clone().with_hosts_files(&table).await {
+        let checksum = own.checksum();
         let reply = serde_json::to_vec(&own).map_err(|error| error.to_string());
         requests.register(TOPIC, move |_| std::future::ready(reply.clone()));
-        let outcome = requests.send(TOPIC, &[], MEMBER_REPLY_TIMEOUT).await;
-        let host = requests
-            .local_member()
-            .map(|member| member.name)
-            .unwrap_or_default();
-        let differing = outcome.replies.iter().filter_map(|reply| {
-            let other = serde_json::from_slice(&reply.body).ok()?;
-            Some((
-                &*reply.member.name,
-                own.compare(&other, [&host, &reply.member.name])?,
-            ))
-        });
-        let differing: BTreeMap<&str, Problem> = differing.collect();
-        let may_reply_later = |name: &str| {
-            use MemberFailureReason::{Busy, Timeout};
-            let mut failures = outcome.failures.iter();
-            failures.any(|it| it.member.name == name && matches!(it.reason, Timeout | Busy))
-        };
-        reporter.retain(MEMBER_DIFFERS, |name| {
-            differing.contains_key(name) || may_reply_later(name)
-        });
-        for problem in differing.into_values() {
-            reporter.raise(problem);
+        reports.announce(TOPIC, Some(checksum));
+        let next_reading = now() + intervals.next(rand::random());
+        while now() < next_reading {
+            tick(CHECK_INTERVAL).await;
+            let mut members = reports.revisions(TOPIC);
+            members.retain(|_, other| *other != checksum);
+            // A change on either side needs a new comparison.
+            members.values_mut().for_each(|other| *other ^= checksum);
+            let host = requests
+                .local_member()
+                .map(|member| member.name)
+                .unwrap_or_default();
+            for MemberReply { member, body } in
+                schedule.send(&requests, &members, Vec::new).await.replies
+            {
+                let other = serde_json::from_slice(&body).ok();
+                differing.insert(
+                    member.id,
+                    other.and_then(|other| own.compare(&other, [&host, &member.name])),
+                );
+            }
+            differing.retain(|id, _| members.contains_key(id));
+            reporter.replace(MEMBER_DIFFERS, differing.values().flatten().cloned());
         }
     }
 }
@@ -132,6 +154,11 @@ impl MemberSetup {
             }
         }
         Some(setup)
+    }
+
+    fn checksum(&self) -> u64 {
+        let [lists, clients, hosts] = [&self.lists, &self.clients, &self.hosts].map(EntrySet::sum);
+        hash(&format!("{lists} {clients} {hosts}"))
     }
 
     /// Adds the current contents of the hosts files. Returns `None` if the server is stopping.
@@ -208,8 +235,12 @@ impl EntrySet {
         }
         self.checksum = Some(match self.checksum {
             Some(sum) => sum.wrapping_add(hash),
-            None => self.hashes.iter().copied().fold(0, u64::wrapping_add),
+            None => self.sum(),
         });
+    }
+
+    fn sum(&self) -> u64 {
+        self.hashes.iter().copied().fold(0, u64::wrapping_add)
     }
 
     /// Describes the entries that only one of the sets has, in a sentence for each.

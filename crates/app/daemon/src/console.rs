@@ -10,7 +10,7 @@ use portolan_inspection::explain::Explainer;
 use portolan_inspection::records::{RecordList, unreachable};
 use portolan_inspection::status::{StatusCollector, traffic};
 use portolan_inspection::{ServerView, TrafficHistory};
-use portolan_members::{ContainerReplies, MemberReporter, MemberReports};
+use portolan_members::{ContainerReplies, MemberReporter};
 use portolan_runtime::clock::wall_time;
 use portolan_runtime::readiness::Readiness;
 use portolan_telemetry::metrics::MetricsRegistry;
@@ -50,7 +50,7 @@ pub(crate) fn start(
         view: Arc::clone(&view),
         requests: services.member_requests.clone(),
         container_replies: ContainerReplies::default(),
-        reports: MemberReports::default(),
+        reports: Arc::clone(&services.member_reports),
         readiness: readiness.clone(),
         plugins: plugins.blocking,
         apply_credentials: Box::new(move || accounts.apply_settings()),

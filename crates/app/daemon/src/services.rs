@@ -12,6 +12,7 @@ use portolan_console::{ActiveCaches, ConsoleAccess};
 use portolan_forward as forward;
 use portolan_health::HealthProber;
 use portolan_inspection::ActiveConfig;
+use portolan_members::MemberReports;
 use portolan_metrics::Metric as _;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
@@ -69,6 +70,8 @@ pub(crate) struct SharedServices {
     pub(crate) settings: SharedSettings,
     /// The requests between the members of a cluster.
     pub(crate) member_requests: MemberRequests,
+    /// The reports of the other members.
+    pub(crate) member_reports: Arc<MemberReports>,
     /// The caches of the active configuration.
     pub(crate) caches: ActiveCaches,
     /// The active configuration, as the console sees it.
@@ -196,6 +199,7 @@ impl SharedServices {
             settings,
             state_directory,
             member_requests,
+            member_reports: Arc::default(),
             caches,
             active_config: ActiveConfig::default(),
             plugin_enabled: register_plugin_enabled(registry)?,

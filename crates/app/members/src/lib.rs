@@ -1,7 +1,7 @@
 //! The reports that cluster members exchange, so that any member can show the state of all.
 //!
 //! `report` is the content, `own` collects this member's, `exchange` keeps the copies in `store`
-//! current, and `problems` merges their problems. `differences` compares two reports,
+//! current on a `schedule`, and `problems` merges their problems. `differences` compares two reports,
 //! `reachability` probes the DNS port of the others, `confirm` asks for the effect of a change, and
 //! `serving` decides whether this host should get the queries. `sightings` shares what is known of devices,
 //! `containers` asks for the details of containers, and `forget` removes an absent host.
@@ -19,6 +19,7 @@ mod reachability;
 mod report;
 mod reporter;
 mod requests;
+mod schedule;
 mod serving;
 mod sightings;
 mod store;
@@ -33,6 +34,7 @@ pub use self::containers::ContainerReplies;
 pub use self::report::{BlockingPlugin, BlockingReport, ListReport};
 pub use self::reporter::MemberReporter;
 pub use self::requests::{MEMBER_TRAVEL_TIME, unreached_members};
+pub use self::schedule::{MemberRevisions, RequestSchedule};
 pub use self::store::MemberReports;
 
 impl MemberReporter {
@@ -54,6 +56,7 @@ impl MemberReporter {
             let name = String::from_utf8_lossy(&request.body);
             Ok(report::json(&reporter.view.clusters.forget(&name).await).into_bytes())
         });
+        tasks.spawn(sightings::announce(Arc::clone(self)));
         tasks.spawn(sightings::compare(Arc::clone(self)));
         tasks.spawn_to_end(sightings::store(Arc::clone(self), tasks.clone()));
         tasks.spawn(exchange::run(Arc::clone(self)));

@@ -2,7 +2,7 @@
 //!
 //! A report is JSON. Unknown fields are ignored and missing ones have defaults, so releases may differ.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use portolan_inspection::status::problems::DetailedProblem;
@@ -35,6 +35,9 @@ pub(crate) struct MemberReport {
     /// The number of its other problems.
     pub(crate) omitted_problems: usize,
     pub(crate) facts: MemberFacts,
+    /// For each topic that is too large for a report, a number that changes when the others should ask
+    /// again. Earlier releases send `None`.
+    pub(crate) revisions: Option<BTreeMap<String, u64>>,
 }
 
 /// The part of a report that is compared between members.
@@ -148,7 +151,9 @@ impl MemberReport {
                     .map(|problem| problem.item.title.clone()),
             )
         };
-        self.facts == other.facts && titles(self) == titles(other)
+        self.facts == other.facts
+            && self.revisions == other.revisions
+            && titles(self) == titles(other)
     }
 }
 

@@ -17,7 +17,7 @@ pub struct MemberReporter {
     /// The requests between members.
     pub requests: MemberRequests,
     /// The reports of the other members.
-    pub reports: MemberReports,
+    pub reports: Arc<MemberReports>,
     /// The latest replies of the other members about their containers.
     pub container_replies: ContainerReplies,
     /// The readiness of this member.

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_clients::Sighting;
-use portolan_cluster::MemberStatus;
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::{now, tick};
 use portolan_state::RecoveryFile;
@@ -19,6 +18,7 @@ use tokio::task::spawn_blocking;
 
 use crate::report::json;
 use crate::reporter::MemberReporter;
+use crate::schedule::RequestSchedule;
 
 pub(crate) const TOPIC: &str = "sightings/1";
 
@@ -40,10 +40,8 @@ const ADDRESSES_FILE_NAME: &str = "member-addresses";
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The time after which a member is asked again, for each other member.
+/// The time after which one member is asked again, and the shortest time between two revisions.
 const REFRESH_INTERVAL: Duration = Duration::from_mins(1);
-
-const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The interval between writes when only the times have changed. The warnings count in days.
 const SAVE_INTERVAL: Duration = Duration::from_hours(1);
@@ -66,7 +64,27 @@ impl MemberReporter {
     }
 }
 
-/// Asks one member at a time: each when it joins, and then at intervals. Never returns.
+/// Announces a new revision when a device appears or the addresses of the containers change. The mere
+/// times of queries can wait for the refresh. Never returns.
+pub(crate) async fn announce(reporter: Arc<MemberReporter>) {
+    let (clients, mut announced) = (&reporter.view.clients, None);
+    for revision in 1.. {
+        tick(CHECK_INTERVAL).await;
+        let current = clients.is_maintained().then(|| {
+            (
+                clients.arrivals(),
+                BTreeSet::from_iter(clients.own_addresses()),
+            )
+        });
+        if current != announced {
+            announced = current;
+            reporter.reports.announce(TOPIC, Some(revision));
+            tokio::time::sleep(REFRESH_INTERVAL).await;
+        }
+    }
+}
+
+/// Fetches the sightings and addresses of the other members. Never returns.
 pub(crate) async fn compare(reporter: Arc<MemberReporter>) {
     let (clients, directory) = (&reporter.view.clients, reporter.view.settings.directory());
     directory.wait_for_final_user().await;
@@ -76,32 +94,29 @@ pub(crate) async fn compare(reporter: Arc<MemberReporter>) {
         ADDRESSES_FILE_NAME,
     ));
     let mut servers = read(&file).await;
-    let (mut saved, mut asked, started) = (servers.clone(), BTreeMap::new(), now());
+    let (mut saved, mut last_seen, started) = (servers.clone(), BTreeMap::new(), now());
+    let mut schedule = RequestSchedule::new(TOPIC, REFRESH_INTERVAL, started);
     loop {
         clients.set_member_addresses(servers.values().flatten().copied().collect());
         tick(CHECK_INTERVAL).await;
-        asked.retain(|_, time: &mut Instant| now() < *time + ABSENCE_TIME);
-        servers.retain(|name, _| asked.contains_key(name) || now() < started + ABSENCE_TIME);
+        last_seen.retain(|_, time: &mut Instant| now() < *time + ABSENCE_TIME);
+        servers.retain(|name, _| last_seen.contains_key(name) || now() < started + ABSENCE_TIME);
         // Only members with the secret report. Otherwise any device could pose as one to stay online.
         let mut members = reporter.view.clusters.members();
         members
             .retain(|member| clients.is_maintained() && reporter.reports.is_reporting(&member.id));
-        let interval = REFRESH_INTERVAL * u32::try_from(members.len()).unwrap_or(1);
-        let is_due = |member: &MemberStatus| {
-            asked
-                .get(&member.name)
-                .is_none_or(|time| *time + interval <= now())
-        };
-        if let Some(member) = members.into_iter().find(is_due) {
-            asked.insert(member.name.clone(), now());
-            let replies = reporter
-                .requests
-                .send_to(Some(&[member.id]), TOPIC, &[], TIMEOUT)
-                .await
-                .replies;
+        let mut revisions = reporter.reports.revisions(TOPIC);
+        revisions.retain(|id, _| members.iter().any(|member| member.id == *id));
+        let outcome = schedule
+            .send(&reporter.requests, &revisions, Vec::new)
+            .await;
+        for member in members {
+            last_seen.insert(member.name.clone(), now());
             let addresses = servers.entry(member.name).or_default();
-            for reply in replies
+            for reply in outcome
+                .replies
                 .iter()
+                .filter(|reply| reply.member.id == member.id)
                 .flat_map(|reply| serde_json::from_slice::<SightingsReply>(&reply.body))
             {
                 clients.add_sightings(reply.sightings);

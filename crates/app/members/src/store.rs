@@ -12,6 +12,7 @@ use portolan_state::{MemberFailureReason, MemberIdentity};
 
 use crate::report::MemberReport;
 use crate::requests::describe_failures;
+use crate::schedule::MemberRevisions;
 
 /// The latest reports of the other members.
 pub struct MemberReports {
@@ -19,6 +20,8 @@ pub struct MemberReports {
     pub(crate) members: Mutex<BTreeMap<String, ReportingMember>>,
     /// The number of this member's next report.
     pub(crate) next_number: AtomicU64,
+    /// The revisions that this member's report announces, by topic.
+    pub(crate) own_revisions: Mutex<BTreeMap<String, u64>>,
     pub(crate) differences: ProblemReporter,
     /// The time at which `/serving` last had the upstreams probed.
     pub(crate) last_probe: Mutex<Option<Instant>>,
@@ -39,6 +42,7 @@ impl Default for MemberReports {
         Self {
             members: Mutex::default(),
             next_number: AtomicU64::new(0),
+            own_revisions: Mutex::default(),
             differences: ProblemReporter::unlisted(),
             last_probe: Mutex::default(),
         }
@@ -63,6 +67,31 @@ impl MemberReports {
         }
     }
 
+    pub(crate) fn set_failure(&self, id: &str, failure: Option<MemberFailureReason>) {
+        if let Some(member) = self.members.lock().get_mut(id) {
+            member.failure = failure;
+        }
+    }
+
+    /// Announces the revision of this member's reply to requests about `topic`, or that it has no reply.
+    pub fn announce(&self, topic: &str, revision: Option<u64>) {
+        let mut revisions = self.own_revisions.lock();
+        revisions.remove(topic);
+        revisions.extend(revision.map(|revision| (topic.to_owned(), revision)));
+    }
+
+    /// Returns the members that may reply to requests about `topic`. An earlier release has the revision 0.
+    pub fn revisions(&self, topic: &str) -> MemberRevisions {
+        let members = self.members.lock();
+        let tried = members.iter().filter(|(_, member)| member.was_tried());
+        let revisions = tried.filter_map(|(id, member)| {
+            let announced = member.report().and_then(|report| report.revisions.as_ref());
+            let revision = announced.map_or(Some(&0), |revisions| revisions.get(topic))?;
+            Some((id.clone(), *revision))
+        });
+        revisions.collect()
+    }
+
     /// Returns the other members, ordered by name.
     pub(crate) fn members(&self) -> Vec<ReportingMember> {
         self.members.lock().values().cloned().collect()
@@ -81,7 +110,7 @@ impl MemberReports {
         self.members
             .lock()
             .get(id)
-            .is_some_and(|member| member.report.is_some() || member.failure.is_some())
+            .is_some_and(ReportingMember::was_tried)
     }
 
     /// Returns the reporter of the differences between this member and others.
@@ -110,6 +139,10 @@ impl ReportingMember {
 
     pub(crate) fn report(&self) -> Option<&MemberReport> {
         self.report.as_ref().map(|(report, _)| &**report)
+    }
+
+    fn was_tried(&self) -> bool {
+        self.report.is_some() || self.failure.is_some()
     }
 
     pub(crate) fn is_reporting(&self) -> bool {

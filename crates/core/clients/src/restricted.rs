@@ -17,6 +17,8 @@ use crate::table::naming::ClientNaming;
 #[derive(Debug, Default)]
 pub(crate) struct RestrictedDevices {
     pub(crate) sightings: Sightings,
+    /// The number of updates that have found a new or returning device.
+    pub(crate) arrivals: u64,
     devices: BTreeMap<ClientName, RestrictedDevice>,
     /// The time up to which the table's queries are in `sightings`.
     pub(crate) recorded: Option<Instant>,
@@ -86,6 +88,10 @@ impl RestrictedDevices {
                 });
             }
         }
+        self.arrivals += u64::from(
+            new.iter()
+                .any(|sighting| self.sightings.is_arrival(sighting)),
+        );
         self.sightings.merge(new, table, self.time);
         self.sightings.limit_times(stamp);
         for device in self.devices.values_mut() {

@@ -45,9 +45,18 @@ const MAX_SIGHTINGS: usize = 2_048;
 /// The time after which any device is forgotten. The silence of a restricted one matters that long.
 const MAX_AGE: Duration = Duration::from_hours(90 * 24);
 
+/// The silence after which the other members must hear of a device's return. The warnings count in days.
+const MIN_SILENCE: Duration = Duration::from_hours(12);
+
 impl Sightings {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Sighting> {
         self.by_device.values()
+    }
+
+    /// Returns whether a device is new, or back after a silence.
+    pub(crate) fn is_arrival(&self, sighting: &Sighting) -> bool {
+        let known = self.by_device.get(&sighting.key());
+        known.is_none_or(|known| sighting.last.saturating_sub(known.last) >= MIN_SILENCE.as_secs())
     }
 
     /// Adds sightings, and applies the policy and the limits. `now` is in seconds since 1970.
@@ -65,11 +74,7 @@ impl Sightings {
             {
                 sighting.first = sighting.first.min(known.first);
             }
-            let key = match sighting.address {
-                IpAddr::V6(_) if mac.is_some() => Ipv6Addr::UNSPECIFIED.into(),
-                address => address,
-            };
-            let known = self.by_device.entry((mac, key)).or_insert(sighting);
+            let known = self.by_device.entry(sighting.key()).or_insert(sighting);
             let latest = std::cmp::max_by_key(*known, sighting, |sighting| sighting.last);
             *known = Sighting {
                 first: known.first.min(sighting.first),
@@ -119,6 +124,13 @@ impl Sightings {
 }
 
 impl Sighting {
+    fn key(&self) -> (Option<[u8; 6]>, IpAddr) {
+        match self.address {
+            IpAddr::V6(_) if self.mac.is_some() => (self.mac, Ipv6Addr::UNSPECIFIED.into()),
+            address => (self.mac, address),
+        }
+    }
+
     /// Identifies the client by the names that the operator has chosen.
     pub(crate) fn client(&self, table: &ClientTable) -> ClientIdentity {
         let client = table

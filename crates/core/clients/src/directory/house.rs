@@ -20,6 +20,11 @@ impl ClientDirectory {
         )
     }
 
+    /// Returns a number that rises when this member is the first to see a new or returning device.
+    pub fn arrivals(&self) -> u64 {
+        self.0.tracker().restricted.arrivals
+    }
+
     /// Adds the sightings of another member or of an earlier run.
     pub fn add_sightings(&self, sightings: Vec<Sighting>) {
         let (tracker, now) = (&mut *self.0.tracker(), time_of_day().earliest().as_secs());
