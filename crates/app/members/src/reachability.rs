@@ -9,19 +9,25 @@ use std::time::Duration;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_runtime::clock::tick;
 use tokio::net::UdpSocket;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::report::{DNS_PORT, MemberFacts};
+use crate::report::{DNS_PORT, MemberFacts, MemberReport};
 use crate::reporter::MemberReporter;
+use crate::store::ReportingMember;
 
 pub(crate) const DNS_UNREACHABLE: ProblemKind = ProblemKind::warning("member_dns_unreachable");
 
-/// The time between two probes. They go to the members in turn.
+/// The number of members that are probed in every round: those that follow this one in the order of IDs.
+const WATCHED_MEMBERS: usize = 4;
+
+/// The time between two rounds of probes.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The number of failed probes in a row at which a member is reported.
+/// The number of failed probes in a row at which a member is reported. One is enough to confirm the
+/// report of another member.
 const MIN_FAILURES: u32 = 3;
 
 /// A header with the opcode STATUS (RFC 1035 §4.1.1). It has no question, so the server rejects it
@@ -33,23 +39,43 @@ pub(crate) async fn run(reporter: Arc<MemberReporter>) {
     let (reports, mut failures) = (&reporter.reports, BTreeMap::<IpAddr, u32>::new());
     for turn in (0..usize::MAX).cycle() {
         tick(INTERVAL).await;
-        let members = reports.members();
+        let own = reporter
+            .requests
+            .local_member()
+            .map(|member| member.id)
+            .unwrap_or_default();
+        let mut earlier = reports.members.lock().clone();
+        let members = Vec::from_iter(
+            earlier
+                .split_off(&own)
+                .into_values()
+                .chain(earlier.into_values()),
+        );
         let reporting = members.iter().filter(|member| member.is_reporting());
         let servers = Vec::from_iter(
             reporting
+                .clone()
                 .filter_map(|member| Some((dns_address(&member.report()?.facts)?, &member.name))),
         );
         failures.retain(|address, _| servers.iter().any(|(known, _)| known == address));
-        if let Some(&(address, _)) = turn
-            .checked_rem(servers.len())
-            .and_then(|index| servers.get(index))
-        {
-            let count = failures.entry(address).or_default();
-            *count = if responds(address).await {
-                0
-            } else {
-                count.saturating_add(1)
-            };
+        let mut probes = JoinSet::new();
+        for (index, &(address, name)) in servers.iter().enumerate() {
+            let is_reported = reporting
+                .clone()
+                .filter_map(ReportingMember::report)
+                .any(|report| report.cannot_query(name));
+            let is_suspect = is_reported || failures.contains_key(&address);
+            if is_suspect || index < WATCHED_MEMBERS || index == turn % servers.len() {
+                let weight = if is_reported { MIN_FAILURES } else { 1 };
+                probes.spawn(async move { (address, weight, responds(address).await) });
+            }
+        }
+        for (address, weight, has_responded) in probes.join_all().await {
+            let count = failures
+                .remove(&address)
+                .unwrap_or(0)
+                .saturating_add(weight);
+            failures.extend((!has_responded).then_some((address, count)));
         }
         let silent = servers.iter().filter(|(address, _)| {
             failures
@@ -60,6 +86,14 @@ pub(crate) async fn run(reporter: Arc<MemberReporter>) {
             DNS_UNREACHABLE,
             silent.map(|(address, name)| problem(name, *address, &reporter.view.host())),
         );
+    }
+}
+
+impl MemberReport {
+    /// Returns whether the sender gets no DNS responses from the member `name`.
+    pub(crate) fn cannot_query(&self, name: &str) -> bool {
+        let mut problems = self.problems.iter().map(|problem| &problem.item);
+        problems.any(|problem| problem.code == DNS_UNREACHABLE.code && problem.subject == name)
     }
 }
 

@@ -55,10 +55,7 @@ impl MemberReporter {
             })
         };
         let host = self.view.host();
-        let is_own_unreachable = reports.iter().all(|(_, report)| {
-            let mut problems = report.problems.iter().map(|problem| &problem.item);
-            problems.any(|problem| problem.code == DNS_UNREACHABLE.code && problem.subject == host)
-        });
+        let is_own_unreachable = reports.iter().all(|(_, report)| report.cannot_query(&host));
         let others = reports
             .iter()
             .map(|(name, report)| (&report.facts, is_unreachable(name)));
