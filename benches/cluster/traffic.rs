@@ -1,44 +1,119 @@
-//! The experiment that measures what the members of a large cluster send while nothing changes.
+//! The experiments that measure what a member with the Corefile of `deploy/home` costs while nothing
+//! changes.
 
+use std::fs::read_to_string;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::wait::pause;
+use portolan_testkit::cluster::{TestCluster, TestNode};
+use portolan_testkit::wait::{TEST_TIMEOUT, pause};
 
 use super::Trial;
 use super::report::ExperimentReport;
 
-const MEMBERS: usize = 50;
+const COREFILE: &str = include_str!("../../deploy/home/Corefile");
 
-/// The time in which the members finish joining.
-const SETTLING_TIME: Duration = Duration::from_mins(1);
+const CONTAINERS: usize = 20;
 
-/// The time in which each member exchanges its report with each other one once.
-const PERIOD: Duration = Duration::from_secs(500);
+/// The time in which the members finish joining, and then the time of the measurement.
+const PERIOD: Duration = Duration::from_mins(1);
 
-/// Counts everything on the loopback interface, so nothing else may use that.
-pub(super) fn run(trial: Trial<'_>, report: &mut ExperimentReport) -> anyhow::Result<()> {
-    let mut cluster = TestCluster::on_loopback(trial.binary, MEMBERS)?;
-    for node in cluster.nodes_mut() {
-        node.settings.set("CLUSTER_SECRET", "0123456789abcdef");
+/// The size up to which the two targets apply.
+const TARGET_MEMBERS: usize = 50;
+const MAX_BYTES_PER_SECOND: u64 = 4_000;
+const MAX_CONNECTIONS: u64 = 20;
+
+pub(super) fn run(
+    size: usize,
+    trial: Trial<'_>,
+    report: &mut ExperimentReport,
+) -> anyhow::Result<()> {
+    // The last host is the upstream.
+    let mut cluster = TestCluster::on_hosts(trial.binary, size + 1)?;
+    let upstream = cluster.node_mut(size);
+    upstream.settings.corefile = Some(".:53 {\nwhoami\n}\n".to_owned());
+    upstream.start()?;
+    let (upstream, members) = (upstream.host().ip.to_string(), cluster.all_but(size));
+    for &number in &members {
+        start_member(cluster.node_mut(number), &upstream)?;
+        let (name, address) = (
+            TestCluster::own_name(number),
+            cluster.node(number).settings.host_ip,
+        );
+        cluster.await_propagation(&[0], &name, &[address], TEST_TIMEOUT)?;
     }
-    report.add("joined", cluster.start()?, None);
-    pause(SETTLING_TIME);
-    let before = loopback_bytes()?;
     pause(PERIOD);
-    let rate = (loopback_bytes()? - before) / PERIOD.as_secs() / MEMBERS as u64;
-    report
-        .notes
-        .push(format!("Each member sends {rate} bytes per second."));
+    let before = counters(&cluster.nodes()[..size])?;
+    pause(PERIOD);
+    let after = counters(&cluster.nodes()[..size])?;
+    let [bytes, connections, millis] = [0, 1, 2].map(|at| (after[at] - before[at]) / size as u64);
+    let rate = bytes / PERIOD.as_secs();
+    report.notes.push(format!(
+        "Each member sends {rate} bytes a second. In a minute, it opens {connections} connections and \
+         uses {millis} ms of processor time."
+    ));
+    if size <= TARGET_MEMBERS {
+        let is_missed = rate > MAX_BYTES_PER_SECOND || connections > MAX_CONNECTIONS;
+        report.count("missed targets", is_missed.into(), "");
+    }
+    for round in 0..trial.rounds {
+        let (node, name) = (
+            cluster.node_mut(round % size),
+            format!("new{round}.cluster.test"),
+        );
+        node.run(&format!("new{round}"), &[&name]);
+        let address = node.settings.host_ip;
+        let mut times = cluster.await_propagation(&members, &name, &[address], TEST_TIMEOUT)?;
+        report.extend("a new name is everywhere", times.pop(), None);
+    }
     Ok(())
 }
 
-fn loopback_bytes() -> anyhow::Result<u64> {
-    let counters = std::fs::read_to_string("/proc/net/dev")?;
-    let counters = counters
-        .lines()
-        .find_map(|line| line.trim_start().strip_prefix("lo:"));
-    let bytes = counters.and_then(|counters| counters.split_whitespace().next());
-    Ok(bytes.context("no loopback interface")?.parse()?)
+fn start_member(node: &mut TestNode, upstream: &str) -> anyhow::Result<()> {
+    let (name, seeds) = (node.settings.name.clone(), node.settings.seeds.join(","));
+    for number in 1..CONTAINERS {
+        node.put(
+            &format!("{name}-{number}"),
+            &[&format!("{name}-{number}.cluster.test")],
+        );
+    }
+    let engine = "docker-cluster {\ndocker_socket DOCKER_SOCKET\nhost_ip HOST_IP";
+    node.settings.corefile = Some(
+        COREFILE
+            .replace("} 9.9.9.9 {", "} {")
+            .replace("docker-cluster {", engine),
+    );
+    for (variable, value) in [
+        ("UPSTREAMS", upstream),
+        ("STATE_DIRECTORY", "state"),
+        ("NODE_NAME", &name),
+        ("CLUSTER_ENABLED", "true"),
+        ("CLUSTER_SECRET", "0123456789abcdef"),
+        ("CLUSTER_SEEDS", &seeds),
+    ] {
+        node.settings.set(variable, value);
+    }
+    node.start()?;
+    node.await_line(&["Portolan-"]).map(drop)
+}
+
+/// Returns the bytes that the hosts have sent, the connections that they have opened, and the processor
+/// time of their servers in milliseconds.
+fn counters(nodes: &[TestNode]) -> anyhow::Result<[u64; 3]> {
+    let [mut bytes, mut connections, mut millis] = [0; 3];
+    for node in nodes {
+        let read = |file: &str, row: &str, column: usize| -> anyhow::Result<u64> {
+            let text = read_to_string(format!("/proc/{}/net/{file}", node.process()?.pid()))?;
+            let (_, values) = text.rsplit_once(row).context("no such row")?;
+            Ok(values
+                .split_whitespace()
+                .nth(column)
+                .context("no such column")?
+                .parse()?)
+        };
+        bytes += read("dev", "eth0:", 8)?;
+        connections += read("snmp", "Tcp:", 4)?;
+        millis += u64::try_from(node.cpu_time()?.as_millis())?;
+    }
+    Ok([bytes, connections, millis])
 }
