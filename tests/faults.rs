@@ -6,6 +6,7 @@ mod containers;
 mod disk;
 mod guards;
 mod host;
+mod known_hosts;
 mod memory;
 mod recovery;
 mod rows;

@@ -11,6 +11,7 @@ mod failure;
 mod fixture;
 mod holds;
 mod hostile;
+mod hosts;
 mod joining;
 mod kills;
 mod lans;

@@ -156,7 +156,12 @@ fn ensure_healthy<S: Store>(host: &Host) -> anyhow::Result<()> {
     let mut codes = problems(&host.server)?;
     // Queries for an expired secondary zone fail until its primary is back.
     let of_peers = ["list_stale", "docker_away", "zone_stale", "failures"];
-    codes.retain(|code| !of_peers.contains(&code.as_str()));
+    codes.retain(|code| {
+        !of_peers
+            .iter()
+            .chain(S::OWN_PROBLEMS)
+            .any(|known| known == code)
+    });
     ensure!(codes.is_empty(), "{codes:?}");
     Ok(())
 }

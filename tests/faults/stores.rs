@@ -9,6 +9,7 @@ use portolan_testkit::wait::eventually;
 
 use super::containers::ContainerNames;
 use super::host::Host;
+use super::known_hosts::KnownHosts;
 use super::sightings::Sightings;
 use crate::blocklist::nginx::ListServer;
 use crate::console::lists::api_get;
@@ -51,6 +52,7 @@ stores! {
     sightings => Sightings "needs mounts, faketime",
     dynamic_zones => DynamicZones "needs mounts, faketime",
     secondary_zones => SecondaryZones "needs mounts, faketime",
+    known_hosts => KnownHosts "needs mounts, faketime",
     container_names => ContainerNames "needs mounts, faketime",
 }
 
@@ -64,6 +66,9 @@ pub(super) trait Store: Sized {
 
     /// Whether its data is meant to expire within three weeks.
     const EXPIRES: bool = false;
+
+    /// Further problems that the absence of its peers causes.
+    const OWN_PROBLEMS: &[&str] = &[];
 
     /// Starts a server and gives it data. Any peer that could supply the data again is then away.
     fn fill() -> anyhow::Result<(Self, Host)>;

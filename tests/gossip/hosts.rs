@@ -1,0 +1,194 @@
+//! Tests of clusters that are larger than a pair: absent hosts, tunnels, a hub and a closed DNS port.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use portolan_testkit::cluster::{TestCluster, TestNode};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause, time_limit};
+use tempfile::TempDir;
+
+use super::fixture::on_hosts;
+use crate::cli::fixture::{CommandOutput, run};
+
+/// Gives a host a default route that leads to no member. Its `eth0` then stands for a tunnel.
+const OTHER_UPLINK: &str = "link add uplink type veth peer name far\nlink set far up\nlink set uplink up\n\
+    addr add 10.8.0.2/24 dev uplink\nroute replace default dev uplink\n";
+
+#[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn five_hosts_outlive_restarts_a_power_cut_a_retirement_and_a_late_tunnel() -> anyhow::Result<()> {
+    let (mut cluster, _state) = with_one_seed(5)?;
+    cluster.start()?;
+    for number in cluster.all() {
+        cluster.node_mut(number).stop()?;
+        cluster.node_mut(number).start()?;
+        cluster.await_known(number)?;
+    }
+    await_status(&cluster, &cluster.all(), "All is well.")?;
+
+    // A clean stop is named, and changes no exit code.
+    cluster.node_mut(4).stop()?;
+    cluster.network()?.unplug(4)?;
+    await_status(&cluster, &[0, 1, 2, 3], "running, with 1 host absent.")?;
+    eventually(|| command(cluster.node(1), "status --all")?.ensure_code(0))?;
+
+    // The seed stays off after the power cut.
+    (0..4).try_for_each(|number| cluster.node_mut(number).kill())?;
+    (1..4).try_for_each(|number| cluster.node_mut(number).start())?;
+    share_new_name(&mut cluster, &[1, 2, 3], "power-cut")?;
+    await_status(&cluster, &[1, 2, 3], "The host node5 is absent")?;
+    let table = command(cluster.node(1), "members")?.stdout;
+    ensure!(table.contains("node5  10.99.0.5:7946  absent"), "{table}");
+    ensure!(
+        cluster
+            .node(1)
+            .get("/cluster")?
+            .1
+            .contains("<small>10.99.0.5:7946")
+    );
+    ensure!(cluster.node(1).members()?.len() == 3);
+
+    let remaining = [0, 1, 2, 3];
+    cluster.node_mut(0).start()?;
+    share_new_name(&mut cluster, &remaining, "seed")?;
+    for (name, code) in [("node3", 1), ("unknown", 1), ("node5", 0)] {
+        command(cluster.node(1), &format!("members forget {name}"))?.ensure_code(code)?;
+    }
+    await_status(&cluster, &remaining, "All is well.")?;
+
+    // The tunnel comes up after the server, and is later down for a while.
+    cluster.node_mut(3).stop()?;
+    let remote = cluster.network()?.namespace(3);
+    let ip = |commands| remote.run(&["ip", "-batch", "-"], commands);
+    ip(OTHER_UPLINK)?;
+    for name in ["late", "interrupted"] {
+        ip("addr flush dev eth0\n")?;
+        if !cluster.node(3).is_running() {
+            cluster.node_mut(3).start()?;
+        }
+        eventually(|| {
+            let members = cluster.node(3).members()?;
+            let own = members.first().and_then(|member| member.address.as_deref());
+            ensure!(own.is_some_and(|address| address != "10.99.0.4:7946"));
+            Ok(())
+        })?;
+        ip("addr add 10.99.0.4/24 dev eth0\n")?;
+        share_new_name(&mut cluster, &remaining, name)?;
+        await_status(&cluster, &remaining, "All is well.")?;
+    }
+
+    // Forgetting also ends the alarm and the hold of a host that has crashed.
+    cluster.node_mut(3).kill()?;
+    await_status(&cluster, &[0, 1, 2], "node4 is unreachable")?;
+    command(cluster.node(0), "members forget node4")?.ensure_code(0)?;
+    share_new_name(&mut cluster, &[0, 1, 2], "crash")?;
+    await_status(&cluster, &[0, 1, 2], "All is well.")
+}
+
+#[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn a_host_with_other_seeds_does_not_return_to_its_cluster() -> anyhow::Result<()> {
+    let (mut cluster, _state) = with_one_seed(2)?;
+    cluster.start()?;
+    let node = cluster.node_mut(1);
+    node.settings.seeds = vec![node.seed()];
+    ensure!(node.reload()?);
+    pause(Duration::from_secs(2));
+    node.stop()?;
+    node.start()?;
+    await_status(&cluster, &[0, 1], "is alone in its cluster")?;
+    pause(Duration::from_secs(5));
+    let table = command(cluster.node(1), "members")?.stdout;
+    ensure!(!table.contains("node1"), "{table}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs namespaces, idle-cores, ip, iptables"]
+fn spokes_keep_each_others_names_and_report_the_missing_routes() -> anyhow::Result<()> {
+    let (mut cluster, _state) = with_one_seed(7)?;
+    cluster.start()?;
+    for one in 1..7 {
+        (1..one).try_for_each(|other| cluster.network()?.cut(one, other))?;
+    }
+    let all = cluster.all();
+    await_status(&cluster, &all, "cannot reach each other")?;
+    share_new_name(&mut cluster, &all, "spoke")?;
+    for log in cluster.nodes().iter().map(TestNode::output) {
+        ensure!(!log.contains("records of a member withdrawn"), "{log}");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn timing_a_deaf_host_among_seven_yields_within_25_seconds() -> anyhow::Result<()> {
+    let (mut cluster, _state) = with_one_seed(7)?;
+    for node in cluster.nodes_mut() {
+        node.settings.property("fallthrough example.org");
+        // The second block is the upstream.
+        node.settings
+            .directives
+            .push("forward . 127.0.0.1:54\n}\n.:54 {\nwhoami".to_owned());
+    }
+    cluster.start()?;
+    let host = cluster.network()?.namespace(6);
+    let await_check = |words| {
+        eventually(|| {
+            let (_, text) = cluster.node(6).get("/serving")?;
+            ensure!(text.contains(words), "{text}");
+            Ok(())
+        })
+    };
+    await_check("OK")?;
+    let closed = "iptables -A INPUT -p udp --dport 53 -j DROP";
+    host.run(&Vec::from_iter(closed.split(' ')), "")?;
+    let start = clock();
+    await_check("cannot query this host")?;
+    ensure!(start.elapsed() < time_limit(Duration::from_secs(25)));
+    Ok(())
+}
+
+/// Creates hosts with a secret and state directories, whose only seed is the first.
+fn with_one_seed(count: usize) -> anyhow::Result<(TestCluster, TempDir)> {
+    let (mut cluster, state) = (on_hosts(count)?, TempDir::new()?);
+    for TestNode { settings, .. } in cluster.nodes_mut() {
+        settings.seeds.truncate(1);
+        settings.set("CLUSTER_SECRET", "0123456789abcdef");
+        settings.set(
+            "STATE_DIRECTORY",
+            &state.path().join(&settings.name).to_string_lossy(),
+        );
+    }
+    Ok((cluster, state))
+}
+
+fn command(node: &TestNode, line: &str) -> anyhow::Result<CommandOutput> {
+    node.host()
+        .enter(|| run(&Vec::from_iter(line.split(' ')), &[]))
+}
+
+fn await_status(cluster: &TestCluster, at: &[usize], words: &str) -> anyhow::Result<()> {
+    for node in at.iter().map(|number| cluster.node(*number)) {
+        eventually(|| {
+            let (_, status) = node.get("/api/v1/status")?;
+            ensure!(status.contains(words), "no {words:?} in {status}");
+            Ok(())
+        })
+        .with_context(|| node.output())?;
+    }
+    Ok(())
+}
+
+/// Starts a container on each of the `running` hosts, and waits until all have exactly their names.
+fn share_new_name(cluster: &mut TestCluster, running: &[usize], name: &str) -> anyhow::Result<()> {
+    for number in running {
+        cluster.node(*number).await_ready()?;
+        cluster
+            .node_mut(*number)
+            .run(name, &[&format!("{name}.cluster.test")]);
+    }
+    cluster
+        .settle(running, &cluster.expected(running), TEST_TIMEOUT)
+        .map(drop)
+}
