@@ -35,6 +35,8 @@ services:
       # For several hosts, set these to `true` and to the same secret on each.
       CLUSTER_ENABLED: ${CLUSTER_ENABLED:-}
       CLUSTER_SECRET: ${CLUSTER_SECRET:-}
+      # A file of secrets instead, to change the secret without an outage.
+      CLUSTER_SECRET_FILE: ${CLUSTER_SECRET_FILE:-}
       # The addresses of the hosts, if broadcasts do not pass between them.
       CLUSTER_SEEDS: ${CLUSTER_SEEDS:-}
       # The name and the address of this host, if the detected ones do not suit.
