@@ -240,7 +240,7 @@ fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'stat
         _ if member.held => Some("down, names held"),
         MemberState::Failed | MemberState::Silent => Some("unreachable"),
         MemberState::Absent => Some("stopped or unreachable"),
-        MemberState::Leaving => Some(MemberState::Leaving),
+        MemberState::Leaving => Some("leaving"),
         _ if member.behind || has("member_out_of_sync") => Some("names differ"),
         _ if has("settings_differ") => Some("settings differ"),
         _ if has("settings_not_shared") || has("member_lacks_settings") => Some("lacks settings"),
