@@ -75,6 +75,11 @@ fn five_hosts_outlive_restarts_a_power_cut_a_retirement_and_a_late_tunnel() -> a
         ip("addr add 10.99.0.4/24 dev eth0\n")?;
         share_new_name(&mut cluster, &remaining, name)?;
         await_status(&cluster, &remaining, "All is well.")?;
+        eventually(|| {
+            let table = command(cluster.node(0), "members")?.stdout;
+            ensure!(table.matches("node4").count() == 1, "{table}");
+            Ok(())
+        })?;
     }
 
     // Forgetting also ends the alarm and the hold of a host that has crashed.

@@ -2,6 +2,7 @@
 
 use portolan_inspection::MAX_NAMED_MEMBERS;
 use portolan_inspection::text::join_abridged;
+use portolan_state::MemberReply;
 
 use crate::reporter::MemberReporter;
 use crate::requests::{MEMBER_TRAVEL_TIME, unreached_members};
@@ -20,24 +21,21 @@ impl MemberReporter {
         let was_absent = clusters.forget(name).await;
         if !was_absent && clusters.members().iter().any(|member| member.name == name) {
             return Err(format!(
-                "{name} is still a member: stop Portolan there first"
+                "{name} is still a member: stop Portolan there, and wait a few seconds"
             ));
         }
         let outcome = self
             .requests
             .send(TOPIC, name.as_bytes(), MEMBER_TRAVEL_TIME)
             .await;
-        let confirmed = outcome
-            .replies
-            .into_iter()
-            .filter(|reply| serde_json::from_slice(&reply.body).unwrap_or(false));
-        let mut members = Vec::from_iter(was_absent.then(|| self.view.host()));
-        members.extend(confirmed.map(|reply| reply.member.name));
-        if members.is_empty() {
+        let was_known = |reply: &MemberReply| serde_json::from_slice(&reply.body).unwrap_or(false);
+        if !was_absent && !outcome.replies.iter().any(was_known) {
             return Err(format!(
                 "no absent host is called {name:?}: portolan members lists the names"
             ));
         }
+        let mut members = vec![self.view.host()];
+        members.extend(outcome.replies.into_iter().map(|reply| reply.member.name));
         let result = format!(
             "{name} is forgotten on {}.",
             join_abridged(&members, MAX_NAMED_MEMBERS)

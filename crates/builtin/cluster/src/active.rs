@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_replication::MemberStatus;
+use portolan_replication::{MemberState, MemberStatus};
 
 use crate::cluster::ClusterHandle;
 
@@ -25,15 +25,21 @@ impl ActiveClusters {
         members.flat_map(|members| members.to_vec()).collect()
     }
 
-    /// Returns the members, followed by the absent hosts that are no longer among them.
+    /// Returns the members without the failed processes of hosts that are back, and then the absent hosts.
     pub fn hosts(&self) -> Vec<MemberStatus> {
-        let mut hosts = self.members();
-        for cluster in self.0.load().iter() {
-            let mut absent = cluster.absent_hosts().to_vec();
-            absent.retain(|host| hosts.iter().all(|listed| listed.address != host.address));
-            hosts.extend(absent);
-        }
-        hosts
+        let (mut hosts, clusters) = (self.members(), self.0.load());
+        let mut absent = Vec::from_iter(
+            clusters
+                .iter()
+                .flat_map(|cluster| cluster.absent_hosts().to_vec()),
+        );
+        hosts.retain(|member| {
+            member.state != MemberState::Failed
+                || member.served
+                || absent.iter().any(|host| host.id == member.id)
+        });
+        absent.retain(|host| hosts.iter().all(|listed| listed.address != host.address));
+        [hosts, absent].concat()
     }
 
     /// Forgets the absent hosts called `name`, and returns whether there were any.

@@ -143,6 +143,10 @@ impl KnownHosts {
             .retain(|id, host| id.name() != name || host.presence == HostPresence::Live);
     }
 
+    pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
+        self.hosts.values().map(|host| host.address).collect()
+    }
+
     /// Returns the absent hosts. One whose server keeps crashing may appear several times.
     pub(crate) fn absent(&self) -> impl Iterator<Item = &KnownHost> + Clone {
         self.hosts

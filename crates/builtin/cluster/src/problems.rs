@@ -170,24 +170,21 @@ pub(crate) fn member_absent(host: &KnownHost) -> Problem {
     )
     .with_detail(format!("It was last a member at {address}."))
     .with_remedy(format!(
-        "Start Portolan on {name}. If the host was removed, run portolan members forget {name}."
+        "Check Portolan on {name}. If the host was removed, run portolan members forget {name}."
     ))
 }
 
 pub(crate) fn member_indirect(host: &str, member: &str, port: u16) -> Problem {
-    problem(
-        MEMBER_INDIRECT,
-        "",
-        "Some cluster hosts cannot reach each other.",
-    )
-    .with_detail(format!(
-        "For example, {host} hears of {member} only through other members. Names are shared, \
-             but more slowly, and the two do not see each other's problems and queries."
-    ))
-    .with_remedy(format!(
-        "Let all hosts reach each other on port {port} over TCP and UDP. In a VPN, turn on \
-             forwarding at the hub."
-    ))
+    let title = "Some cluster hosts cannot reach each other.";
+    problem(MEMBER_INDIRECT, "", title)
+        .with_detail(format!(
+            "For example, {host} hears of {member} only through other members. Names may be late \
+             or missing, and the two do not see each other's problems and queries."
+        ))
+        .with_remedy(format!(
+            "Let all hosts reach each other on port {port} over TCP and UDP, at the addresses that \
+             portolan members shows. In a VPN, turn on forwarding at the hub."
+        ))
 }
 
 /// The connection to a member whose data does not arrive.

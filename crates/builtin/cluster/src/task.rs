@@ -361,7 +361,10 @@ impl ClusterTask {
         let reporter = &self.health.reporter;
         match changed {
             Ok(keys) => {
-                self.host_store.key = keys.into_iter().next();
+                // Only a rotation is sure to keep the member in the same cluster.
+                if secrets.iter().any(|secret| self.secrets.contains(secret)) {
+                    self.host_store.key = keys.into_iter().next();
+                }
                 self.secrets = secrets;
                 reporter.clear(problems::SECRET_NOT_APPLIED, "");
             }

@@ -1,4 +1,4 @@
-//! Simulated time for tests that use real sockets.
+//! Fixtures, and simulated time for tests that use real sockets.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::mpsc::{self, RecvTimeoutError, SyncSender};

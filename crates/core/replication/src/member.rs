@@ -67,7 +67,7 @@ pub enum MemberState {
 }
 
 impl MemberState {
-    /// The states that occur in the JSON list of members and in the metrics.
+    /// The states that occur in the metrics and in the plain JSON list of members.
     pub const LISTED: [Self; 5] = [
         Self::Local,
         Self::Alive,

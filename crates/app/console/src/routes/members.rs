@@ -115,34 +115,21 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
         .members
         .all_problems(request.identity.author().is_some());
     let all = console.view.clusters.hosts();
-    // After a crash, the former process of a host stays in the list for a while.
-    let is_replaced = |member: &MemberStatus| {
-        !member.held
-            && member.state == MemberState::Failed
-            && all
-                .iter()
-                .any(|other| other.state == MemberState::Alive && other.address == member.address)
-    };
-    let mut rows = Vec::from_iter(
-        all.iter()
-            .filter(|member| !is_replaced(member))
-            .cloned()
-            .map(|member| MemberLine {
-                fault: fault(&member, &problems),
-                is_reporting: member.state == MemberState::Local
-                    || console.members.reports.is_reporting(&member.id),
-                problems: count_problems(&member, &problems),
-                version: match member.state {
-                    MemberState::Absent => "unknown".to_owned(),
-                    MemberState::Local => console.status.version.to_owned(),
-                    _ => version_of(&member, &versions),
-                },
-                activity: MemberActivity::of(&member, &console.status, &activities),
-                names: count_names(&member, &name_counts),
-                name: member.name.clone(),
-                member: Some(member),
-            }),
-    );
+    let mut rows = Vec::from_iter(all.into_iter().map(|member| MemberLine {
+        fault: fault(&member, &problems),
+        is_reporting: member.state == MemberState::Local
+            || console.members.reports.is_reporting(&member.id),
+        problems: count_problems(&member, &problems),
+        version: match member.state {
+            MemberState::Absent => "unknown".to_owned(),
+            MemberState::Local => console.status.version.to_owned(),
+            _ => version_of(&member, &versions),
+        },
+        activity: MemberActivity::of(&member, &console.status, &activities),
+        names: count_names(&member, &name_counts),
+        name: member.name.clone(),
+        member: Some(member),
+    }));
     for MemberFailure { member, .. } in versions.failures {
         if rows.iter().all(|row| row.name != member.name) {
             rows.push(MemberLine {

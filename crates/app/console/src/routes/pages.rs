@@ -224,8 +224,7 @@ fn source_lines(
                 let names = elsewhere.get(&*member.id).copied().unwrap_or(0);
                 format!("down, {} held", count(names, "name"))
             }
-            MemberState::Failed | MemberState::Silent => match withdrawn(&console.view, &member.id)
-            {
+            state if state.is_unreachable() => match withdrawn(&console.view, &member.id) {
                 Some((names, _)) => format!("unreachable, {} removed", count(names, "name")),
                 None => "unreachable".to_owned(),
             },

@@ -18,9 +18,9 @@ pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {
         named_tokens: NamedTokenAccess::Full,
         method_hint: None,
         handler: RouteHandler::new(move |query| {
-            let members = match &*query {
-                "absent=true" => clusters.hosts(),
-                _ => clusters.members(),
+            let members = match query.split('&').any(|field| field == "absent=true") {
+                true => clusters.hosts(),
+                false => clusters.members(),
             };
             ready(AdminResponse::Json(to_json(&members)))
         }),

@@ -43,10 +43,8 @@ impl ClusterTask {
         self.silent_checks = self.silent_checks.saturating_add(1);
         self.lost =
             advertise::is_lost(&self.advertised).then(|| self.lost.unwrap_or_else(Instant::now));
-        let reconsider = || {
-            let hosts = Vec::from_iter(self.hosts.joinable().map(|host| host.address));
-            advertise::reconsider(&self.config, self.joiner.seeds(), &hosts)
-        };
+        let reconsider =
+            || advertise::reconsider(&self.config, self.joiner.seeds(), &self.hosts.addresses());
         let next = match self.lost.map(|since| since.elapsed()) {
             Some(gone) if gone >= INTERFACE_CHANGE_DELAY => {
                 advertise::find_replacement(&self.advertised).or_else(reconsider)

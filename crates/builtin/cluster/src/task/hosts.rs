@@ -33,11 +33,23 @@ impl ClusterTask {
     }
 
     pub(super) async fn on_forget(&mut self, ForgetRequest { name, was_absent }: ForgetRequest) {
-        let is_absent = self.hosts.absent().any(|host| host.id.name() == name);
-        self.hosts.forget(&name);
-        let actions = self.replication.forget(&name, now());
-        self.perform(actions).await;
-        self.refresh();
+        // A silent member is unreachable, but has not gone.
+        let members = self.shared.members.load_full();
+        let is_online = |host: &KnownHost| {
+            members
+                .iter()
+                .any(|member| member.id == host.id.as_str() && member.state.is_online_peer())
+        };
+        let is_absent = self
+            .hosts
+            .absent()
+            .any(|host| host.id.name() == name && !is_online(host));
+        if is_absent {
+            self.hosts.forget(&name);
+            let actions = self.replication.forget(&name, now());
+            self.perform(actions).await;
+            self.refresh();
+        }
         // The requester may have given up.
         _ = was_absent.send(is_absent);
     }
