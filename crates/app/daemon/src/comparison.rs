@@ -16,7 +16,7 @@ use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::{Name, Rdata};
 use portolan_runtime::clock::{now, tick};
 use portolan_runtime::{Backoff, Tasks};
-use portolan_state::{MemberReply, MemberRequests};
+use portolan_state::{MemberFailureReason, MemberReply, MemberRequests};
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{RecordSource, TableRecordListing};
 use serde::{Deserialize, Serialize};
@@ -110,9 +110,13 @@ async fn run(
                 .local_member()
                 .map(|member| member.name)
                 .unwrap_or_default();
-            for MemberReply { member, body } in
-                schedule.send(&requests, &members, Vec::new).await.replies
-            {
+            let outcome = schedule.send(&requests, &members, Vec::new).await;
+            for failure in outcome.failures {
+                if failure.reason == MemberFailureReason::NoHandler {
+                    differing.remove(&failure.member.id);
+                }
+            }
+            for MemberReply { member, body } in outcome.replies {
                 let other = serde_json::from_slice(&body).ok();
                 differing.insert(
                     member.id,

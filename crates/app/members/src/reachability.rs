@@ -26,8 +26,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The number of failed probes in a row at which a member is reported. One is enough to confirm the
-/// report of another member.
+/// The number of failed probes in a row at which a member is reported. For one that is not watched, one
+/// is enough to confirm the report of another member.
 const MIN_FAILURES: u32 = 3;
 
 /// A header with the opcode STATUS (RFC 1035 §4.1.1). It has no question, so the server rejects it
@@ -64,9 +64,14 @@ pub(crate) async fn run(reporter: Arc<MemberReporter>) {
                 .clone()
                 .filter_map(ReportingMember::report)
                 .any(|report| report.cannot_query(name));
+            let is_watched = index < WATCHED_MEMBERS;
             let is_suspect = is_reported || failures.contains_key(&address);
-            if is_suspect || index < WATCHED_MEMBERS || index == turn % servers.len() {
-                let weight = if is_reported { MIN_FAILURES } else { 1 };
+            if is_suspect || is_watched || index == turn % servers.len() {
+                let weight = if is_reported && !is_watched {
+                    MIN_FAILURES
+                } else {
+                    1
+                };
                 probes.spawn(async move { (address, weight, responds(address).await) });
             }
         }

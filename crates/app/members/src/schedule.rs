@@ -119,11 +119,11 @@ impl RequestSchedule {
         failure: Option<&MemberFailureReason>,
         time: Instant,
     ) {
-        use MemberFailureReason::{NoHandler, NoSecret, Unsupported};
+        use MemberFailureReason::{NoSecret, Unsupported};
         let failures = match failure {
             None => 0,
-            // These rarely end without a restart, which makes it another member.
-            Some(NoSecret | NoHandler | Unsupported) => u32::MAX,
+            // These end only with a restart, which makes it another member.
+            Some(NoSecret | Unsupported) => u32::MAX,
             Some(_) => self.failures(id).saturating_add(1),
         };
         self.attempts.insert(
