@@ -11,136 +11,78 @@ use portolan_table::RecordRow;
 
 use crate::wire::SourceRecords;
 
-/// The set of optional protocol features that a member supports.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ProtocolFeatures {
+/// Declares the features, each with its octet in the metadata.
+macro_rules! features {
+    ($($(#[$doc:meta])* $name:ident = $octet:literal,)*) => {
+        /// The set of optional protocol features that a member supports.
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+        pub struct ProtocolFeatures {
+            $($(#[$doc])* pub $name: bool,)*
+        }
+
+        impl ProtocolFeatures {
+            /// The features that this version supports.
+            pub const OURS: Self = Self { $($name: true,)* };
+
+            /// The features of the first release.
+            pub const NONE: Self = Self { $($name: false,)* };
+
+            /// Parses the features from a member's metadata.
+            pub fn read(metadata: &[u8]) -> Self {
+                Self { $($name: metadata.contains(&$octet),)* }
+            }
+
+            /// Encodes the features as member metadata.
+            pub fn write(self) -> Vec<u8> {
+                [$(self.$name.then_some($octet),)*].into_iter().flatten().collect()
+            }
+
+            /// Returns the features that both sets contain.
+            pub(crate) fn intersection(self, other: Self) -> Self {
+                Self { $($name: self.$name && other.$name,)* }
+            }
+        }
+    };
+}
+
+features! {
     /// Support for standby records, which are served only while no other source has active records
     /// for the name. Members without this feature reject them, and would answer wrongly if they
     /// treated them as ordinary records.
-    pub standby: bool,
+    standby = 1,
     /// Support for records whose names are derived from name patterns. Members without this feature
     /// would let them override explicit names.
-    pub derived: bool,
+    derived = 2,
     /// Support for messages that announce zone versions (serial and content digest).
-    pub zones: bool,
+    zones = 3,
     /// Support for messages about the records that `publish` should write to external DNS servers.
-    pub desired_sets: bool,
+    desired_sets = 4,
     /// Support for sharing health check results, and for records that are marked as down. Members
     /// without this feature get such records as ordinary ones.
-    pub checks: bool,
+    checks = 5,
     /// Support for DNS-provider-specific properties on the records to publish. Members without this
     /// feature get those records without the properties.
-    pub properties: bool,
+    properties = 6,
     /// Support for direct messages, which carry rules, pauses and requests between members.
-    pub messages: bool,
+    messages = 7,
     /// Support for messages that are split into datagrams because TCP does not get through.
-    pub fragments: bool,
+    fragments = 8,
     /// Support for messages that pass on the held records of a member whose server is down.
-    pub held_sets: bool,
+    held_sets = 9,
     /// Support for records that their owner marks as held. Members without this feature would take the
     /// mark for a part of the TTL.
-    pub held_rows: bool,
+    held_rows = 10,
     /// Support for the priorities of the records to publish. Members without this feature take all as active.
-    pub priorities: bool,
+    priorities = 11,
     /// Support for digests that name members by the hashes of their IDs.
-    pub short_digests: bool,
+    short_digests = 12,
 }
-
-/// The metadata octet for [`ProtocolFeatures::standby`].
-const STANDBY: u8 = 1;
-
-/// The metadata octet for [`ProtocolFeatures::derived`].
-const DERIVED_NAMES: u8 = 2;
-
-/// The metadata octet for [`ProtocolFeatures::zones`].
-const ZONES: u8 = 3;
-
-/// The metadata octet for [`ProtocolFeatures::desired_sets`].
-const DESIRED_SETS: u8 = 4;
-
-/// The metadata octet for [`ProtocolFeatures::checks`].
-const CHECKS: u8 = 5;
-
-/// The metadata octet for [`ProtocolFeatures::properties`].
-const PROPERTIES: u8 = 6;
-
-/// The metadata octet for [`ProtocolFeatures::messages`].
-const MESSAGES: u8 = 7;
-
-/// The metadata octet for [`ProtocolFeatures::fragments`].
-const FRAGMENTS: u8 = 8;
-
-/// The metadata octet for [`ProtocolFeatures::held_sets`].
-const HELD_SETS: u8 = 9;
-
-/// The metadata octet for [`ProtocolFeatures::held_rows`].
-const HELD_ROWS: u8 = 10;
-
-/// The metadata octet for [`ProtocolFeatures::priorities`].
-const PRIORITIES: u8 = 11;
-
-/// The metadata octet for [`ProtocolFeatures::short_digests`].
-const SHORT_DIGESTS: u8 = 12;
 
 /// The bit in a source key that marks a source of derived names. Members number their sources from
 /// one, so it is otherwise unused.
 pub const DERIVED_KEY_BIT: u64 = 1 << 40;
 
 impl ProtocolFeatures {
-    /// The features that this version supports.
-    pub const OURS: Self = Self {
-        standby: true,
-        derived: true,
-        zones: true,
-        desired_sets: true,
-        checks: true,
-        properties: true,
-        messages: true,
-        fragments: true,
-        held_sets: true,
-        held_rows: true,
-        priorities: true,
-        short_digests: true,
-    };
-
-    /// Parses the features from a member's metadata.
-    pub fn read(metadata: &[u8]) -> Self {
-        Self {
-            standby: metadata.contains(&STANDBY),
-            derived: metadata.contains(&DERIVED_NAMES),
-            zones: metadata.contains(&ZONES),
-            desired_sets: metadata.contains(&DESIRED_SETS),
-            checks: metadata.contains(&CHECKS),
-            properties: metadata.contains(&PROPERTIES),
-            messages: metadata.contains(&MESSAGES),
-            fragments: metadata.contains(&FRAGMENTS),
-            held_sets: metadata.contains(&HELD_SETS),
-            held_rows: metadata.contains(&HELD_ROWS),
-            priorities: metadata.contains(&PRIORITIES),
-            short_digests: metadata.contains(&SHORT_DIGESTS),
-        }
-    }
-
-    /// Encodes the features as member metadata.
-    pub fn write(self) -> Vec<u8> {
-        let all = [
-            (self.standby, STANDBY),
-            (self.derived, DERIVED_NAMES),
-            (self.zones, ZONES),
-            (self.desired_sets, DESIRED_SETS),
-            (self.checks, CHECKS),
-            (self.properties, PROPERTIES),
-            (self.messages, MESSAGES),
-            (self.fragments, FRAGMENTS),
-            (self.held_sets, HELD_SETS),
-            (self.held_rows, HELD_ROWS),
-            (self.priorities, PRIORITIES),
-            (self.short_digests, SHORT_DIGESTS),
-        ];
-        let understood = all.into_iter().filter(|(understands, _)| *understands);
-        understood.map(|(_, octet)| octet).collect()
-    }
-
     /// Returns whether `self` contains all features of `other`, apart from those that only concern
     /// how records travel.
     pub(crate) fn contains(self, other: Self) -> bool {
@@ -152,24 +94,6 @@ impl ProtocolFeatures {
             && (self.properties || !other.properties)
             && (self.messages || !other.messages)
             && (self.held_rows || !other.held_rows)
-    }
-
-    /// Returns the features that both sets contain.
-    pub(crate) fn intersection(self, other: Self) -> Self {
-        Self {
-            standby: self.standby && other.standby,
-            derived: self.derived && other.derived,
-            zones: self.zones && other.zones,
-            desired_sets: self.desired_sets && other.desired_sets,
-            checks: self.checks && other.checks,
-            properties: self.properties && other.properties,
-            messages: self.messages && other.messages,
-            fragments: self.fragments && other.fragments,
-            held_sets: self.held_sets && other.held_sets,
-            held_rows: self.held_rows && other.held_rows,
-            priorities: self.priorities && other.priorities,
-            short_digests: self.short_digests && other.short_digests,
-        }
     }
 
     /// Returns these protocol features plus those that a member needs to understand the records of
@@ -313,7 +237,7 @@ mod tests {
             standby: true,
             ..ProtocolFeatures::default()
         };
-        assert_eq!(ProtocolFeatures::read(&[99, STANDBY, 98]), standby);
+        assert_eq!(ProtocolFeatures::read(&[99, 1, 98]), standby);
         assert_eq!(ProtocolFeatures::read(&standby.write()), standby);
         assert_eq!(ProtocolFeatures::read(&[99]), ProtocolFeatures::default());
     }

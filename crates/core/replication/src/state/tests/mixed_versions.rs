@@ -3,29 +3,13 @@
 use super::*;
 use crate::features::DERIVED_KEY_BIT;
 
-/// The features of the first release.
-const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
-    standby: false,
-    derived: false,
-    zones: false,
-    desired_sets: false,
-    checks: false,
-    properties: false,
-    messages: false,
-    fragments: false,
-    held_sets: false,
-    held_rows: false,
-    priorities: false,
-    short_digests: false,
-};
-
 #[test]
 fn member_without_standby_support_gets_all_other_records() {
     let mut fixture = ReplicationFixture::new();
     let (a, me) = (fixture.with_a(), id("me", 1));
     let (b, old) = (id("b", 1), id("old", 1));
     fixture.joined(&b, 3);
-    fixture.joined_with(&old, 4, FIRST_RELEASE);
+    fixture.joined_with(&old, 4, ProtocolFeatures::NONE);
     fixture.local(vec![local(1), standby(2), mixed(3)]);
     let theirs = |version, entries: &[LocalRecordChange]| set(&a, version, entries);
     fixture.receive(&theirs(2, &[local(1), standby(2), mixed(3)]));
@@ -68,7 +52,7 @@ fn change_that_some_members_do_not_support_is_pulled() {
         delta(&me, 1, put(standby(1)))
     );
     let old = id("old", 1);
-    fixture.joined_with(&old, 4, FIRST_RELEASE);
+    fixture.joined_with(&old, 4, ProtocolFeatures::NONE);
     assert_eq!(change(&mut fixture, standby(2)), delta(&me, 3, vec![]));
     assert_eq!(change(&mut fixture, local(2)), delta(&me, 3, put(local(2))));
     fixture.act(|replication, now| replication.left(old, now));
@@ -83,10 +67,10 @@ fn derived_names_go_only_to_members_that_support_them() {
     let mut fixture = ReplicationFixture::new();
     let a = fixture.with_a();
     let (old, standby_only) = (id("old", 1), id("mid", 1));
-    fixture.joined_with(&old, 4, FIRST_RELEASE);
+    fixture.joined_with(&old, 4, ProtocolFeatures::NONE);
     let some = ProtocolFeatures {
         standby: true,
-        ..FIRST_RELEASE
+        ..ProtocolFeatures::NONE
     };
     fixture.joined_with(&standby_only, 5, some);
     let derived = local(DERIVED_KEY_BIT | 1);
@@ -110,7 +94,7 @@ fn member_with_an_incomplete_copy_is_not_pulled_from() {
     let mut fixture = ReplicationFixture::new();
     let (a, old, older) = (fixture.with_a(), id("old", 1), id("older", 1));
     for (member, address) in [(&old, 3), (&older, 4)] {
-        fixture.joined_with(member, address, FIRST_RELEASE);
+        fixture.joined_with(member, address, ProtocolFeatures::NONE);
         fixture.receive(&snapshot(member, 1, 0, &[]));
     }
     let mut pulled_from = |owner: &MemberId| {

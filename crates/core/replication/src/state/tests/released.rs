@@ -8,22 +8,6 @@ use portolan_proto::Rdata;
 use super::*;
 use crate::features::ProtocolFeatures;
 
-/// The features of the first release.
-const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
-    standby: false,
-    derived: false,
-    zones: false,
-    desired_sets: false,
-    checks: false,
-    properties: false,
-    messages: false,
-    fragments: false,
-    held_sets: false,
-    held_rows: false,
-    priorities: false,
-    short_digests: false,
-};
-
 #[test]
 fn messages_to_the_first_release_match_its_recordings() {
     for (name, octets) in frames() {
@@ -35,7 +19,7 @@ fn messages_to_the_first_release_match_its_recordings() {
 fn recorded_messages_of_the_first_release_are_accepted() {
     let mut fixture = ReplicationFixture::new();
     let old = id("old", 1);
-    fixture.joined_with(&old, 5, FIRST_RELEASE);
+    fixture.joined_with(&old, 5, ProtocolFeatures::NONE);
     fixture.receive(&snapshot(&old, 1, 0, &[]));
     let mut read = |name| {
         let octets = recorded(name);
@@ -141,7 +125,7 @@ fn every_type() -> LocalRecordChange {
 
 /// Makes a member of the first release join.
 fn meet(fixture: &mut ReplicationFixture, who: &MemberId, address: u8) {
-    fixture.joined_with(who, address, FIRST_RELEASE);
+    fixture.joined_with(who, address, ProtocolFeatures::NONE);
 }
 
 /// Reads a message that the first release recorded.
