@@ -42,6 +42,8 @@ services:
       # The name and the address of this host, if the detected ones do not suit.
       NODE_NAME: ${NODE_NAME:-}
       HOSTIP: ${HOSTIP:-}
+      # The address at which the other hosts reach this one, if that is not HOSTIP.
+      CLUSTER_ADVERTISE_ADDR: ${CLUSTER_ADVERTISE_ADDR:-}
     volumes:
       - /var/run/docker.sock:/var/run/docker.sock:ro
       # Set CONFIG_DIRECTORY=./local to use your own copy of the Corefile.
