@@ -67,9 +67,7 @@ fn five_hosts_outlive_restarts_a_power_cut_a_retirement_and_a_late_tunnel() -> a
             cluster.node_mut(3).start()?;
         }
         eventually(|| {
-            let members = cluster.node(3).members()?;
-            let own = members.first().and_then(|member| member.address.as_deref());
-            ensure!(own.is_some_and(|address| address != "10.99.0.4:7946"));
+            ensure!(advertised_address(cluster.node(3))? != "10.99.0.4:7946");
             Ok(())
         })?;
         ip("addr add 10.99.0.4/24 dev eth0\n")?;
@@ -88,6 +86,29 @@ fn five_hosts_outlive_restarts_a_power_cut_a_retirement_and_a_late_tunnel() -> a
     command(cluster.node(0), "members forget node4")?.ensure_code(0)?;
     share_new_name(&mut cluster, &[0, 1, 2], "crash")?;
     await_status(&cluster, &[0, 1, 2], "All is well.")
+}
+
+#[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn a_new_default_route_does_not_part_a_host_from_the_seed_on_its_link() -> anyhow::Result<()> {
+    let (mut cluster, _state) = with_one_seed(2)?;
+    cluster
+        .node_mut(1)
+        .settings
+        .seeds
+        .insert(0, "192.0.2.1:7946".to_owned());
+    cluster.start()?;
+    cluster.node_mut(0).kill()?;
+    cluster
+        .network()?
+        .namespace(1)
+        .run(&["ip", "-batch", "-"], OTHER_UPLINK)?;
+    await_status(&cluster, &[1], "node1 is unreachable")?;
+    pause(Duration::from_secs(3));
+    cluster.node_mut(0).start()?;
+    share_new_name(&mut cluster, &[0, 1], "vpn")?;
+    ensure!(advertised_address(cluster.node(1))? == "10.99.0.2:7946");
+    Ok(())
 }
 
 #[test]
@@ -166,6 +187,12 @@ fn with_one_seed(count: usize) -> anyhow::Result<(TestCluster, TempDir)> {
         );
     }
     Ok((cluster, state))
+}
+
+fn advertised_address(node: &TestNode) -> anyhow::Result<String> {
+    let own = node.members()?.into_iter().next();
+    own.and_then(|member| member.address)
+        .context("the member has no address")
 }
 
 fn command(node: &TestNode, line: &str) -> anyhow::Result<CommandOutput> {

@@ -81,7 +81,7 @@ pub(crate) async fn decide(
     match facts.without_seeds() {
         Some(known) => known,
         None => facts
-            .with_routes(&seeds.resolve(&config.settings.seeds).await, &[])
+            .with_routes(&seeds.resolve(&config.settings.seeds).await, &[], None)
             .choose(),
     }
 }
@@ -89,11 +89,12 @@ pub(crate) async fn decide(
 /// Chooses the address again, from the present routes to the seeds or else to the known hosts.
 pub(crate) fn reconsider(
     config: &ClusterConfig,
+    current: &AdvertisedAddress,
     seeds: &[SocketAddr],
     hosts: &[SocketAddr],
 ) -> Option<AdvertisedAddress> {
     AdvertiseInputs::read(config)
-        .with_routes(seeds, hosts)
+        .with_routes(seeds, hosts, Some(current.address.ip()))
         .choose()
         .ok()
 }
@@ -166,17 +167,26 @@ impl AdvertiseInputs {
         }
     }
 
-    /// Looks up the route to the first seed that has one. Without that, a known host stands in for a seed
-    /// if it has a route other than the default one.
-    fn with_routes(self, seeds: &[SocketAddr], hosts: &[SocketAddr]) -> Self {
+    /// Looks up the route to a seed on the link of the `current` address, or else to the first seed that
+    /// has one. Without that, a known host stands in for a seed if it has a route other than the default one.
+    fn with_routes(
+        self,
+        seeds: &[SocketAddr],
+        hosts: &[SocketAddr],
+        current: Option<IpAddr>,
+    ) -> Self {
         let route = |address: &SocketAddr| {
             let to = Some(address.ip()).filter(|ip| self.is_supported(*ip))?;
             let source = source_address_for(to).ok()?;
             Some(SeedRoute { to, source })
         };
         let is_specific = |route: &SeedRoute| !self.default.contains(&route.source);
-        let seed = seeds
+        let link = current.and_then(|ip| self.interface(ip));
+        let neighbors = seeds
             .iter()
+            .filter(|seed| link.is_some_and(|link| link.network.contains(&seed.ip())));
+        let seed = neighbors
+            .chain(seeds)
             .find_map(route)
             .or_else(|| hosts.iter().filter_map(route).find(is_specific));
         Self { seed, ..self }

@@ -147,6 +147,13 @@ impl KnownHosts {
         self.hosts.values().map(|host| host.address).collect()
     }
 
+    /// Returns whether a live host has one of the addresses.
+    pub(crate) fn is_any_live(&self, addresses: &[SocketAddr]) -> bool {
+        self.hosts
+            .values()
+            .any(|host| host.presence == HostPresence::Live && addresses.contains(&host.address))
+    }
+
     /// Returns the absent hosts. One whose server keeps crashing may appear several times.
     pub(crate) fn absent(&self) -> impl Iterator<Item = &KnownHost> + Clone {
         self.hosts

@@ -26,7 +26,7 @@ const MOVE_DELAY: Duration = Duration::from_millis(900);
 const INTERFACE_CHANGE_DELAY: Duration = Duration::from_secs(3);
 
 /// The number of checks without a message from any member, one each second, after which the advertised
-/// address is chosen again. An address that works is kept, whatever the routes are.
+/// address is chosen again.
 const MAX_SILENT_CHECKS: u8 = 5;
 
 /// The time for which other members keep the records of our old member ID when we rejoin at a new
@@ -37,20 +37,24 @@ const MOVE_HOLD: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 impl ClusterTask {
-    /// Moves to a new address if the advertised one has disappeared, or if no member uses it and the
-    /// routes lead to another.
+    /// Moves to a new address if the advertised one has disappeared, or if it does not connect this member
+    /// to its cluster and the routes lead to another interface.
     pub(super) async fn follow_address(&mut self) {
         self.silent_checks = self.silent_checks.saturating_add(1);
         self.lost =
             advertise::is_lost(&self.advertised).then(|| self.lost.unwrap_or_else(Instant::now));
+        let (current, seeds) = (&self.advertised, self.joiner.seeds());
+        // Two hosts on one LAN still hear each other while their tunnels to the seeds are down.
+        let is_cut_off = self.silent_checks > MAX_SILENT_CHECKS
+            || !(seeds.is_empty() || self.hosts.is_any_live(seeds));
         let reconsider =
-            || advertise::reconsider(&self.config, self.joiner.seeds(), &self.hosts.addresses());
+            || advertise::reconsider(&self.config, current, seeds, &self.hosts.addresses());
         let next = match self.lost.map(|since| since.elapsed()) {
             Some(gone) if gone >= INTERFACE_CHANGE_DELAY => {
-                advertise::find_replacement(&self.advertised).or_else(reconsider)
+                advertise::find_replacement(current).or_else(reconsider)
             }
-            Some(gone) if gone >= MOVE_DELAY => advertise::find_replacement(&self.advertised),
-            None if self.silent_checks > MAX_SILENT_CHECKS => reconsider(),
+            Some(gone) if gone >= MOVE_DELAY => advertise::find_replacement(current),
+            None if is_cut_off => reconsider().filter(|next| next.interface != current.interface),
             _ => None,
         };
         if let Some(next) = next.filter(|next| next.address != self.advertised.address) {

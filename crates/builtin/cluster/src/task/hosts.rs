@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_replication::{MemberReplicationStatus, MemberState, MemberStatus};
+use portolan_replication::{MemberReplicationStatus, MemberStatus};
 
 use super::{ClusterTask, now};
 use crate::known_hosts::{KnownHost, latest_by_name};
@@ -18,12 +18,11 @@ impl ClusterTask {
             .update(views, are_resolved.then_some(&addresses), now());
         // A member stays in its cluster when a reload changes the seeds. Unless those lead to the same
         // cluster, the list must not bring it back there after the next start.
-        let alive = views.iter().filter(|view| view.state == MemberState::Alive);
-        if alive
-            .filter_map(|view| view.address)
-            .any(|address| addresses.contains(&address))
-        {
-            self.host_store.seeds = lookups.into_iter().map(|lookup| lookup.seed).collect();
+        let seeds = Vec::from_iter(lookups.into_iter().map(|lookup| lookup.seed));
+        let former = &self.host_store.seeds;
+        let are_kept = !former.is_empty() && former.iter().all(|seed| seeds.contains(seed));
+        if are_kept || self.hosts.is_any_live(&addresses) {
+            self.host_store.seeds = seeds;
         }
         self.host_store.save(&self.hosts);
         let absent = latest_by_name(self.hosts.absent()).into_values();
