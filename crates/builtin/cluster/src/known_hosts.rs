@@ -87,7 +87,9 @@ impl KnownHosts {
             let is_seed = seeds.map(|seeds| seeds.contains(&host.address));
             host.was_seed |= is_seed == Some(true);
             // A pod is replaced under another name and address, and the seed's name follows that.
-            let is_retired = host.was_seed
+            // The new pod may know its predecessor only from the others.
+            let is_unheard = host.heard_at.is_none() && !host.is_restored && !host.has_failed();
+            let is_retired = (host.was_seed || is_unheard)
                 && is_seed == Some(false)
                 && (!host.has_failed() || live().any(|view| view.joined_at > host.heard_at));
             let is_replaced = || live().any(|view| host.is_replaced_by(view));

@@ -81,6 +81,16 @@ fn a_replaced_pod_leaves_no_entry() {
 }
 
 #[test]
+fn a_host_that_is_no_seed_and_stops_before_it_is_heard_leaves_no_entry() {
+    for (heard_at, absent) in [(None, 0), (Some(now()), 1)] {
+        let (mut hosts, mut old) = (KnownHosts::default(), view("old", 1, 2, Leaving));
+        old.heard_at = heard_at;
+        hosts.update(&[old], Some(&[]), now());
+        assert_eq!(hosts.absent().count(), absent);
+    }
+}
+
+#[test]
 fn a_full_list_loses_the_hosts_that_have_been_absent_longest() {
     let (mut hosts, start) = (KnownHosts::default(), now());
     for port in 0..600 {
