@@ -23,7 +23,7 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time after which an unchanged report is exchanged again with one member.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The number of failures in a row from which a member is shown as not reporting. The first request
 /// may arrive before the member knows its sender.

@@ -40,7 +40,7 @@ const ADDRESSES_FILE_NAME: &str = "member-addresses";
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The time after which one member is asked again, and the shortest time between two revisions.
+/// The time after which one member is asked again, and the usual pause after a revision.
 const REFRESH_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The interval between writes when only the times have changed. The warnings count in days.
@@ -67,7 +67,7 @@ impl MemberReporter {
 /// Announces a new revision when a device appears or the addresses of the containers change. The mere
 /// times of queries can wait for the refresh. Never returns.
 pub(crate) async fn announce(reporter: Arc<MemberReporter>) {
-    let (clients, mut announced) = (&reporter.view.clients, None);
+    let (clients, mut announced, started) = (&reporter.view.clients, None, now());
     for revision in 1.. {
         tick(CHECK_INTERVAL).await;
         let current = clients.is_maintained().then(|| {
@@ -79,7 +79,8 @@ pub(crate) async fn announce(reporter: Arc<MemberReporter>) {
         if current != announced {
             announced = current;
             reporter.reports.announce(TOPIC, Some(revision));
-            tokio::time::sleep(REFRESH_INTERVAL).await;
+            // Most devices and containers appear in the first seconds.
+            tokio::time::sleep(REFRESH_INTERVAL.min(now() - started)).await;
         }
     }
 }
