@@ -231,7 +231,7 @@ fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'stat
         _ if member.behind || has("member_out_of_sync") => Some("names differ"),
         _ if has("settings_differ") => Some("settings differ"),
         _ if has("settings_not_shared") || has("member_lacks_settings") => Some("lacks settings"),
-        _ => None,
+        MemberState::Alive => None,
     }
 }
 
