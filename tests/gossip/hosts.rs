@@ -138,7 +138,7 @@ fn spokes_keep_each_others_names_and_report_the_missing_routes() -> anyhow::Resu
         (1..one).try_for_each(|other| cluster.network()?.cut(one, other))?;
     }
     let all = cluster.all();
-    await_status(&cluster, &all, "cannot reach each other")?;
+    await_status(&cluster, &all, "member_indirect")?;
     share_new_name(&mut cluster, &all, "spoke")?;
     for log in cluster.nodes().iter().map(TestNode::output) {
         ensure!(!log.contains("records of a member withdrawn"), "{log}");
