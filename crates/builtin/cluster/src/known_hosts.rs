@@ -83,14 +83,18 @@ impl KnownHosts {
         }
         self.listed = views.iter().map(|view| view.id.clone()).collect();
         let live = || views.iter().filter(|view| view.state.is_live());
+        let is_seed = |host: &KnownHost| seeds.map(|seeds| seeds.contains(&host.address));
+        let seeds_list_all = self
+            .hosts
+            .values()
+            .all(|host| host.presence != HostPresence::Live || is_seed(host) == Some(true));
         self.hosts.retain(|_, host| {
-            let is_seed = seeds.map(|seeds| seeds.contains(&host.address));
-            host.was_seed |= is_seed == Some(true);
+            host.was_seed |= is_seed(host) == Some(true);
             // A pod is replaced under another name and address, and the seed's name follows that.
             // The new pod may know its predecessor only from the others.
             let is_unheard = host.heard_at.is_none() && !host.is_restored && !host.has_failed();
-            let is_retired = (host.was_seed || is_unheard)
-                && is_seed == Some(false)
+            let is_retired = (host.was_seed || is_unheard && seeds_list_all)
+                && is_seed(host) == Some(false)
                 && (!host.has_failed() || live().any(|view| view.joined_at > host.heard_at));
             let is_replaced = || live().any(|view| host.is_replaced_by(view));
             host.presence == HostPresence::Live

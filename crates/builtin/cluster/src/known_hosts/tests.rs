@@ -81,13 +81,28 @@ fn a_replaced_pod_leaves_no_entry() {
 }
 
 #[test]
-fn a_host_that_is_no_seed_and_stops_before_it_is_heard_leaves_no_entry() {
-    for (heard_at, absent) in [(None, 0), (Some(now()), 1)] {
-        let (mut hosts, mut old) = (KnownHosts::default(), view("old", 1, 2, Leaving));
-        old.heard_at = heard_at;
-        hosts.update(&[old], Some(&[]), now());
+fn a_host_that_stops_before_it_is_heard_is_forgotten_only_if_all_others_are_seeds() {
+    for (heard_at, seed_count, absent) in [(None, 1, 0), (None, 0, 1), (Some(now()), 1, 1)] {
+        let mut hosts = KnownHosts::default();
+        let mut views = [view("old", 1, 2, Leaving), view("other", 1, 3, Alive)];
+        views[0].heard_at = heard_at;
+        hosts.update(
+            &views,
+            Some(&views[1].address.as_slice()[..seed_count]),
+            now(),
+        );
         assert_eq!(hosts.absent().count(), absent);
     }
+}
+
+#[test]
+fn a_late_leave_notice_ends_the_failure_of_its_own_process_only() {
+    let (mut hosts, failed) = (KnownHosts::default(), [view("b", 2, 2, Failed)]);
+    update(&mut hosts, &failed, now());
+    hosts.on_leave(&MemberId::new("b", 1));
+    assert_eq!(update(&mut hosts, &[], now()), [1, 1, 1]);
+    hosts.on_leave(&failed[0].id);
+    assert_eq!(update(&mut hosts, &[], now()), [1, 0, 0]);
 }
 
 #[test]
