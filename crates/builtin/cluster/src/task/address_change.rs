@@ -45,8 +45,9 @@ impl ClusterTask {
             advertise::is_lost(&self.advertised).then(|| self.lost.unwrap_or_else(Instant::now));
         let (current, seeds) = (&self.advertised, self.joiner.seeds());
         // Two hosts on one LAN still hear each other while their tunnels to the seeds are down.
+        let has_other_seeds = seeds.iter().any(|seed| *seed != current.address);
         let is_cut_off = self.silent_checks > MAX_SILENT_CHECKS
-            || !(seeds.is_empty() || self.hosts.is_any_live(seeds));
+            || has_other_seeds && !self.hosts.is_any_live(seeds);
         let reconsider =
             || advertise::reconsider(&self.config, current, seeds, &self.hosts.addresses());
         let next = match self.lost.map(|since| since.elapsed()) {
