@@ -4,9 +4,10 @@ use std::future::ready;
 
 use portolan_admin::{
     AdminResponse, AdminRoute, EndpointKind, NamedTokenAccess, RouteAccessLevel, RouteHandler,
-    RouteMethod,
+    RouteMethod, fields,
 };
 use portolan_cluster::{ActiveClusters, MemberStatus};
+use serde::Deserialize;
 
 /// Returns the admin route that lists the members of `clusters`.
 pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {
@@ -18,13 +19,18 @@ pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {
         named_tokens: NamedTokenAccess::Full,
         method_hint: None,
         handler: RouteHandler::new(move |query| {
-            let members = match query.split('&').any(|field| field == "absent=true") {
+            let members = match fields::read_or_default::<MembersQuery>(&query).absent {
                 true => clusters.hosts(),
                 false => clusters.members(),
             };
             ready(AdminResponse::Json(to_json(&members)))
         }),
     }
+}
+
+#[derive(Default, Deserialize)]
+struct MembersQuery {
+    absent: bool,
 }
 
 fn to_json(members: &[MemberStatus]) -> String {
