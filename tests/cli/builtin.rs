@@ -193,10 +193,11 @@ fn a_cluster_has_no_problem_before_the_first_setting() -> anyhow::Result<()> {
             Ok(())
         })?;
         // No upstream can be reached here, which is a problem of its own.
-        let status = |server: &IsolatedServer| anyhow::Ok(server.run(&[BINARY, "status"])?.stdout);
-        let before = status(&first)? + &status(&second)?;
-        // After a second, the headline says why the other member does not report. That is no problem.
-        let before = before.replace("(the cluster has no secret)", "");
+        let problems = |server: &IsolatedServer| {
+            let status = server.run(&[BINARY, "status", "--json"])?.stdout;
+            anyhow::Ok(serde_json::from_str::<serde_json::Value>(&status)?["problems"].to_string())
+        };
+        let before = problems(&first)? + &problems(&second)?;
         ensure!(
             !before.contains("no secret") && !before.contains("state directory"),
             "{before}"
@@ -204,7 +205,7 @@ fn a_cluster_has_no_problem_before_the_first_setting() -> anyhow::Result<()> {
 
         let reply = first.command("record set nas.home.arpa A 192.168.1.20", 0)?;
         ensure!(eventually(
-            || status(&first).is_ok_and(|text| text.contains(problem))
+            || problems(&first).is_ok_and(|text| text.contains(problem))
         ));
         if !secret.is_empty() {
             ensure!(!reply.contains("host1"), "{reply}");
