@@ -66,7 +66,8 @@ impl ReverseLookups {
             {
                 continue;
             }
-            let target = found.and_then(|(_, records)| records?.rdata().next());
+            // Rules select the client by this name, so it must not depend on the order in a file.
+            let target = found.and_then(|(_, records)| records?.rdata().min());
             if let Some(name) = target.and_then(first_label) {
                 return LocalReverseResult::Named(name);
             }

@@ -25,7 +25,12 @@ pub(crate) struct SourcedRecord<'a> {
     pub(crate) source: u32,
     /// The TTL from the source, with the standby, down and held flags in its highest bits.
     pub(crate) ttl: u32,
+    /// Whether this is the PTR record that its source lists first for the name.
+    pub(crate) is_first_pointer: bool,
 }
+
+/// The bit for `is_first_pointer` in the encoded type of a claim.
+const FIRST_POINTER: u8 = 0x80;
 
 /// The records of one owner name, each with its source. There are usually few.
 pub(crate) type SourcedRecords<'a> = SmallVec<[SourcedRecord<'a>; 4]>;
@@ -114,7 +119,7 @@ impl<'a> SourcedRecord<'a> {
     /// Appends the encoded record and its source number to `out`.
     fn write_to(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.layer.0.to_le_bytes());
-        out.push(self.kind.octet());
+        out.push(self.kind.octet() | (FIRST_POINTER * u8::from(self.is_first_pointer)));
         out.extend_from_slice(&self.source.to_le_bytes());
         out.extend_from_slice(&self.ttl.to_le_bytes());
         out.push(u8::try_from(self.value.len()).expect("an address or a name is short"));
@@ -128,10 +133,11 @@ impl<'a> SourcedRecord<'a> {
         let (value, rest) = rest.split_at_checked(usize::from(length))?;
         let claim = Self {
             layer: TableLayerId(u16::from_le_bytes([l0, l1])),
-            kind: StoredRecordType::read(kind)?,
+            kind: StoredRecordType::read(kind & !FIRST_POINTER)?,
             value,
             source: u32::from_le_bytes([s0, s1, s2, s3]),
             ttl: u32::from_le_bytes([t0, t1, t2, t3]),
+            is_first_pointer: kind & FIRST_POINTER != 0,
         };
         Some((claim, rest))
     }
@@ -157,18 +163,26 @@ pub(crate) fn claims_at(shard: ShardView<'_>, at: usize) -> SourcedRecords<'_> {
 
 /// Returns the records of the RRsets in `run`, all attributed to `source`, the name's only source.
 fn implied_claims(run: ShardEntrySlice<'_>, source: u32) -> SourcedRecords<'_> {
-    run.of_kind(ShardEntryKind::Own)
+    let mut claims: SourcedRecords<'_> = run
+        .of_kind(ShardEntryKind::Own)
         .filter_map(|entry| Some((StoredRecordType::from_rtype(entry.rrset.rtype())?, entry)))
         .flat_map(|(kind, entry)| {
-            entry.rrset.rdata().map(move |value| SourcedRecord {
-                layer: entry.layer,
-                kind,
-                value,
-                source,
-                ttl: entry.rrset.ttl(),
-            })
+            entry
+                .rrset
+                .rdata()
+                .enumerate()
+                .map(move |(index, value)| SourcedRecord {
+                    layer: entry.layer,
+                    kind,
+                    value,
+                    source,
+                    ttl: entry.rrset.ttl(),
+                    is_first_pointer: kind == StoredRecordType::Ptr && index == 0,
+                })
         })
-        .collect()
+        .collect();
+    claims.sort_unstable();
+    claims
 }
 
 /// Encodes which sources provide a name's records, in the most compact form. `claims` must be
@@ -196,22 +210,24 @@ pub(crate) fn encode_provenance(
     (ShardRecordProvenance::PerRow, chunk)
 }
 
-/// Converts the records of one owner name, each paired with its source number, to a sorted
-/// `SourcedRecords` list.
+/// Converts the rows of one source for one owner name. Each comes with its position in the source.
 pub(crate) fn claims_of<'a>(
-    rows: impl Iterator<Item = (u32, PackedRow<'a>)>,
+    rows: impl Iterator<Item = (u32, PackedRow<'a>)> + Clone,
+    source: u32,
     layer: TableLayerId,
-) -> SourcedRecords<'a> {
-    let claim = |(source, row): (u32, PackedRow<'a>)| SourcedRecord {
+) -> impl Iterator<Item = SourcedRecord<'a>> {
+    let pointers = rows
+        .clone()
+        .filter(|(_, row)| row.kind == StoredRecordType::Ptr);
+    let first_pointer = pointers.map(|(position, _)| position).min();
+    rows.map(move |(position, row)| SourcedRecord {
         layer,
         kind: row.kind,
         value: row.value,
         source,
         ttl: row.ttl,
-    };
-    let mut claims: SourcedRecords<'a> = rows.map(claim).collect();
-    claims.sort_unstable();
-    claims
+        is_first_pointer: first_pointer == Some(position),
+    })
 }
 
 #[cfg(test)]

@@ -10,7 +10,8 @@ use crate::{HiddenRecordReason, TableLayerId};
 
 /// Merges all sources' records for one name in one table layer, and appends the RRsets to
 /// `entries`. `claims` must be sorted by value. Each RRset is the union of all sources' values,
-/// smallest first. Returns the number of records that are not served.
+/// smallest first, except that a PTR RRset starts with a name that a source lists first. Returns the
+/// number of records that are not served.
 pub(crate) fn merge(
     claims: &[SourcedRecord<'_>],
     layer: TableLayerId,
@@ -56,6 +57,10 @@ pub(crate) fn hidden_reasons(
         .fold(RecordPriority::Standby, RecordPriority::min);
     let is_best = |claim: &&SourcedRecord<'_>| claim.rank() == best;
     let has_other_data = !claims.iter().filter(is_best).all(is_cname);
+    let first = claims
+        .iter()
+        .filter(is_best)
+        .find(|claim| claim.is_first_pointer);
     let mut values = 0;
     let mut before: Option<&SourcedRecord<'_>> = None;
     let mut verdicts = SmallVec::with_capacity(claims.len());
@@ -75,12 +80,18 @@ pub(crate) fn hidden_reasons(
             values += 1;
         }
         before = Some(claim);
+        // The first name keeps its place in a full RRset.
+        let limit = match first.filter(|first| first.kind == claim.kind) {
+            Some(first) if first.value == claim.value => usize::MAX,
+            Some(first) if first.value > claim.value => MAX_VALUES - 1,
+            _ => MAX_VALUES,
+        };
         verdicts.push(match is_cname(claim) {
             // RFC 2181 §10.1: a CNAME cannot coexist with other data. An address takes precedence
             // over an alias.
             true if has_other_data => Some(HiddenRecordReason::CnameBesideOtherData),
             true if values > 1 => Some(HiddenRecordReason::SeveralCnames),
-            false if values > MAX_VALUES => Some(HiddenRecordReason::RrsetFull),
+            false if values > limit => Some(HiddenRecordReason::RrsetFull),
             _ => None,
         });
     }
@@ -93,10 +104,13 @@ fn encode(claims: &[SourcedRecord<'_>], records: &mut Vec<u8>) {
     // RFC 2181 §5.2: all records of an RRset have the same TTL. The smallest one satisfies every
     // source.
     let ttl = claims.iter().map(SourcedRecord::seconds).min().unwrap_or(0);
-    for same in claims.chunk_by(|left, right| left.value == right.value) {
-        if let Some(claim) = same.first() {
-            Rrset::write_record(records, claim.kind.rtype(), ttl, claim.value);
-        }
+    let first = claims.iter().find(|claim| claim.is_first_pointer);
+    let others = claims
+        .chunk_by(|left, right| left.value == right.value)
+        .filter_map(<[_]>::first)
+        .filter(|claim| first.is_none_or(|first| first.value != claim.value));
+    for claim in first.into_iter().chain(others) {
+        Rrset::write_record(records, claim.kind.rtype(), ttl, claim.value);
     }
 }
 

@@ -16,6 +16,10 @@ impl RoundRobinCounters {
     /// Returns and increments the round-robin counter for a name and type. The count is approximate
     /// because questions share counters.
     pub fn next_offset(&self, qname: &Qname, qtype: Rtype) -> usize {
+        // Clients take the first PTR record as the name of the machine.
+        if qtype == Rtype::PTR {
+            return 0;
+        }
         let index = hash(qname, qtype) % COUNTER_COUNT;
         self.0
             .get(index)

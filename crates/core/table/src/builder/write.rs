@@ -341,11 +341,14 @@ impl<'a> TableLayerWriter<'a> {
         let OwnerNameUpdate { tag, owner, .. } = *items.first()?;
         let at = shard.position(tag, owner).ok();
         let before = at.map_or_else(SourcedRecords::new, |at| claims_at(shard, at));
-        let rows = items.iter().flat_map(|item| {
-            let rows = item.rows.iter().filter_map(|row_refs| self.row(row_refs));
-            rows.map(|row| (item.source, row))
-        });
-        let fresh = claims_of(rows, self.id);
+        let mut fresh = SourcedRecords::from_iter(items.iter().flat_map(|item| {
+            let rows = item
+                .rows
+                .iter()
+                .filter_map(|row| Some((row.at, self.row(row)?)));
+            claims_of(rows, item.source, self.id)
+        }));
+        fresh.sort_unstable();
         let is_replaced = |claim: &&SourcedRecord<'_>| {
             let found = items.binary_search_by_key(&claim.source, |item| item.source);
             found.is_ok()
