@@ -127,10 +127,19 @@ impl LocalRecordLayer {
                 && !entries.has(self.layer)
                 && scope.is_left_by_wildcard(snapshot, self.layer, name)
         });
-        if is_left {
-            LayerLookupResult::Unknown
-        } else {
-            found
+        match found {
+            _ if is_left => LayerLookupResult::Unknown,
+            // A wildcard alias stands for hosts, and not for `_acme-challenge`.
+            LayerLookupResult::Cname(_) | LayerLookupResult::Answer(_)
+                if name.get(1) == Some(&b'_')
+                    && !entries.has(self.layer)
+                    && Name::from_wire(name).is_ok_and(|name| {
+                        self.missing_type_falls_through(&Qname::from(&name), qtype)
+                    }) =>
+            {
+                LayerLookupResult::NoData
+            }
+            _ => found,
         }
     }
 

@@ -307,7 +307,8 @@ fn service_queries_for_a_known_host_get_nodata() {
 
 #[test]
 fn a_wildcard_with_type_fallthrough_still_answers_service_queries() {
-    let rows = [(0, "*.home.test", a(1))];
+    let alias = Rdata::Cname("nas.home.test".parse().unwrap());
+    let rows = [(0, "*.home.test", a(1)), (0, "*.apps.test", alias)];
     let layer = LocalRecordLayer {
         fallthrough_unsupported: true,
         ..fallthrough_layer(0, ".")
@@ -319,6 +320,8 @@ fn a_wildcard_with_type_fallthrough_still_answers_service_queries() {
     let no_data = "0: 0 cnames, nodata";
     for (qname, qtype, expected) in [
         ("_acme-challenge.home.test", Rtype::TXT, "next"),
+        ("_acme-challenge.apps.test", Rtype::TXT, "next"),
+        ("_acme-challenge.apps.test", Rtype::CNAME, "next"),
         ("nas.home.test", Rtype::MX, "next"),
         ("nas.home.test", Rtype::HTTPS, no_data),
         ("_8123._https.nas.home.test", Rtype::HTTPS, no_data),
