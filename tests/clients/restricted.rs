@@ -209,6 +209,11 @@ fn a_router_that_hides_the_restricted_devices_is_a_problem() -> anyhow::Result<(
         );
     }
     home.change(&format!("client set guests {ROUTER}"))?;
+    ensure!(
+        home.lan
+            .get("/client?client=guests")?
+            .contains("This is the router.")
+    );
     home.await_no_problem("router_relays")
 }
 
