@@ -17,12 +17,13 @@ use portolan_clients::{ClientIdentity, ClientName};
 use portolan_filtering::filter::{BlockFilter, ClientFilter};
 use portolan_filtering::index::HouseholdIndex;
 use portolan_filtering::subject::CheckedName;
+use portolan_household::rule::{Rule, RuleAction, RuleTime};
 use portolan_household::{Audience, Moment};
 use portolan_proto::{Name, Rtype};
 
 pub(crate) use self::decision::{DecidingSetting, Decision, Outcome};
 pub(crate) use self::intent::{Intent, Judgment};
-pub(crate) use self::names::{example_name, ordinary_name};
+pub(crate) use self::names::{example_name, ordinary_name, service_of_site};
 use self::timeline::Timeline;
 
 /// The settings before and after a change, and the devices for which they are tried.
@@ -129,6 +130,22 @@ impl<'a> Trial<'a> {
 
     pub(crate) fn devices(&self) -> impl Iterator<Item = &Device> {
         self.classes.iter().flat_map(|class| class.iter())
+    }
+
+    /// Returns whether `rule` allows a name at weekly times that is open at all other times too.
+    pub(crate) fn is_open_at_other_times(&mut self, rule: &Rule) -> bool {
+        if rule.action == RuleAction::Deny || rule.time.schedules().is_empty() {
+            return false;
+        }
+        let effect = self.effect(&Intent::Rule(Rule {
+            time: RuleTime::Lasting,
+            ..rule.clone()
+        }));
+        let mut blocked = effect
+            .with(Judgment::Unmet)
+            .filter(|finding| !finding.after.is_offline());
+        let name = example_name(&rule.names, self.after);
+        !effect.is_partial && name.is_some_and(|name| blocked.all(|finding| finding.name != name))
     }
 
     /// Tries the names that matter for `intent`, now and whenever a timed setting starts or ends. All

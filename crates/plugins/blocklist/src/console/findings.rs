@@ -10,7 +10,9 @@ use portolan_inspection::clients::selection::durable_id;
 use portolan_inspection::text::{capitalize, display_name, join_abridged};
 
 use super::report::Warning;
-use crate::effect::{DecidingSetting, Device, Effect, Finding, Intent, Judgment, Outcome, Trial};
+use crate::effect::{
+    DecidingSetting, Device, Effect, Finding, Intent, Judgment, Outcome, Trial, service_of_site,
+};
 
 /// An effect with everything that its description needs.
 pub(crate) struct EffectWording<'a> {
@@ -22,6 +24,9 @@ pub(crate) struct EffectWording<'a> {
 /// The sentence for a search that a limit has cut short.
 pub(super) const PARTIAL_TRIAL: &str =
     "There are too many names, devices and times to try them all.";
+
+pub(super) const OPEN_AT_OTHER_TIMES: &str = "No list or rule blocks it at other times. To allow it \
+    only at these times, block it first, and then add them again.";
 
 /// The number of audiences that a sentence names.
 const MAX_NAMED_AUDIENCES: usize = 6;
@@ -243,7 +248,7 @@ impl EffectWording<'_> {
         }
     }
 
-    /// Returns a hint about a new allow rule or list that does more or less than people expect.
+    /// Returns a hint about a new rule that does more or less than people expect.
     fn advice(&self) -> Option<String> {
         let has_loss = self.effect.with(Judgment::Lost).next().is_some();
         match self.intent {
@@ -263,6 +268,13 @@ impl EffectWording<'_> {
                 let service = self.trial.after.service_name(service?);
                 Some(format!(
                     "The other names of {service} stay blocked, so it may not work. For that, allow the whole service."
+                ))
+            }
+            Intent::Rule(rule) if self.effect.with(Judgment::Met).next().is_some() => {
+                let id = service_of_site(rule.names.name()?, &self.trial.after.catalog_rules())?;
+                let service = self.trial.after.service_name(&id);
+                Some(format!(
+                    "The app of {service} may still work, because it uses other names too. To stop it, block the whole service (service:{id})."
                 ))
             }
             _ => None,

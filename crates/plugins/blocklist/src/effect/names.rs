@@ -11,6 +11,7 @@ use portolan_filtering::rule::TypeMatch;
 use portolan_filtering::rule_set::RuleSet;
 use portolan_filtering::subject::CheckedName;
 use portolan_household::rule::{NamePattern, Rule, RuleAction};
+use portolan_household::service::{COMMON_SERVICES, ServiceId};
 use portolan_household::{Audience, Stored};
 use portolan_proto::{Name, Rtype};
 
@@ -260,19 +261,44 @@ fn scope_of<'a>(pattern: &'a NamePattern, catalog: &'a RuleSet) -> Scope<'a> {
                     .is_some_and(|regex| regex.is_match(name.text()))
             })
         }
-        NamePattern::Service(id) => Box::new(move |name| {
-            let mut is_owned = false;
-            catalog.find_name(
-                &CheckedName::new(name.as_wire(), Rtype::A),
-                false,
-                &mut |rule| {
-                    is_owned |= !catalog.holds_back(rule.id)
-                        && catalog.services.owners(rule.id).any(|owner| owner == id);
-                },
-            );
-            is_owned
-        }),
+        NamePattern::Service(id) => Box::new(move |name| services_of(name, catalog).contains(&id)),
     }
+}
+
+fn services_of<'a>(name: &Name, catalog: &'a RuleSet) -> Vec<&'a ServiceId> {
+    let mut services = Vec::new();
+    catalog.find_name(
+        &CheckedName::new(name.as_wire(), Rtype::A),
+        false,
+        &mut |rule| {
+            if !catalog.holds_back(rule.id) {
+                services.extend(catalog.services.owners(rule.id));
+            }
+        },
+    );
+    services
+}
+
+/// Returns the service of which `name` is a web site, and not merely one host such as a tracker. The
+/// common services are recognized before the catalog has been downloaded.
+pub(crate) fn service_of_site(name: &Name, catalog: &RuleSet) -> Option<ServiceId> {
+    let site = match name.labels().next()? {
+        b"www" | b"m" => name.parent()?,
+        _ => name.clone(),
+    };
+    let of_parent = services_of(&site.parent()?, catalog);
+    let listed = services_of(&site, catalog)
+        .into_iter()
+        .filter(|id| !of_parent.contains(id));
+    let common = COMMON_SERVICES
+        .iter()
+        .map(|(id, _)| *id)
+        .filter(|id| site.label_count() == 2 && site.labels().next() == Some(id.as_bytes()));
+    common
+        .chain(listed.map(ServiceId::as_str))
+        .next()?
+        .parse()
+        .ok()
 }
 
 /// Returns whether a list by itself would decide about a name.

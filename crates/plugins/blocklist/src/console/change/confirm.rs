@@ -20,7 +20,7 @@ use portolan_inspection::scan;
 use self::path::Obstacle;
 use super::{ChangeRequest, ChangeResult, interrupted};
 use crate::console::devices::{known_devices, with_filters};
-use crate::console::findings::{EffectWording, PARTIAL_TRIAL};
+use crate::console::findings::{EffectWording, OPEN_AT_OTHER_TIMES, PARTIAL_TRIAL};
 use crate::console::report::{ChangeReport, Warning};
 use crate::effect::{Device, Intent, Trial};
 
@@ -101,13 +101,17 @@ fn add_effect(
     redact: fn(&str) -> String,
 ) -> ChangeReport {
     let effect = trial.effect(intent);
+    let is_always_open = matches!(intent, Intent::Rule(rule) if trial.is_open_at_other_times(rule));
     let wording = EffectWording {
         trial: &trial,
         intent,
         effect: &effect,
     };
     let is_stored_again = matches!(intent, Intent::Rule(rule) if trial.before.household.rules().iter().any(|old| old.is_for(&rule.names, &rule.audience) && old.action == rule.action));
-    let note = wording.note().filter(|_| !is_stored_again);
+    let note = match is_always_open {
+        true => Some(OPEN_AT_OTHER_TIMES.to_owned()),
+        false => wording.note().filter(|_| !is_stored_again),
+    };
     // One alternative of a regular expression says nothing about the others.
     let is_conclusive = !effect.is_partial
         && match intent {

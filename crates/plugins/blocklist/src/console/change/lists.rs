@@ -3,7 +3,7 @@
 use portolan_admin::fields::Parsed;
 use portolan_clients::ClientName;
 use portolan_household::change::NewList;
-use portolan_household::list::GroupSelection;
+use portolan_household::list::{GroupSelection, List};
 use portolan_household::{Audience, ChangeError, ListLocation, Remedy};
 use portolan_inspection::MAX_NAMED_MEMBERS;
 use portolan_inspection::active::block::format_location;
@@ -54,18 +54,18 @@ impl ChangeRequest {
             }
             list.configured.push((name, location));
         }
-        let household = &self.before.household;
-        let mut lists = household.lists().iter();
-        let former = lists.find(|former| former.url == list.url && !former.is_allowlist);
-        let losers = household.groups().filter(|group| {
-            former.is_some_and(|former| former.applies_to(group.name))
-                && !list.groups.includes(group.name)
+        let former = self
+            .before
+            .household
+            .lists()
+            .iter()
+            .find(|former| former.url == list.url);
+        let losers = self.groups_losing(former.map(|former| &former.value), |group| {
+            list.groups.includes(group)
         });
-        let losers = Vec::from_iter(losers.map(|group| Audience::Group(group.name)));
         let name = self.store(|draft| draft.add_list(list)).await?;
         let mut report = self.report_list(&name, "added", None).await?;
-        if !losers.is_empty() {
-            let losers = join_audiences(&losers);
+        if let Some(losers) = losers {
             report.warn(Warning::new(format!(
                 "It no longer applies for {losers}. To keep it for them, add it again with all of its groups."
             )));
@@ -78,11 +78,13 @@ impl ChangeRequest {
         ListParameters { name }: ListParameters,
     ) -> ChangeResult<ChangeReport> {
         self.refuse_configured(&name)?;
-        let subject = format!("list {name}");
+        let (subject, loss) = (format!("list {name}"), self.describe_loss(&name));
         let existed = self
             .store(move |draft| Ok(draft.remove_list(&name)))
             .await?;
-        Ok(ChangeReport::removed(existed, &subject))
+        let mut report = ChangeReport::removed(existed, &subject);
+        report.text += &loss;
+        Ok(report)
     }
 
     pub(super) async fn switch_list(
@@ -97,7 +99,7 @@ impl ChangeRequest {
             .await?;
         match exists && is_disabled {
             true => Ok(ChangeReport::changed(
-                format!("The list {name} is disabled."),
+                format!("The list {name} is disabled.{}", self.describe_loss(&name)),
                 None,
             )),
             false => self.report_list(&name, "enabled", None).await,
@@ -161,6 +163,29 @@ impl ChangeRequest {
             changed: lists > 0 || !others.is_empty(),
             warning: unreached_members(&failures).map(Warning::new),
             ..ChangeReport::unchanged(format!("Refreshing {}{elsewhere}.", count(lists, "list")))
+        })
+    }
+
+    /// Names the groups for which a list blocked names before the change, apart from those that keep it.
+    fn groups_losing(
+        &self,
+        list: Option<&List>,
+        keeps: impl Fn(ClientName) -> bool,
+    ) -> Option<String> {
+        let list = list.filter(|list| !list.is_allowlist)?;
+        let losers =
+            self.before.household.groups().filter(|group| {
+                group.filtering && list.applies_to(group.name) && !keeps(group.name)
+            });
+        let losers = Vec::from_iter(losers.map(|group| Audience::Group(group.name)));
+        (!losers.is_empty()).then(|| join_audiences(&losers))
+    }
+
+    /// Says who loses a list that is removed or disabled. The sentence has a leading space.
+    fn describe_loss(&self, name: &str) -> String {
+        let losers = self.groups_losing(self.before.household.list(name), |_| false);
+        losers.map_or_else(String::new, |losers| {
+            format!(" It no longer protects {losers}.")
         })
     }
 
