@@ -5,6 +5,9 @@ use std::process::ExitCode;
 use crate::admin_client::ServerUnreachableError;
 use crate::terminal::print_error;
 
+/// The exit code for a wrong command line.
+pub(crate) const EXIT_USAGE: u8 = 2;
+
 /// The exit code when no server is reachable.
 const EXIT_NO_SERVER: u8 = 3;
 

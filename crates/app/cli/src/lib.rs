@@ -32,7 +32,7 @@ pub fn main(plugins: &'static [PluginDefinition]) -> ExitCode {
     register(plugins);
     if let Some(advice) = external_dns_docker::advice(std::env::args_os(), &definition(plugins)) {
         print_error(&advice);
-        return ExitCode::from(2);
+        return ExitCode::from(exit::EXIT_USAGE);
     }
     let cli = match Cli::parse_args(std::env::args_os(), plugins) {
         Ok(cli) => cli,
@@ -40,7 +40,7 @@ pub fn main(plugins: &'static [PluginDefinition]) -> ExitCode {
             // If printing fails, there is no other way to report the error.
             drop(error.print());
             print_error(spellings::unknown_flag(&error));
-            return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
+            return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(exit::EXIT_USAGE));
         }
     };
     cli.run(plugins)

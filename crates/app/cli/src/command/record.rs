@@ -4,12 +4,14 @@ use clap::Subcommand;
 use portolan_admin::RouteMethod;
 use portolan_admin::url::escaped;
 use portolan_console::editor::RecordChangeReport;
+use portolan_console::editor::input::inferred_type;
 use portolan_daemon::ServerOptions;
 use serde_json::json;
 
 use crate::admin_client::AdminApiAddress;
 use crate::api::{ServerConnectionArgs, parse_response, show};
-use crate::exit::EXIT_NO_RECORDS;
+use crate::exit::{EXIT_NO_RECORDS, EXIT_USAGE};
+use crate::terminal::print_error;
 
 /// The arguments of `portolan record`.
 #[derive(Debug, clap::Args)]
@@ -33,31 +35,25 @@ enum RecordCommand {
     Add(NewRecordArgs),
     /// Delete the given records, or all of the name and type (exit code 5 if there are none)
     #[command(aliases = ["remove", "forget", "rm"])]
-    Delete {
-        #[command(flatten)]
-        rrset: RrsetArgs,
-        /// Values of the records to delete [default: all]
-        #[arg(value_name = "VALUE")]
-        values: Vec<String>,
-    },
+    Delete(RrsetArgs),
 }
 
 #[derive(Debug, clap::Args)]
 struct RrsetArgs {
     /// Full domain name, or an IP address for a PTR record
     name: String,
-    /// Record type, such as `A` or `TXT`
+    /// Record type, such as `A` or `TXT`; it can be left out before an address or a full name
     #[arg(value_name = "TYPE")]
     rtype: String,
+    /// One argument for each record, such as `192.0.2.9` or `'10 mail.example.org'`
+    #[arg(value_name = "VALUE")]
+    values: Vec<String>,
 }
 
 #[derive(Debug, clap::Args)]
 struct NewRecordArgs {
     #[command(flatten)]
     rrset: RrsetArgs,
-    /// One argument for each record, such as `192.0.2.9` or `'10 mail.example.org'`
-    #[arg(value_name = "VALUE", required = true)]
-    values: Vec<String>,
     /// TTL of all records of the name and type [default: their current TTL, otherwise 300]
     #[arg(long, value_name = "SECONDS")]
     ttl: Option<u32>,
@@ -65,30 +61,40 @@ struct NewRecordArgs {
 
 /// Sends the change to the server, and returns the exit code.
 pub(crate) fn run(options: &ServerOptions, args: &RecordArgs) -> anyhow::Result<u8> {
-    let server = AdminApiAddress::find(options, args.server.at.as_deref())?;
-    let (method, rrset, request) = match &args.action {
-        RecordCommand::Set(new) => {
-            let request = json!({"ttl": new.ttl, "values": new.values});
-            (RouteMethod::Put, &new.rrset, request.to_string())
-        }
-        RecordCommand::Add(new) => {
-            let request = json!({"ttl": new.ttl, "add": new.values});
-            (RouteMethod::Patch, &new.rrset, request.to_string())
-        }
-        RecordCommand::Delete { rrset, values } if values.is_empty() => {
-            (RouteMethod::Delete, rrset, String::new())
-        }
-        RecordCommand::Delete { rrset, values } => {
-            let request = json!({"remove": values});
-            (RouteMethod::Patch, rrset, request.to_string())
-        }
+    let rrset = match &args.action {
+        RecordCommand::Set(new) | RecordCommand::Add(new) => &new.rrset,
+        RecordCommand::Delete(rrset) => rrset,
     };
-    let (name, rtype) = (escaped(&rrset.name), escaped(&rrset.rtype));
+    let (mut rtype, mut values) = (&*rrset.rtype, Vec::from_iter(&rrset.values));
+    // No type has these characters, so a mistyped one does not become an alias.
+    if rtype.contains(['.', ':']) {
+        values.insert(0, &rrset.rtype);
+        rtype = inferred_type(&rrset.name, rtype)?;
+    }
+    let (method, request) = match &args.action {
+        RecordCommand::Delete(_) if values.is_empty() => (RouteMethod::Delete, None),
+        _ if values.is_empty() => {
+            print_error("a value is missing: write NAME ADDRESS, or NAME TYPE VALUE");
+            return Ok(EXIT_USAGE);
+        }
+        RecordCommand::Set(new) => (
+            RouteMethod::Put,
+            Some(json!({"ttl": new.ttl, "values": values})),
+        ),
+        RecordCommand::Add(new) => (
+            RouteMethod::Patch,
+            Some(json!({"ttl": new.ttl, "add": values})),
+        ),
+        RecordCommand::Delete(_) => (RouteMethod::Patch, Some(json!({"remove": values}))),
+    };
+    let request = request.map(|json| json.to_string()).unwrap_or_default();
+    let server = AdminApiAddress::find(options, args.server.at.as_deref())?;
+    let (name, rtype) = (escaped(&rrset.name), escaped(rtype));
     let path = format!("/api/v1/records/{name}/{rtype}");
     let body = server.request_with_body(method, &path, &request)?;
     let report: RecordChangeReport = parse_response(&body)?;
     show(&args.server, &body, vec![report.text]);
     // A mistyped name or value must not look like success.
-    let is_missing = !report.changed && matches!(args.action, RecordCommand::Delete { .. });
+    let is_missing = !report.changed && matches!(args.action, RecordCommand::Delete(_));
     Ok(if is_missing { EXIT_NO_RECORDS } else { 0 })
 }

@@ -35,6 +35,34 @@ pub(crate) fn name_and_type(name: &str, rtype: &str) -> Result<(Name, Rtype), Ur
     Ok((name, rtype))
 }
 
+/// Returns the type of a record for which the user gives none.
+///
+/// A mistyped address is taken as an address, so that it gets an error instead of becoming an alias.
+pub fn inferred_type(name: &str, value: &str) -> Result<&'static str, UrlParameterError> {
+    let is_number = |label: &str| label.bytes().all(|byte| byte.is_ascii_digit());
+    let is_name = value
+        .chars()
+        .all(|character| character.is_alphanumeric() || "-_.".contains(character));
+    match value {
+        _ if name.parse::<IpAddr>().is_ok() => Ok("PTR"),
+        _ if value.matches(':').count() > 1 => Ok("AAAA"),
+        _ if value.split('.').take(2).all(is_number)
+            || value
+                .trim_end_matches('.')
+                .rsplit('.')
+                .take(1)
+                .all(is_number) =>
+        {
+            Ok("A")
+        }
+        _ if is_name => Ok("CNAME"),
+        _ => Err(UrlParameterError::new(
+            "type",
+            "the value is no address or name: correct it, or enter a type such as TXT",
+        )),
+    }
+}
+
 /// Parses an absolute name, which may contain the escapes with which names are displayed.
 pub fn domain_name(text: &str) -> Result<Name, String> {
     let text = text.trim();

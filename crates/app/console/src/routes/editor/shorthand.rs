@@ -1,7 +1,6 @@
 //! Completes what people leave out of the form for a record: the domain and the type.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use portolan_admin::error::UrlParameterError;
 use portolan_custom_records::usual_domain;
@@ -9,6 +8,7 @@ use portolan_inspection::text::{display_name, is_forward_name};
 
 use super::form::RecordForm;
 use crate::Console;
+use crate::editor::input::inferred_type;
 
 /// The domain of home networks (RFC 8375).
 const HOME_DOMAIN: &str = "home.arpa";
@@ -52,32 +52,6 @@ impl RecordForm {
             self.name = qualified(&self.name);
         }
         Ok(self)
-    }
-}
-
-/// A mistyped address is taken as an address, so that it gets an error instead of becoming an alias.
-fn inferred_type(name: &str, value: &str) -> Result<&'static str, UrlParameterError> {
-    let is_number = |label: &str| label.bytes().all(|byte| byte.is_ascii_digit());
-    let is_name = value
-        .chars()
-        .all(|character| character.is_alphanumeric() || "-_.".contains(character));
-    match value {
-        _ if name.parse::<IpAddr>().is_ok() => Ok("PTR"),
-        _ if value.matches(':').count() > 1 => Ok("AAAA"),
-        _ if value.split('.').take(2).all(is_number)
-            || value
-                .trim_end_matches('.')
-                .rsplit('.')
-                .take(1)
-                .all(is_number) =>
-        {
-            Ok("A")
-        }
-        _ if is_name => Ok("CNAME"),
-        _ => Err(UrlParameterError::new(
-            "type",
-            "the value is no address or name: correct it, or enter a type such as TXT",
-        )),
     }
 }
 
