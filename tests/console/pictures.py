@@ -163,7 +163,7 @@ def main(stack):
     page.set_viewport_size({"width": 1184, "height": 1150})
     page.goto(CONSOLE)
     # The servers have noticed that their week passed in a minute.
-    page.get_by_role("heading", name="Blocking is on.").wait_for(timeout=90_000)
+    page.get_by_text("Blocking is on.").wait_for(timeout=90_000)
     page.locator("#infos details", has_text="The clock of this host").evaluate_all("notices => notices.forEach(notice => notice.remove())")
     page.screenshot(path=picture)
     command("block pause 30m --client laptop")

@@ -36,7 +36,7 @@ pub use self::console::{Console, ConsoleHandles};
 pub use self::flush::{ActiveCaches, CacheFlushReport, flush_path};
 pub use self::household::change_household;
 pub use self::openapi::Operation;
-pub use self::page::view::{OverviewLead, OverviewSection, PageLink};
+pub use self::page::view::{OverviewSection, PageLink};
 pub use self::routes::dismiss::DismissalReport;
 pub use self::routes::members::answer_members;
 pub use self::routes::wan::{wan_page_route, wan_raw_route};

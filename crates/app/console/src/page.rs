@@ -18,8 +18,7 @@ use portolan_inspection::{ListPage, RecordItem, ServerProblemItem, ServerStatus}
 
 use self::chart::{ChartMarker, chart};
 use self::view::{
-    LegendEntry, OverviewLead, OverviewSection, PageHeadline, PageLayout, RecordControls,
-    RecordLine,
+    LegendEntry, OverviewSection, PageHeadline, PageLayout, RecordControls, RecordLine,
 };
 pub(crate) use self::view::{NameChangeLine, UpstreamStatusLine};
 
@@ -46,8 +45,10 @@ pub(crate) const HOME_SCREEN_ICON: &[u8] = include_bytes!("../assets/apple-touch
 /// The data that the console's home page shows in addition to the server status.
 #[derive(Default)]
 pub(crate) struct HomePageData {
-    /// What a plugin puts first.
-    pub(crate) lead: Option<OverviewLead>,
+    /// The numbers of named containers and of hosts, if the server has an engine or a cluster.
+    pub(crate) containers: Option<(usize, usize)>,
+    /// The HTML that a plugin puts below the state of the server.
+    pub(crate) lead: Option<String>,
     /// A plugin's account of past queries.
     pub(crate) history: Option<OverviewSection>,
     /// The samples for the query chart, oldest first.
@@ -79,12 +80,13 @@ struct HomePage<'a> {
     frame: PageLayout,
     /// The headline with the server's state.
     headline: PageHeadline,
-    /// A plugin's headline, which moves that one down while there is no problem.
-    lead_title: Option<&'a str>,
-    /// The title of the server's state as plain text.
-    server_title: &'a str,
-    /// The HTML that this plugin puts first, with the past queries before the rest.
-    lead: Option<&'a str>,
+    containers: Option<(usize, usize)>,
+    lead: &'a str,
+    /// Whether a login shows more.
+    has_private_parts: bool,
+    /// The malfunctions besides that of the headline.
+    malfunctions: Vec<&'a ServerProblemItem>,
+    unlisted: Option<String>,
     /// The problems that are no malfunction.
     infos: Vec<&'a ServerProblemItem>,
     lost_changes: &'a [String],
@@ -128,25 +130,23 @@ struct RecordsPage<'a> {
 pub(crate) fn home_page(frame: PageLayout, status: &ServerStatus, home: &HomePageData) -> String {
     let history = home.history.as_ref();
     let last = home.changes.iter().find(|change| change.came);
-    let lead_title = home
-        .lead
-        .as_ref()
-        .filter(|_| !status.has_malfunctions())
-        .map(|lead| lead.title.as_str());
+    let (worst, others) = status.split_headline();
+    let remedy = worst.map(|problem| problem.remedy.as_str());
+    let (malfunctions, infos) = others
+        .into_iter()
+        .partition(|problem| problem.is_malfunction());
     render(&HomePage {
-        lead_title,
-        server_title: &status.title,
-        lead: home.lead.as_ref().map(|lead| lead.html.as_str()),
         frame: PageLayout {
             has_problem: status.has_malfunctions(),
-            ..frame.with_title(lead_title.unwrap_or(&status.title))
+            ..frame.with_title(&status.title)
         },
-        headline: PageHeadline::from_status(status),
-        infos: status
-            .problems
-            .iter()
-            .filter(|problem| !problem.is_malfunction())
-            .collect(),
+        headline: PageHeadline::new(&status.title, &status.text, remedy),
+        containers: home.containers,
+        lead: home.lead.as_deref().unwrap_or_default(),
+        has_private_parts: home.lead.is_some() || history.is_some(),
+        malfunctions,
+        unlisted: status.unlisted(),
+        infos,
         lost_changes: &status.lost_changes,
         question: last.map_or("", |change| &change.name),
         label: home.label.as_deref().filter(|_| status.title == NO_NAMES),

@@ -5,7 +5,7 @@
 
 mod item;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_docker::{EngineSnapshot, WorkloadSummary};
@@ -41,6 +41,19 @@ pub struct EngineContainers {
 type ContainerKey = (String, String, String);
 
 impl ServerView {
+    /// Counts the containers that have records, and the hosts, without asking any engine or member.
+    pub async fn count_containers_and_hosts(&self) -> Option<(usize, usize)> {
+        let listing = self.builder.list_rows().await?;
+        let keys = container_keys(&listing, &self.active_config.load(), &self.host());
+        let containers =
+            BTreeSet::from_iter(keys.iter().flatten().map(|(host, name, _)| (host, name)));
+        let members = self.clusters.members();
+        let live = members.iter().filter(|member| member.state.is_live());
+        let mut hosts = BTreeSet::from_iter(live.map(|member| &member.name));
+        hosts.extend(containers.iter().map(|(host, _)| *host));
+        Some((containers.len(), hosts.len().max(1)))
+    }
+
     /// Summarizes the containers of all engines of this server.
     pub async fn ask_engines(&self) -> Vec<EngineContainers> {
         let (mut all, config) = (Vec::new(), self.active_config.load().clone());
@@ -155,13 +168,13 @@ fn is_local(name: &Name, table: &TableSnapshot, config: &ActiveConfigSnapshot) -
     })
 }
 
-fn read_records(
+/// Returns the key of each source in the table that is a container.
+fn container_keys(
     listing: &TableRecordListing,
-    snapshot: &TableSnapshot,
     config: &ActiveConfigSnapshot,
     own_host: &str,
-) -> BTreeMap<ContainerKey, ContainerFacts> {
-    let keys = Vec::from_iter(listing.sources().map(|source| {
+) -> Vec<Option<ContainerKey>> {
+    Vec::from_iter(listing.sources().map(|source| {
         let RecordProvenance { host, name, id, .. } = owner(source?, own_host);
         let host = match source? {
             RecordSource::Container { member, .. } | RecordSource::Service { member, .. } => {
@@ -170,7 +183,16 @@ fn read_records(
             _ => host,
         };
         Some((host, name?, id?))
-    }));
+    }))
+}
+
+fn read_records(
+    listing: &TableRecordListing,
+    snapshot: &TableSnapshot,
+    config: &ActiveConfigSnapshot,
+    own_host: &str,
+) -> BTreeMap<ContainerKey, ContainerFacts> {
+    let keys = container_keys(listing, config, own_host);
     let mut containers = BTreeMap::<&ContainerKey, ContainerFacts>::new();
     listing.for_each(|wire, rows| {
         let owners = Vec::from_iter(rows.values().map(|(source, _)| keys.get(source)?.as_ref()));

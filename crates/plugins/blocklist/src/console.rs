@@ -31,7 +31,7 @@ use portolan_console::page::view::PageLayout;
 use portolan_console::parameters::paginated;
 use portolan_console::{
     ClientPagePlugin, ClientSections, Console, ConsolePlugin, ControlsPlugin, Operation,
-    OverviewLead, OverviewPlugin, PageLink, PluginRegistry, RoutePlugin,
+    OverviewPlugin, PageLink, PluginRegistry, RoutePlugin,
 };
 use portolan_household::catalog::CATALOG;
 use portolan_inspection::clients::devices::Device;
@@ -201,7 +201,7 @@ impl ControlsPlugin for BlocklistService {
 }
 
 impl OverviewPlugin for BlocklistService {
-    fn overview_lead(&self, frame: &PageLayout) -> Option<OverviewLead> {
+    fn overview_lead(&self, frame: &PageLayout) -> Option<String> {
         self.is_on_overview()
             .then(|| page::family::lead(self, frame))
     }

@@ -16,7 +16,7 @@ use portolan_runtime::BoxFuture;
 use tokio::sync::mpsc;
 
 use crate::editor::zone::EditableZones;
-use crate::page::view::{OverviewLead, OverviewSection, PageLayout, PageLink};
+use crate::page::view::{OverviewSection, PageLayout, PageLink};
 use crate::{Console, Operation};
 
 /// A plugin that extends the console or the jobs behind it.
@@ -95,8 +95,8 @@ pub trait ControlsPlugin: Send + Sync {
 
 /// A plugin that adds to the overview.
 pub trait OverviewPlugin: Send + Sync {
-    /// Returns what the overview starts with, in place of the state of the server.
-    fn overview_lead(&self, _frame: &PageLayout) -> Option<OverviewLead> {
+    /// Returns the HTML that follows the state of the server.
+    fn overview_lead(&self, _frame: &PageLayout) -> Option<String> {
         None
     }
 

@@ -113,15 +113,6 @@ pub struct OverviewSection {
     pub has_chart: bool,
 }
 
-/// The start of the overview.
-#[derive(Debug)]
-pub struct OverviewLead {
-    /// The headline, which gives way to that of a problem.
-    pub title: String,
-    /// The HTML below it.
-    pub html: String,
-}
-
 impl PageHeadline {
     /// Creates a headline with an optional remedy.
     pub(super) fn new(title: &str, text: &str, remedy: Option<&str>) -> Self {
@@ -132,17 +123,6 @@ impl PageHeadline {
             text: text.to_owned(),
             todo: todo.into_iter().collect(),
         }
-    }
-
-    /// Creates the headline for the server's state: the worst problem, then the others, without infos.
-    pub(super) fn from_status(status: &ServerStatus) -> Self {
-        let (worst, others) = status.split_headline();
-        let remedy = worst.map(|problem| problem.remedy.as_str());
-        let others = others.iter().filter(|problem| problem.is_malfunction());
-        let mut headline = Self::new(&status.title, &status.text, remedy).with_problems(others);
-        let unlisted = status.unlisted().map(|text| (String::new(), text));
-        headline.todo.extend(unlisted);
-        headline
     }
 
     /// Adds a paragraph for each problem.
@@ -217,7 +197,7 @@ impl LegendEntry {
         all.extend(
             status
                 .p99_ms
-                .map(|time| Self::new("p99_ms", time, " ms", ["p99 latency ", ""])),
+                .map(|time| Self::new("p99_ms", time, " ms", ["p99 latency under ", ""])),
         );
         all
     }

@@ -19,7 +19,7 @@ use portolan_table::change_history::ChangeLogEntry;
 use portolan_table::{NameCounts, RecordSource, RecordSourceGroup};
 
 use super::api::{explanation, status_with_details};
-use super::editor::form::RecordEditor;
+use super::editor::form::{RecordEditor, is_editable};
 use crate::page::chart::ChartMarker;
 use crate::page::explain::explain_page;
 use crate::page::view::{NameChangeLine, UpstreamStatusLine};
@@ -42,6 +42,10 @@ pub async fn show_home(console: &Console, request: &AdminRequest) -> AdminRespon
         .change_log()
         .last_matching(MAX_MARKERS, is_forward_name);
     let mut home = HomePageData {
+        containers: match status.docker.is_some() || status.members.is_some() {
+            true => console.view.count_containers_and_hosts().await,
+            false => None,
+        },
         lead: console
             .plugins
             .overview
@@ -157,7 +161,8 @@ pub(crate) async fn show_records(console: &Console, request: &AdminRequest) -> A
     filter.is_forward_only = filter.text.is_none() && filter.rtype.is_none();
     let text = filter.text.clone().unwrap_or_default();
     let rtype = filter.rtype.clone().unwrap_or_default();
-    let list = console.records.page(filter).await;
+    let mut list = console.records.page(filter).await;
+    list.items.sort_by_key(|row| !is_editable(row));
     let controls = RecordEditor::new(console, request).map(|editor| editor.controls(&list.items));
     let mut changes = console
         .view

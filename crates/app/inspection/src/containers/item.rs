@@ -126,6 +126,14 @@ impl ContainerFacts {
             summary.proxy_names.clear();
         }
         let mut names = Vec::from_iter(self.names);
+        // Compose calls a container PROJECT-SERVICE-NUMBER, and people know the service.
+        let is_generated = summary
+            .project
+            .as_ref()
+            .is_some_and(|project| container.starts_with(project))
+            && container
+                .rsplit_once('-')
+                .is_some_and(|(_, number)| number.parse::<u32>().is_ok());
         // The main name should lead a browser to this very container.
         names.sort_by_key(|(name, served)| {
             let priority = summary.names.iter().position(|requested| requested == name);
@@ -135,6 +143,7 @@ impl ContainerFacts {
                 served.is_shared,
                 // Some web servers refuse such a host.
                 name.contains('_'),
+                is_generated && name.starts_with(&container),
                 priority.unwrap_or(usize::MAX),
                 name.len(),
             )

@@ -12,6 +12,10 @@ use crate::text::join_abridged;
 /// The maximum number of listed problems with the same code.
 const MAX_PER_CODE: usize = 10;
 
+/// The codes of problems, each with that of another which it causes.
+const CONSEQUENCES: [(&str, &str); 2] =
+    [("no_upstream", "failures"), ("no_upstream", "overloaded")];
+
 /// A current problem of the server, as listed in the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Problem")]
@@ -68,12 +72,24 @@ impl ServerProblemItem {
     }
 
     /// Returns a key that sorts the worst problems first.
-    pub fn rank(&self) -> (bool, bool, bool) {
-        (
+    pub fn rank(&self) -> [bool; 4] {
+        [
             !self.is_malfunction(),
             !self.can_be_headline(),
             self.severity != Severity::Critical.as_str(),
-        )
+            // Without upstreams, every device loses the Internet.
+            self.code != "no_upstream",
+        ]
+    }
+
+    /// Returns whether fixing `cause` is the first step in fixing this problem too.
+    pub(crate) fn follows_from(&self, cause: &Self) -> bool {
+        (self.remote || !cause.remote)
+            && self
+                .members
+                .iter()
+                .all(|member| cause.members.contains(member))
+            && CONSEQUENCES.contains(&(&cause.code, &self.code))
     }
 
     /// Returns whether this problem means that a configured feature does not work.

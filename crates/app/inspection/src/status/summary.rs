@@ -187,11 +187,20 @@ impl ServerStatus {
     }
 
     /// Splits the problems into the one that the status headline describes, if any, and the rest.
-    pub fn split_headline(&self) -> (Option<&ServerProblemItem>, &[ServerProblemItem]) {
-        match self.problems.split_first() {
-            Some((worst, others)) if worst.title == self.title => (Some(worst), others),
-            _ => (None, &self.problems),
-        }
+    /// Those that only follow from another are left out.
+    pub fn split_headline(&self) -> (Option<&ServerProblemItem>, Vec<&ServerProblemItem>) {
+        let worst = self
+            .problems
+            .first()
+            .filter(|worst| worst.title == self.title);
+        let mut others = Vec::from_iter(self.problems.iter().skip(worst.iter().len()));
+        others.retain(|problem| {
+            !self
+                .problems
+                .iter()
+                .any(|cause| problem.follows_from(cause))
+        });
+        (worst, others)
     }
 
     /// Returns a sentence about the problems that are not listed, if there are any.

@@ -103,10 +103,10 @@ impl RecordEditor {
 
     pub(crate) fn controls(&self, rows: &[RecordItem]) -> RecordControls {
         let cells = rows.iter().map(|row| {
-            let id = match &*row.owner.kind {
-                "dynamic" => value_id(&row.value),
-                "custom" if row.rtype != "PTR" => value_id(&row.value),
-                _ => String::new(),
+            let id = if is_editable(row) {
+                value_id(&row.value)
+            } else {
+                String::new()
             };
             render(&RecordCell {
                 editor: self,
@@ -139,6 +139,10 @@ impl RecordForm {
     pub(crate) fn is_edit(&self) -> bool {
         !self.id.is_empty()
     }
+}
+
+pub(crate) fn is_editable(row: &RecordItem) -> bool {
+    row.owner.kind == "dynamic" || row.owner.kind == "custom" && row.rtype != "PTR"
 }
 
 /// Returns the place in which a record that is not dynamic is changed.

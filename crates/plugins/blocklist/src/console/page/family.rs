@@ -1,8 +1,7 @@
-//! The start of the overview: who is offline until when, and the pause.
+//! The household on the overview: who is offline until when, and the pause.
 
 use askama::Template;
 use portolan_admin::url::link;
-use portolan_console::OverviewLead;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
 use portolan_filtering::index::{HouseholdIndex, IndexedGroup};
@@ -18,6 +17,7 @@ use crate::console::outlook::{Outlook, exceptional_clients, shown_client};
 #[template(path = "family.html")]
 struct FamilySection<'a> {
     frame: &'a PageLayout,
+    title: &'static str,
     /// The groups and clients, of which those that are offline come first.
     subjects: Vec<OfflineSubject>,
     /// The number of them that are not shown.
@@ -41,7 +41,7 @@ pub(super) struct OfflineSubject {
 /// The number of groups and clients on the overview.
 const MAX_SUBJECTS: usize = 8;
 
-pub(in crate::console) fn lead(service: &BlocklistService, frame: &PageLayout) -> OverviewLead {
+pub(in crate::console) fn lead(service: &BlocklistService, frame: &PageLayout) -> String {
     let (index, is_authorized) = (service.index(), frame.rights.is_authorized());
     let mut subjects = if is_authorized {
         subjects(&index)
@@ -49,18 +49,15 @@ pub(in crate::console) fn lead(service: &BlocklistService, frame: &PageLayout) -
         Vec::new()
     };
     let more = subjects.drain(MAX_SUBJECTS.min(subjects.len())..).count();
-    let section = FamilySection {
+    render(&FamilySection {
         frame,
+        title: title(service),
         subjects,
         more,
         is_paused: service.pause_items().iter().any(BlockPauseItem::is_for_all),
         are_lists_off: are_lists_off(service),
         still_on: pause_hint(&index, &Audience::All, is_authorized),
-    };
-    OverviewLead {
-        title: format!("{}.", title(service)),
-        html: render(&section),
-    }
+    })
 }
 
 fn subjects(index: &HouseholdIndex) -> Vec<OfflineSubject> {
