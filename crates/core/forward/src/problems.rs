@@ -1,5 +1,6 @@
 //! The problems of `forward`, and the remedy for each cause.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
@@ -25,6 +26,8 @@ pub(crate) const NO_SOCKETS: ProblemKind = ProblemKind::warning("no_sockets");
 pub(crate) const ALL_CLIENTS_REFUSED: ProblemKind = ProblemKind::warning("all_clients_refused");
 pub(crate) const CLIENT_REFUSED: ProblemKind = ProblemKind::info("client_refused");
 
+const EACH_UPSTREAM: &str = "each upstream";
+
 /// The description of an unusable upstream for a problem report: symptom, cause and remedy.
 #[derive(Clone, Debug)]
 pub(crate) struct UpstreamOutage {
@@ -38,6 +41,8 @@ pub(crate) struct UpstreamOutage {
     pub(crate) cause: String,
     /// Advice on how to fix the outage.
     pub(crate) remedy: String,
+    /// The same advice for all upstreams of a zone.
+    common_remedy: String,
 }
 
 impl UpstreamOutage {
@@ -48,30 +53,37 @@ impl UpstreamOutage {
         cause: &ExchangeErrorKind,
         is_looping: bool,
     ) -> Self {
+        let [remedy, common_remedy] = [short(address), EACH_UPSTREAM].map(|upstream| {
+            match is_looping && cause.can_depend_on_name() {
+                true => loop_remedy(upstream),
+                false => remedy(upstream, cause),
+            }
+        });
         Self {
             upstream: address.to_owned(),
             via,
             symptom: cause.symptom(),
             cause: cause.to_string(),
-            remedy: match is_looping && cause.can_depend_on_name() {
-                true => loop_remedy(address),
-                false => remedy(short(address), cause),
-            },
+            remedy,
+            common_remedy,
         }
     }
 
     /// Describes a host name without an address.
     pub(crate) fn for_host(host: &str, port: u16, via: &'static str, reason: &str) -> Self {
+        let [remedy, common_remedy] = [host, EACH_UPSTREAM].map(|host| {
+            format!(
+                "Check the spelling of {host}. If it is right, set `resolver` in the forward \
+                 directive to a reachable DNS server that can resolve it, or use its IP address."
+            )
+        });
         Self {
             upstream: format!("{host}:{port}"),
             via,
             symptom: "does not resolve",
             cause: reason.to_owned(),
-            remedy: format!(
-                "Check the spelling of {host}. If it is right, set `resolver` in the forward \
-                 directive to a reachable DNS server that can resolve it, or use its IP address. \
-                 The look-up is retried every few seconds."
-            ),
+            remedy,
+            common_remedy,
         }
     }
 
@@ -96,6 +108,7 @@ impl UpstreamOutage {
                 || "no usable nameserver line".to_owned(),
                 io::Error::to_string,
             ),
+            common_remedy: remedy.clone(),
             remedy,
         }
     }
@@ -121,10 +134,26 @@ pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
             "In this zone, only local and cached names resolve.",
         ),
     };
-    let mut sentences: Vec<String> = outages.iter().map(UpstreamOutage::sentence).collect();
-    sentences.dedup();
-    let mut remedies: Vec<&str> = outages.iter().map(|outage| &*outage.remedy).collect();
-    remedies.dedup();
+    let mut by_cause = BTreeMap::<_, Vec<_>>::new();
+    for outage in outages {
+        by_cause
+            .entry(&outage.common_remedy)
+            .or_default()
+            .push(outage);
+    }
+    let (mut sentences, mut remedies) = (Vec::new(), Vec::new());
+    for (common_remedy, alike) in by_cause {
+        let first = alike[0];
+        let mut others = Vec::from_iter(alike.iter().map(|outage| &*outage.upstream));
+        others.retain(|upstream| *upstream != first.upstream);
+        sentences.push(first.sentence());
+        if others.is_empty() {
+            remedies.push(&*first.remedy);
+        } else {
+            sentences.push(format!("The same goes for {}.", others.join(", ")));
+            remedies.push(common_remedy);
+        }
+    }
     let problem = new(NO_UPSTREAM, &zone.to_string(), title)
         .with_detail(format!("{consequence} {}", sentences.join(" ")))
         .with_remedy(remedies.join(" "));
