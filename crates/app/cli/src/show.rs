@@ -30,7 +30,7 @@ pub fn show_explanation(explanation: &QueryExplanation) -> Vec<String> {
         };
         lines.push(format!("{label}: {}", near.text));
     }
-    for problem in &explanation.problems {
+    for problem in explanation.other_problems() {
         let title = format!("Related problem: {}", problem.title);
         lines.extend(sentences(&title, &problem.text, Some(&problem.remedy)));
     }

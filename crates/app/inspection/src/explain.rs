@@ -76,6 +76,23 @@ impl Explainer {
             format!("{owner} {ttl} IN {} {}", record.rtype, record.value)
         });
         let steps = steps::steps(&collected, &trace);
+        let is_public = !collected.facts.has_siblings
+            && matches!(
+                diagnosis.cause,
+                "forwarded" | "cached" | "failed" | "no_upstream"
+            );
+        let problems = problems::affecting(
+            &collected.layout,
+            name,
+            &trace,
+            &steps,
+            is_public,
+            self.view.redact,
+        );
+        // The component that has raised the cause as a problem knows its remedy best.
+        let raised = problems
+            .iter()
+            .find(|problem| problem.code == diagnosis.cause);
         let explanation = QueryExplanation {
             question: ExplainedQuery {
                 name: name.to_string(),
@@ -89,16 +106,12 @@ impl Explainer {
             cause: diagnosis.cause.to_owned(),
             title: diagnosis.title,
             text: diagnosis.text,
-            remedy: diagnosis.remedy,
+            remedy: raised
+                .map(|problem| problem.remedy.clone())
+                .or(diagnosis.remedy),
             near,
             publications: Vec::new(),
-            problems: problems::affecting(
-                &collected.layout,
-                name,
-                &trace,
-                &steps,
-                self.view.redact,
-            ),
+            problems,
             steps,
             blocking: None,
         };
@@ -201,6 +214,13 @@ impl Explainer {
 }
 
 impl QueryExplanation {
+    /// Returns the related problems whose remedy the explanation does not give itself.
+    pub fn other_problems(&self) -> impl Iterator<Item = &crate::ServerProblemItem> {
+        self.problems
+            .iter()
+            .filter(|problem| Some(&problem.remedy) != self.remedy.as_ref())
+    }
+
     /// Names the upstream as the cause if it answers with the unspecified address, as a filter does.
     fn note_filtering_upstream(&mut self, trace: &QueryTrace) {
         let answers = trace.answers();

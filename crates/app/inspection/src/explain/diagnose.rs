@@ -226,7 +226,6 @@ impl QueryFacts {
             let text = format!(
                 "Docker has been unreachable for {duration}, so new containers are not seen."
             );
-            // The remedy depends on the cause, and comes with the related problem.
             return Some(found("docker_away", text));
         }
         let typo = self.similar.iter().find(|(_, is_typo)| *is_typo);
@@ -349,15 +348,7 @@ impl QueryFacts {
             } else {
                 "upstream"
             };
-            let is_unreachable = |failure: &String| {
-                let mut causes = ["refuses", "times out", "cannot be reached"].iter();
-                causes.any(|cause| failure.ends_with(cause))
-            };
-            // For other causes, the problem in the registry has the remedy.
-            let remedy = match failures.iter().all(is_unreachable) {
-                true => format!("Check that this host can reach the {many}."),
-                false => "Run portolan status to see the cause and the fix.".to_owned(),
-            };
+            let remedy = format!("Check that this host can reach the {many}.");
             return QueryDiagnosis::new(
                 "no_upstream",
                 format!("The lookup of {name} fails."),

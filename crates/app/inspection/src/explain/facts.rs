@@ -81,6 +81,8 @@ pub struct QueryFacts {
     pub(crate) similar: Vec<(String, bool)>,
     /// Whether the client may not use the upstreams.
     pub(crate) is_refused: bool,
+    /// Whether there are local names in the domain of a name that is not local itself.
+    pub(crate) has_siblings: bool,
     /// Whether the name is a special-use name, which is not forwarded.
     pub(crate) is_special: bool,
     /// The cache entry that answers, if any.

@@ -48,12 +48,13 @@ impl DetailedProblem {
 }
 
 /// Returns the current problems that can affect a query for `qname`, given the directives that it
-/// passes through.
+/// passes through. A name `is_public` if nothing suggests that a local source should have it.
 pub(crate) fn affecting(
     layout: &ActiveConfigSnapshot,
     qname: &Name,
     trace: &QueryTrace,
     steps: &[ExplanationStep],
+    is_public: bool,
     redact: fn(&str) -> String,
 ) -> Vec<ServerProblemItem> {
     let mut names = vec![qname, &trace.effective_name];
@@ -71,9 +72,14 @@ pub(crate) fn affecting(
     if block.is_some_and(|block| block.directive_location("loadbalance").is_some()) {
         reached.push("loadbalance");
     }
+    if let Some(block) = block.filter(|_| is_public) {
+        reached.retain(|step| block.layers.iter().all(|layer| layer.plugin != *step));
+    }
     let active = portolan_problems::active().into_iter();
     let related = active.filter(|active| affects(&active.problem, &names, &reached));
-    ServerProblemItem::abridged(related.map(|it| problem_item(it, redact)).collect())
+    let mut related = Vec::from_iter(related.map(|active| problem_item(active, redact)));
+    related.sort_by_key(ServerProblemItem::rank);
+    ServerProblemItem::abridged(related)
 }
 
 /// Returns whether a problem can affect a query that involves `names` and the `reached` directives.

@@ -594,7 +594,7 @@ impl QueryFactCollector<'_> {
             });
         let similar = scan::run(move || similar_names(&name, &listing));
         if let Ok((names, has_siblings)) = similar.await {
-            facts.similar = names;
+            (facts.similar, facts.has_siblings) = (names, has_siblings);
             let unreachable_since = self
                 .block
                 .and_then(|block| self.layout.docker_unreachable_since(block));
