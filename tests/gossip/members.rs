@@ -41,6 +41,8 @@ fn a_member_whose_records_are_all_ignored_is_not_served() -> anyhow::Result<()> 
 
 #[test]
 fn connection_error_names_the_source_of_the_address() -> anyhow::Result<()> {
+    // Without any server, the error says only that.
+    let _other = crate::server::TestServer::start(".:@dns {\n whoami\n}\n")?;
     // Nothing listens on this port.
     let address = format!("127.0.0.1:{}", free_port());
     let corefile = format!(".:0 {{\n health {address}\n}}\n");

@@ -29,7 +29,14 @@ fn shows_all(cluster: &TestCluster, asked: usize, table: &str) -> bool {
         .take_while(|line| !line.is_empty())
         .map(|line| line.split_whitespace().collect())
         .collect();
-    let head = ["NAME", "ADDRESS", "STATE", "RECORDS", "SERVED", "VERSION"];
+    let head = [
+        "NAME",
+        "ADDRESS",
+        "STATE",
+        "DOCKER-RECORDS",
+        "SERVED",
+        "REVISION",
+    ];
     let has_row = |node: &TestNode| {
         let is_own = node.settings.name == cluster.node(asked).settings.name;
         let state = if is_own { "self" } else { "alive" };

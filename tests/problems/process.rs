@@ -400,6 +400,7 @@ fn status_reports_that_no_server_is_running() -> anyhow::Result<()> {
     ended.ensure_code(3)?;
     let summary = "No server is running on this host.";
     ensure!(ended.stderr.starts_with(summary), "{ended:?}");
+    ensure!(ended.stderr.lines().count() == 1, "{ended:?}");
     Ok(())
 }
 

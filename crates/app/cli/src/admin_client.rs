@@ -264,10 +264,9 @@ fn unreachable(error: &anyhow::Error, hint: &str) -> ServerUnreachableError {
     } else if socket::is_any_starting() {
         "The server is still starting. Try again later, or read its log.".to_owned()
     } else {
-        format!(
-            "No server is running on this host. If it runs in a container, run the command \
-             there: docker exec CONTAINER portolan ...\n{error:#}{hint}"
-        )
+        "No server is running on this host. If it runs in a container, run the command there: \
+         docker exec CONTAINER portolan ..."
+            .to_owned()
     })
 }
 

@@ -9,7 +9,7 @@ pub mod admin_client;
 pub mod api;
 mod command;
 pub mod exit;
-mod external_dns_docker;
+mod foreign_flags;
 mod go_flags;
 mod help;
 mod plugin;
@@ -30,7 +30,7 @@ use self::terminal::print_error;
 /// Runs the program with the process's arguments.
 pub fn main(plugins: &'static [PluginDefinition]) -> ExitCode {
     register(plugins);
-    if let Some(advice) = external_dns_docker::advice(std::env::args_os(), &definition(plugins)) {
+    if let Some(advice) = foreign_flags::advice(std::env::args_os(), &definition(plugins)) {
         print_error(&advice);
         return ExitCode::from(exit::EXIT_USAGE);
     }

@@ -117,9 +117,10 @@ pub fn show_status(status: &ServerStatus) -> Vec<String> {
     if let (Some(rate), Some([local, cached, forwarded, failed, blocked])) =
         (status.queries_per_s, status.whole_percentages())
     {
-        let latency = status
-            .p99_ms
-            .map(|time| format!(", p99 latency {time:.1} ms"));
+        let latency = status.p99_ms.map(|bound| match bound {
+            ..1_000.0 => format!(", p99 latency under {:.1} ms", (bound * 10.0).ceil() / 10.0),
+            _ => format!(", p99 latency under {:.1} s", (bound / 100.0).ceil() / 10.0),
+        });
         let scope = match status.members {
             Some(2..) => " on this member",
             _ => "",
@@ -143,6 +144,12 @@ pub fn show_status(status: &ServerStatus) -> Vec<String> {
             .blocking_summary()
             .map(|text| format!("Blocking: {text}")),
     );
+    if let Some((members, away)) = status.members.zip(status.members_away) {
+        lines.push(format!(
+            "Cluster: {} running.",
+            count(members.saturating_sub(away), "member")
+        ));
+    }
     if status.dynamic_zones > 0 {
         let (records, zones) = (status.dynamic_records, count(status.dynamic_zones, "zone"));
         lines.push(format!("Dynamic records: {records} in {zones}."));

@@ -88,7 +88,15 @@ fn format_members(members: &[MemberStatus]) -> String {
     if members.is_empty() {
         return "no cluster".to_owned();
     }
-    let head = ["NAME", "ADDRESS", "STATE", "RECORDS", "SERVED", "VERSION"].map(str::to_owned);
+    let head = [
+        "NAME",
+        "ADDRESS",
+        "STATE",
+        "DOCKER-RECORDS",
+        "SERVED",
+        "REVISION",
+    ]
+    .map(str::to_owned);
     let mut rows = vec![head];
     rows.extend(members.iter().map(row));
     table(&rows).join("\n")
@@ -153,9 +161,9 @@ mod tests {
     fn members_are_shown_in_columns() {
         assert_eq!(
             format_members(&[member("a", 3), member("longer", 1000)]),
-            "NAME    ADDRESS         STATE  RECORDS  SERVED  VERSION\n\
-             a       192.0.2.1:7946  alive  3        yes     1.12\n\
-             longer  192.0.2.1:7946  alive  1000     yes     1.12"
+            "NAME    ADDRESS         STATE  DOCKER-RECORDS  SERVED  REVISION\n\
+             a       192.0.2.1:7946  alive  3               yes     1.12\n\
+             longer  192.0.2.1:7946  alive  1000            yes     1.12"
         );
         assert_eq!(format_members(&[]), "no cluster");
     }

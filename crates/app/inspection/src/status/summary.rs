@@ -110,7 +110,7 @@ pub struct ServerStatus {
     pub blocked_pct: Option<f64>,
     /// The percentage of queries that failed.
     pub failed_pct: Option<f64>,
-    /// The p99 latency in milliseconds.
+    /// An upper bound of the p99 latency, in milliseconds.
     pub p99_ms: Option<f64>,
     /// The number of entries in all caches.
     #[serde(default)]

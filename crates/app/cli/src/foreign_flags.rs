@@ -1,4 +1,4 @@
-//! Advice for a command line that was written for external-dns-docker.
+//! Advice for a command line that was written for external-dns-docker or a-healthy-dns.
 
 use std::ffi::OsString;
 
@@ -39,6 +39,10 @@ pub(crate) fn advice(
         // Go accepts one dash or two.
         if let Some(flag) = argument.strip_prefix('-') {
             let name = flag.trim_start_matches('-').split('=').next()?;
+            // Every command line of a-healthy-dns has this flag.
+            if name == "hosted-zone" {
+                return Some("to turn the flags of a-healthy-dns into a Corefile, run 'portolan import a-healthy-dns FLAGS...'".to_owned());
+            }
             flags.extend(equivalent(name).map(|advice| (name.to_owned(), advice)));
         } else if argument != "serve" && root.find_subcommand(&*argument).is_some() {
             // Other commands have flags of the same names.
