@@ -19,6 +19,7 @@ use crate::directive::config::{ValidatedConfig, VersionEndpoint};
 use crate::directive::{ServerBlock, catalog};
 use crate::misplaced::ConfigFormat;
 use crate::parser::parse;
+use crate::reachability::StageReachability;
 use crate::validate::{
     admin_ports, console, docker_cluster, listener, pool, sources, tls, transfer, tsig, wan_address,
 };
@@ -223,11 +224,11 @@ fn warn_about(config: &ValidatedConfig, sink: &mut Diagnostics) {
                 "no directive of this block answers queries: they are all refused",
             );
         }
-        for stage in block.stages() {
+        for stage in StageReachability::faults(&block.stages()) {
             if !stage.reached {
                 let message = format!("'{}' is never reached: {}", stage.name, stage.note);
                 sink.warn(&stage.position, message);
-            } else if stage.remedy.is_some() {
+            } else {
                 sink.warn(&stage.position, format!("'{}': {}", stage.name, stage.note));
             }
         }

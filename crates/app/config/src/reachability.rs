@@ -42,6 +42,21 @@ pub struct StageReachability {
     pub remedy: Option<String>,
 }
 
+impl StageReachability {
+    /// Returns the `stages` that some queries miss, with one for each cause. One with a remedy is preferred.
+    pub fn faults(stages: &[Self]) -> Vec<&Self> {
+        let mut faults = Vec::from_iter(
+            stages
+                .iter()
+                .filter(|stage| !stage.reached || stage.remedy.is_some()),
+        );
+        faults.sort_by_key(|stage| stage.remedy.is_none());
+        let mut causes = BTreeSet::new();
+        faults.retain(|stage| causes.insert(&stage.note));
+        faults
+    }
+}
+
 impl ServerBlock {
     /// Returns whether any directive of the block answers queries. If none does, queries are
     /// refused.

@@ -271,6 +271,11 @@ fn read_property(
                  names",
             ));
         }
+        word @ ("file" | "url") => {
+            return Err(words.error(format!(
+                "unknown property '{word}': write a list before the braces, as in 'blocklist ads.txt'"
+            )));
+        }
         _ => return Err(words.unknown_property()),
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 use portolan_config::{ServerBlock, StageReachability};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_proto::Name;
 
 const UNREACHABLE_BLOCK: ProblemKind = ProblemKind::warning("unreachable_block");
 const UNREACHABLE_DIRECTIVE: ProblemKind = ProblemKind::warning("unreachable_directive");
@@ -21,7 +22,12 @@ pub(super) fn for_block(block: &ServerBlock, stages: &[StageReachability]) -> Ve
     let mut problems: Vec<Problem> = shadowed.collect();
     // The directives of a block without queries need no problems of their own.
     if problems.len() < block.zones().count() {
-        problems.extend(stages.iter().filter_map(unreachable_directive));
+        let faults = StageReachability::faults(stages).into_iter();
+        problems.extend(
+            faults.filter_map(|stage| {
+                unreachable_directive(stage, loses_public_names(block, stages))
+            }),
+        );
     }
     problems
 }
@@ -39,7 +45,23 @@ pub(super) fn replace<'p>(
     }
 }
 
-fn unreachable_directive(stage: &StageReachability) -> Option<Problem> {
+/// Returns whether a block should forward all names, and no `forward .` gets them.
+fn loses_public_names(block: &ServerBlock, stages: &[StageReachability]) -> bool {
+    let mut forwards = block
+        .forward
+        .iter()
+        .filter(|forward| forward.from.is_root())
+        .peekable();
+    block.zones().any(Name::is_root)
+        && forwards.peek().is_some()
+        && forwards.all(|forward| {
+            stages
+                .iter()
+                .any(|stage| stage.position == forward.position && stage.remedy.is_some())
+        })
+}
+
+fn unreachable_directive(stage: &StageReachability, loses_public_names: bool) -> Option<Problem> {
     let StageReachability {
         name,
         position,
@@ -57,12 +79,12 @@ fn unreachable_directive(stage: &StageReachability) -> Option<Problem> {
             format!("The reason is that {note}."),
         ),
     };
-    let exception = match *name == "forward" && note.contains("fallthrough") {
-        true => " It still resolves the targets of local aliases.",
+    let consequence = match *name == "forward" && loses_public_names {
+        true => "Public names do not resolve. ",
         false => "",
     };
     let problem = Problem::new(UNREACHABLE_DIRECTIVE, position.to_string(), title)
-        .with_detail(format!("{detail}{exception}"))
+        .with_detail(format!("{consequence}{detail}"))
         .with_remedy(remedy)
         .with_plugin(name);
     Some(problem)
