@@ -93,7 +93,7 @@ impl ConsoleAccess {
 
     /// Logs the code with which the console sets the first password, if `settings` have none.
     pub async fn log_setup_code(&self, settings: &SharedSettings) {
-        if !self.rules.load().is_off && password::is_missing(settings).await {
+        if password::is_missing(settings).await {
             self.accounts.credentials().log_setup_code();
         }
     }

@@ -101,11 +101,10 @@ impl ListenerConfigLocations {
 
 /// Returns a phrase that says how to move the admin endpoint at `addr`.
 fn another_admin_port(addr: &str) -> String {
-    let variable = match addr {
-        ":8080" => " (the built-in configuration and deploy/home take it from CONSOLE_PORT)",
-        _ => "",
-    };
-    format!("by changing the argument of the directive{variable}{CorefileAdvice}")
+    match addr {
+        ":8080" => "with CONSOLE_PORT, or in the Corefile if that sets one".to_owned(),
+        _ => format!("by changing the argument of the directive{CorefileAdvice}"),
+    }
 }
 
 /// Formats an error with its location before it and its remedy after it.

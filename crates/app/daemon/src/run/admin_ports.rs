@@ -36,6 +36,12 @@ pub(super) struct ContainerPorts {
 pub(super) const ADMIN_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 impl AdminPlan {
+    pub(super) fn has_console(&self) -> bool {
+        self.requested
+            .iter()
+            .any(|endpoint| endpoint.serves == EndpointKind::Console)
+    }
+
     pub(super) fn new(
         mut endpoints: Vec<AdminEndpoint>,
         locations: ListenerConfigLocations,

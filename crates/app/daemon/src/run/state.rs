@@ -52,7 +52,7 @@ impl Supervisor {
         }
         services.access.accounts.apply_settings();
         let is_open = *settings.opened().borrow();
-        if is_open {
+        if is_open && self.admin_plan.has_console() {
             services.access.log_setup_code(settings).await;
         }
         let active = services.active_config.load().clone();
