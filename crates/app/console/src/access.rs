@@ -8,7 +8,7 @@ use portolan_admin::AdminAccessPolicy;
 use portolan_admin::accounts::{Accounts, password};
 use portolan_basic::acl::{AclRule, restricts};
 use portolan_certificates::ServerTls;
-use portolan_config::{ConsoleEndpoint, ValidatedConfig};
+use portolan_config::ValidatedConfig;
 use portolan_corefile::position::Located;
 use portolan_forward::{AllowFrom, AllowedClients, NeighborNetworks};
 use portolan_host_network::interfaces;
@@ -40,8 +40,6 @@ struct ConsoleAccessRules {
     /// Additional host names of this server, besides its local names.
     hosts: Vec<Name>,
     tls: Option<Arc<ServerTls>>,
-    /// Whether the console is served on no port.
-    is_off: bool,
     /// Whether a plugin stores data whose pages need a login.
     has_private_pages: bool,
 }
@@ -86,7 +84,6 @@ impl ConsoleAccess {
             host_ips: hosts.flat_map(|host| host.addresses.clone()).collect(),
             hosts: console.map_or_else(Vec::new, |console| console.hosts.clone()),
             tls,
-            is_off: console.is_some_and(|console| console.endpoint == ConsoleEndpoint::Off),
             has_private_pages: config.any_plugin(|effects| effects.uses_state_directory),
         }));
     }

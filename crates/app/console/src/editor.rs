@@ -12,7 +12,7 @@ pub(crate) mod rrset;
 pub(crate) mod zone;
 
 pub use self::edit::{EditAction, RecordEdit, VersionCondition};
-pub use self::input::{DEFAULT_TTL, MAX_TTL, domain_name, parse_body, path_segment};
+pub use self::input::{DEFAULT_TTL, MAX_TTL, domain_name, inferred_type, parse_body, path_segment};
 pub use self::items::{
     DynamicRrsetItem, RecordChangeReport, describe_change, exact_value, value_texts,
 };

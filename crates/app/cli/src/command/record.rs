@@ -3,8 +3,7 @@
 use clap::Subcommand;
 use portolan_admin::RouteMethod;
 use portolan_admin::url::escaped;
-use portolan_console::editor::RecordChangeReport;
-use portolan_console::editor::input::inferred_type;
+use portolan_console::editor::{RecordChangeReport, inferred_type};
 use portolan_daemon::ServerOptions;
 use serde_json::json;
 
