@@ -213,3 +213,35 @@ fn a_server_that_starts_as_root_stores_its_state_as_its_final_user() -> anyhow::
     server.end()?;
     start()?.ports.await_address(NAME, [0; 4])
 }
+
+#[test]
+#[ignore = "needs mounts"]
+fn the_settings_of_a_stopped_server_on_another_port_are_named() -> anyhow::Result<()> {
+    portolan_testkit::program::require_root()?;
+    let directory = tempfile::tempdir()?;
+    let script = format!(
+        "mount --bind {} /var/lib && unset STATE_DIRECTORY && exec \"$0\"",
+        directory.path().display()
+    );
+    let command = portolan_testkit::process::ProcessBuilder::program("unshare")?.args([
+        "--mount",
+        "sh",
+        "-c",
+        &script,
+        crate::cli::fixture::BINARY,
+    ]);
+    let start = || {
+        TestServer::launch(
+            command.clone(),
+            ".:@dns {\n custom-records\n health 127.0.0.1:@health\n}\n",
+        )
+    };
+    let (first, second) = (start()?, start()?);
+    await_cleared(&second, "settings_elsewhere")?;
+    let left = format!("/var/lib/portolan/{}", first.ports.dns);
+    drop(first);
+    let moved = start()?;
+    await_raised(&moved, "settings_elsewhere", &left)?;
+    moved.change("record set nas.lan 192.0.2.1")?;
+    await_cleared(&moved, "settings_elsewhere")
+}

@@ -272,6 +272,7 @@ impl Supervisor {
         services.plugins.ready(deadlines).await?;
         services.server.release_queries();
         supervisor.report_crashes(&loaded.config).await;
+        supervisor.report_settings_elsewhere().await;
         // Commands take the socket as the sign that they can read and change the stored state.
         supervisor.open_command_socket();
         drop(starting);

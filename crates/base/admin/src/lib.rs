@@ -78,7 +78,7 @@ pub use self::route::{
     RouteMethod, ServerSentEvent,
 };
 use self::sharing::ReusePortGuard;
-pub use self::socket::{SOCKET_PREFIX, STARTING_SOCKET_PREFIX};
+pub use self::socket::{SOCKET_PREFIX, STARTING_SOCKET_PREFIX, is_server_running};
 pub use self::upload::UploadError;
 
 /// The HTTP server for the admin endpoints of the process: health, readiness, metrics and console.

@@ -6,7 +6,7 @@
 
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixListener};
+use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
 
 /// The prefix of the names of the server's abstract Unix sockets.
 pub const SOCKET_PREFIX: &str = "portolan/";
@@ -18,6 +18,12 @@ pub const STARTING_SOCKET_PREFIX: &str = "portolan-starting/";
 /// Maximum number of Unix socket names tried for one port, and so of servers with that port in one
 /// network namespace.
 const MAX_NAMES: u32 = 16;
+
+/// Returns whether a server with the DNS `port` runs in this network namespace. This blocks.
+pub fn is_server_running(port: u16) -> bool {
+    SocketAddr::from_abstract_name(format!("{SOCKET_PREFIX}{port}"))
+        .is_ok_and(|address| UnixStream::connect_addr(&address).is_ok())
+}
 
 /// Listens on the abstract Unix socket named after `port`: `portolan/54`, or `portolan/54.2` if
 /// that is in use. Returns the listener and its name.

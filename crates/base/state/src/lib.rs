@@ -39,6 +39,7 @@ pub use self::directory::StateDirectory;
 pub use self::edits::SettingEdits;
 pub use self::entry::{MAX_KEY_BYTES, MAX_LIFETIME, MAX_VALUE_BYTES, SettingRecord};
 pub use self::error::SettingsError;
+pub use self::location::directories_of_other_ports;
 pub use self::merge::{LostChange, MergeOutcome, SettingsPolicy};
 pub use self::notice::StoredNotice;
 pub use self::recovery_file::{RECOVERY_DIRECTORY, RecoveryFile};

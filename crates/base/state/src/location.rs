@@ -1,8 +1,11 @@
 //! Chooses the path of the state directory.
 
+use std::cmp::Reverse;
 use std::env;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+
+use crate::settings::has_settings;
 
 /// The state directory of the container image, and the parent of root's default ones.
 pub(crate) const SYSTEM_DIRECTORY: &str = "/var/lib/portolan";
@@ -26,6 +29,27 @@ pub(crate) fn choose(
     let home = absolute("HOME").filter(|home| home.metadata().is_ok_and(|it| it.uid() == uid));
     let base = absolute("XDG_STATE_HOME").or_else(|| Some(home?.join(".local/state")))?;
     Some(base.join(format!("portolan/{port}")))
+}
+
+/// Returns the default directories of other ports that have settings, the latest first. There are none
+/// if the operator has chosen the directory `own`. This blocks.
+pub fn directories_of_other_ports(own: &Path) -> Vec<(u16, PathBuf)> {
+    let parent = own
+        .parent()
+        .filter(|_| env::var_os("STATE_DIRECTORY").is_none());
+    let entries = parent
+        .and_then(|parent| parent.read_dir().ok())
+        .into_iter()
+        .flatten()
+        .flatten();
+    let mut found = Vec::from_iter(
+        entries.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path()))),
+    );
+    found.retain(|(_, path)| path != own && has_settings(path));
+    found.sort_by_cached_key(|(_, path)| {
+        Reverse(path.metadata().ok().map(|metadata| metadata.mtime()))
+    });
+    found
 }
 
 #[cfg(test)]

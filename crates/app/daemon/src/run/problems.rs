@@ -20,6 +20,7 @@ pub(super) const ADMIN_PORT_UNAVAILABLE: ProblemKind =
 pub(super) const VERSION_PORT_TAKEN: ProblemKind = ProblemKind::info("version_port_taken");
 pub(super) const NO_COMMAND_SOCKET: ProblemKind = ProblemKind::info("no_command_socket");
 pub(super) const PID_FILE_UNWRITABLE: ProblemKind = ProblemKind::warning("pid_file_unwritable");
+const SETTINGS_ELSEWHERE: ProblemKind = ProblemKind::info("settings_elsewhere");
 const LOG_STALLED: ProblemKind = ProblemKind::warning("log_stalled");
 const RUNNING_AS_ROOT: ProblemKind = ProblemKind::info("running_as_root");
 
@@ -189,6 +190,14 @@ pub(super) fn pid_file_unwritable(path: &Path, error: &io::Error) -> Problem {
     )
     .with_detail(format!("{error}."))
     .with_remedy("Create its directory and let the server write to it, or change -pidfile.")
+}
+
+pub(super) fn settings_elsewhere(port: u16, other: &Path, own: &Path) -> Problem {
+    let (other, own) = (other.display().to_string(), own.display());
+    let title = format!("The settings for port {port} are in {other}, and this server has none.");
+    Problem::new(SETTINGS_ELSEWHERE, other, title).with_remedy(format!(
+        "If you have changed its port, stop the server, and replace {own} with that directory."
+    ))
 }
 
 pub(super) fn log_stalled(dropped: u64) -> Problem {

@@ -1,9 +1,16 @@
 //! Opens the stored state that a configuration uses, and releases the rest.
 
-use portolan_admin::accounts::{password, tokens};
-use portolan_config::ValidatedConfig;
+use std::path::Path;
+use std::sync::Arc;
 
-use super::Supervisor;
+use portolan_admin::accounts::{password, tokens};
+use portolan_admin::is_server_running;
+use portolan_config::ValidatedConfig;
+use portolan_problems::ProblemReporter;
+use portolan_runtime::clock::now;
+use portolan_state::{SettingsSnapshot, directories_of_other_ports};
+
+use super::{Supervisor, problems};
 use crate::crashes;
 
 impl Supervisor {
@@ -32,6 +39,35 @@ impl Supervisor {
             tokio::task::spawn_blocking(move || crashes::note_start(&directory)).await
         {
             self.problems.raise(problem);
+        }
+    }
+
+    /// Names the directory of a stopped server on another port, until this one has a setting. It is not
+    /// taken over, because that server may start again.
+    pub(super) async fn report_settings_elsewhere(&self) {
+        let settings = &self.services.settings;
+        let has_setting =
+            |snapshot: &Arc<SettingsSnapshot>| snapshot.active(now()).next().is_some();
+        let is_new = settings.accept_changes() && !has_setting(&settings.snapshot());
+        let own = settings
+            .directory()
+            .path()
+            .filter(|_| is_new)
+            .map(Path::to_owned);
+        let found = tokio::task::spawn_blocking(move || {
+            let own = own?;
+            let (port, other) = directories_of_other_ports(&own)
+                .into_iter()
+                .find(|(port, _)| !is_server_running(*port))?;
+            Some(problems::settings_elsewhere(port, &other, &own))
+        });
+        if let Ok(Some(problem)) = found.await {
+            let (reporter, mut snapshots) = (ProblemReporter::new(), settings.subscribe());
+            reporter.raise(problem);
+            self.services.tasks.spawn(async move {
+                drop(snapshots.wait_for(has_setting).await);
+                drop(reporter);
+            });
         }
     }
 
