@@ -262,7 +262,8 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Extracts the Corefile and TOML code blocks of a page, each with its language.
+/// Extracts the Corefile and TOML code blocks of a page, each with its language. A diff becomes the
+/// built-in Corefile with that change.
 pub(crate) fn examples(page: &str) -> Vec<(&str, String)> {
     let mut found = Vec::new();
     let mut open: Option<(&str, String)> = None;
@@ -277,8 +278,21 @@ pub(crate) fn examples(page: &str) -> Vec<(&str, String)> {
             (None, None) => {}
         }
     }
+    for example in found.iter_mut().filter(|(kind, _)| *kind == "diff") {
+        *example = ("corefile", change_built_in(&example.1));
+    }
     found.retain(|(kind, _)| matches!(*kind, "corefile" | "toml"));
     found
+}
+
+fn change_built_in(diff: &str) -> String {
+    let [before, after] = ['-', '+'].map(|sign| {
+        let lines = diff.split_inclusive('\n');
+        String::from_iter(lines.filter_map(|line| line.strip_prefix([' ', sign])))
+    });
+    let built_in = include_str!("../../Corefile.example");
+    assert_eq!(built_in.matches(&before).count(), 1, "{diff}");
+    built_in.replace(&before, &after)
 }
 
 #[test]

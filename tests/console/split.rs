@@ -193,10 +193,10 @@ fn the_recipe_keeps_one_name_public_below_a_local_wildcard() -> anyhow::Result<(
     let (_, section) = page
         .split_once("## A public name below")
         .context("no recipe")?;
-    let recipe = section
-        .split("~~~")
-        .nth(1)
-        .and_then(|it| it.strip_prefix(" corefile\n"));
+    let (_, recipe) = crate::cli::check::examples(section)
+        .into_iter()
+        .next()
+        .context("no Corefile")?;
     let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
     engine.run("proxy", "*.example.org");
     let docker = format!(
@@ -204,11 +204,15 @@ fn the_recipe_keeps_one_name_public_below_a_local_wildcard() -> anyhow::Result<(
         engine.host()
     );
     let corefile = recipe
-        .context("no Corefile")?
+        .replace(
+            "health :{$CONSOLE_PORT:8080}\n    ready :8181\n    prometheus :9153",
+            "",
+        )
+        .replace("{$UPSTREAMS:8.8.8.8 1.1.1.1}", &upstream.addr().to_string())
         .replace(":54 {", ":@dns {\nbind 127.0.0.1")
         .replace("8.8.8.8 1.1.1.1", &upstream.addr().to_string())
         .replace("docker-cluster {", &docker);
-    ensure!(corefile.matches("forward . 127.").count() == corefile.matches("forward").count());
+    ensure!(corefile.matches("forward . 127.").count() == corefile.matches("forward .").count());
     let server = TestServer::start(&corefile)?;
     server.ports.await_address("app.example.org", LOCAL)?;
     server.ports.await_address("www.example.org", PUBLIC)?;

@@ -133,6 +133,7 @@ impl<'a> HostShell<'a> {
             .args([&format!("{PROLOGUE}{commands}"), self.name])
             .env_clear()
             .env("HOME", home)
+            .env("STATE_DIRECTORY", home.join("state"))
             .env(
                 "PATH",
                 format!("{}:{}", home.display(), program::search_path()),
