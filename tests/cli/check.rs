@@ -301,3 +301,35 @@ fn a_file_that_is_almost_called_corefile_is_a_warning() -> anyhow::Result<()> {
     ensure!(ended.stderr.contains("add '-conf corefile'"), "{ended:?}");
     Ok(())
 }
+
+#[test]
+fn carriage_returns_in_a_variable_are_ignored_or_explained() -> anyhow::Result<()> {
+    for (value, expected) in [("\r", "valid"), ("5353\rBIND=eth0\r", "Unix line endings")] {
+        let command = portolan().file("Corefile", ".:{$DNS_PORT:53} {\n whoami\n}\n");
+        command
+            .env("DNS_PORT", value)
+            .args(["check"])
+            .start()?
+            .wait_for_line(expected)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn common_mistakes_get_their_own_advice() -> anyhow::Result<()> {
+    let files = [("Corefile", ". {\n blocklist {\n file ads.txt\n }\n}\n")];
+    for (line, code, advice) in [
+        ("check", 1, "as in 'blocklist ads.txt'"),
+        (
+            "--log-level info --hosted-zone a.test",
+            2,
+            "portolan import a-healthy-dns",
+        ),
+        ("record set nas.lan A", 2, "a value is missing"),
+    ] {
+        let ended = run(&Vec::from_iter(line.split(' ')), &files)?;
+        ended.ensure_code(code)?;
+        ensure!(ended.stderr.contains(advice), "{ended:?}");
+    }
+    Ok(())
+}

@@ -164,7 +164,12 @@ struct ProcessEnvironment;
 impl Environment for ProcessEnvironment {
     fn value(&self, name: &str) -> Option<String> {
         // A value that is not UTF-8 must not be treated as unset: it may be a secret.
-        std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
+        let mut value = std::env::var_os(name)?.to_string_lossy().into_owned();
+        // A shell keeps the line endings of Windows. Members that run with such a secret depend on it.
+        if value.ends_with('\r') && name != "CLUSTER_SECRET" {
+            value.pop();
+        }
+        Some(value)
     }
 
     fn names(&self) -> Vec<String> {

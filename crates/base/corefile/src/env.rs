@@ -43,6 +43,18 @@ fn expand(token: Token, env: Env<'_>, sink: &mut Diagnostics, into: &mut Vec<Tok
             return;
         }
     };
+    // Compose reads a file with only carriage returns as one line, so one value holds all later ones.
+    if text
+        .split('\r')
+        .skip(1)
+        .any(|line| !line.starts_with('\n') && line.contains('='))
+    {
+        let message = format!(
+            "the value of '{}' contains further variables: save their file, such as .env, with Unix line endings",
+            token.text
+        );
+        return sink.stop(ConfigError::parsing(&token.position, message));
+    }
     let words = match token.literal {
         true => 0,
         false => text.split_whitespace().skip(1).count(),
