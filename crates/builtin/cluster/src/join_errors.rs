@@ -22,8 +22,12 @@ impl JoinErrors {
         };
         let before = self.0.get(&address);
         let has_room = before.is_some() || self.0.len() < MAX_JOIN_ERRORS;
-        let is_new = before != Some(error) && has_room;
-        if is_new {
+        // Attempts on a host that is off alternate between timeouts and routing errors.
+        let is_new = match (before, error) {
+            (Some(JoinError::Unreachable(_)), JoinError::Unreachable(_)) => false,
+            _ => before != Some(error) && has_room,
+        };
+        if has_room {
             self.0.insert(address, error.clone());
         }
         is_new
@@ -55,7 +59,8 @@ mod tests {
         let (one, other) = (error("one"), error("other"));
         assert!(errors.record(address(1), Some(&one)));
         assert!(!errors.record(address(1), Some(&one)));
-        assert!(errors.record(address(1), Some(&other)));
+        assert!(!errors.record(address(1), Some(&other)));
+        assert_eq!(errors.failure(&address(1)), Some(&other));
         assert!(!errors.record(address(1), None));
         assert!(errors.record(address(1), Some(&other)));
     }
