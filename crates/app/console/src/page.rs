@@ -360,19 +360,16 @@ mod tests {
             problems: vec![info],
             ..ServerStatus::default()
         };
-        let lead = OverviewLead {
-            title: String::new(),
-            html: "daily jobs".to_owned(),
-        };
         let page = home_page(
             PageLayout::default(),
             &status,
             &HomePageData {
-                lead: Some(lead),
+                lead: Some("daily jobs".to_owned()),
                 ..HomePageData::default()
             },
         );
         let (above, below) = page.split_once("daily jobs").unwrap();
+        assert!(above.contains("<button>Explain"), "{page}");
         assert!(
             !above.contains("shared") && below.contains("<summary>Info: A name is shared."),
             "{page}"

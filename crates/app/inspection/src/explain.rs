@@ -13,6 +13,7 @@ mod unsigned;
 
 use std::sync::Arc;
 
+use portolan_namespace::is_public_top_level_domain;
 use portolan_proto::Rtype;
 use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
 
@@ -77,6 +78,11 @@ impl Explainer {
         });
         let steps = steps::steps(&collected, &trace);
         let is_public = !collected.facts.has_siblings
+            && name
+                .labels()
+                .skip(1)
+                .last()
+                .is_some_and(is_public_top_level_domain)
             && matches!(
                 diagnosis.cause,
                 "forwarded" | "cached" | "failed" | "no_upstream"

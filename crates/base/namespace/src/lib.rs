@@ -36,9 +36,9 @@ impl SensitiveNameKind {
     }
 }
 
-/// Returns whether the public DNS has a top-level domain, as it has `org` but not `lan`.
+/// Returns whether the public DNS has hosts in a top-level domain, as in `org` but not `lan` or `arpa`.
 pub fn is_public_top_level_domain(label: &[u8]) -> bool {
-    is_public_suffix(&[label])
+    label != b"arpa" && is_public_suffix(&[label])
 }
 
 /// Returns whether the names directly below a domain belong to unrelated parties.

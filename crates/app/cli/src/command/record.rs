@@ -68,7 +68,8 @@ pub(crate) fn run(options: &ServerOptions, args: &RecordArgs) -> anyhow::Result<
     // No type has these characters, so a mistyped one does not become an alias.
     if rtype.contains(['.', ':']) {
         values.insert(0, &rrset.rtype);
-        rtype = inferred_type(&rrset.name, rtype)?;
+        rtype =
+            inferred_type(&rrset.name, rtype).map_err(|error| anyhow::anyhow!(error.sentence))?;
     }
     let (method, request) = match &args.action {
         RecordCommand::Delete(_) if values.is_empty() => (RouteMethod::Delete, None),

@@ -13,8 +13,13 @@ use crate::text::join_abridged;
 const MAX_PER_CODE: usize = 10;
 
 /// The codes of problems, each with that of another which it causes.
-const CONSEQUENCES: [(&str, &str); 2] =
-    [("no_upstream", "failures"), ("no_upstream", "overloaded")];
+const CONSEQUENCES: [(&str, &str); 5] = [
+    ("state_directory_unusable", "querylog_not_stored"),
+    ("file_missing", "config_warnings"),
+    ("unreachable_directive", "config_warnings"),
+    ("no_upstream", "failures"),
+    ("no_upstream", "overloaded"),
+];
 
 /// A current problem of the server, as listed in the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

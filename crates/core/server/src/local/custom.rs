@@ -88,7 +88,7 @@ impl CustomRecordScope {
             .skip(1)
             .last()
             .and_then(|last| last.get(1..last.len() - 1));
-        top_level.is_some_and(|label| label != b"arpa" && is_public_top_level_domain(label))
+        top_level.is_some_and(is_public_top_level_domain)
             && self
                 .closest(name)
                 .is_none_or(|(_, route)| route != ZoneRoute::Withheld)
