@@ -245,3 +245,42 @@ fn a_remedy_leads_to_a_corefile_that_a_reload_finds() -> anyhow::Result<()> {
     );
     server.ensure_dns("5354")
 }
+
+#[test]
+#[ignore = "needs namespaces, dig, ip"]
+fn offline_and_without_docker_each_cause_has_one_remedy() -> anyhow::Result<()> {
+    let variables =
+        "DOCKER_SOCKET=unix:///missing HOSTIP=127.0.0.1 UPSTREAMS='192.0.2.1 192.0.2.2'";
+    let server = IsolatedServer::start_with(variables, "-dns.port 5354")?;
+    eventually(|| {
+        server.dig("example.net")?;
+        let status = server.command("status --json", 4)?;
+        ensure!(
+            ["no_upstream", "failures", "docker_away"]
+                .iter()
+                .all(|code| status.contains(code)),
+            "{status}"
+        );
+        Ok(())
+    })?;
+    let status = server.command("status", 4)?;
+    ensure!(
+        status.starts_with("No upstream answers.") && status.contains("192.0.2.2"),
+        "{status}"
+    );
+    ensure!(
+        status.matches("firewall").count() == 1 && !status.contains("Many queries"),
+        "{status}"
+    );
+    for (name, remedy) in [
+        ("example.com", "each upstream"),
+        ("web.home.arpa", "DOCKER_SOCKET=off"),
+    ] {
+        let text = server.run(&[BINARY, "explain", name])?.stdout;
+        ensure!(
+            text.matches("What to do").count() == 1 && text.contains(remedy),
+            "{text}"
+        );
+    }
+    Ok(())
+}

@@ -264,3 +264,28 @@ fn await_field(
             .with_context(|| format!("{field} of {container} is not {value}: {list}"))
     })
 }
+
+#[test]
+fn a_container_of_compose_is_counted_once_and_leads_with_its_service() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
+    let server = serve(&engine, "names {container}.test {service}.{project}.test")?;
+    let compose = [
+        ("com.docker.compose.project", "media"),
+        ("com.docker.compose.service", "tv"),
+    ];
+    engine.run_with("media-tv-1", &compose);
+    engine.run("web", "site.test");
+    await_field(
+        &server,
+        "media-tv-1",
+        "names",
+        &json!(["tv.media.test", "media-tv-1.test"]),
+    )?;
+    await_field(&server, "web", "names", &json!(["site.test", "web.test"]))?;
+    let (_, page) = http::get(server.ports.health, "/")?;
+    ensure!(
+        page.contains(">2 named containers<") && page.contains(">1 host<"),
+        "{page}"
+    );
+    Ok(())
+}

@@ -307,3 +307,22 @@ fn a_file_that_is_never_closed_is_served_in_the_end() -> anyhow::Result<()> {
     assert!(served.is_some(), "{}", server.output());
     Ok(())
 }
+
+#[test]
+fn a_reverse_lookup_always_starts_with_the_first_name_of_the_file() -> anyhow::Result<()> {
+    let aliases = Vec::from_iter((0..200).map(|number| format!("a{number}.test"))).join(" ");
+    let hosts = format!("192.0.2.1 server.test git.test\n192.0.2.2 server.test {aliases}\n");
+    let server = TestServer::with_hosts(&corefile("", ""), &hosts)?;
+    for (client, host, count) in [(server.udp(), 1, 2), (server.tcp(), 2, 128)] {
+        for _ in 0..3 {
+            let answers = client
+                .query(&format!("{host}.2.0.192.in-addr.arpa"), RecordType::PTR)?
+                .answers;
+            assert_eq!(
+                (&*answers[0].data.to_string(), answers.len()),
+                ("server.test.", count)
+            );
+        }
+    }
+    Ok(())
+}

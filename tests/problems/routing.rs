@@ -219,3 +219,19 @@ fn a_hosts_file_that_is_read_as_a_zone_causes_a_warning() -> anyhow::Result<()> 
     site.ports.await_address("tv.lan", [192, 0, 2, 21])?;
     await_cleared(&site, "directive_ignored")
 }
+
+#[test]
+fn one_missing_fallthrough_is_reported_once() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
+    let to = upstream.addr();
+    let site = TestServer::start(&format!(
+        "{HEAD}hosts /dev/null\nforward . {to} {{\nexcept ntp.org\n}}\nforward . {to}\n}}\n"
+    ))?;
+    await_raised(
+        &site,
+        "unreachable_directive",
+        "Public names do not resolve.",
+    )?;
+    ensure!(site.count("has no fallthrough") == 1, "{}", site.output());
+    Ok(())
+}

@@ -217,19 +217,14 @@ fn a_server_that_starts_as_root_stores_its_state_as_its_final_user() -> anyhow::
 #[test]
 #[ignore = "needs mounts"]
 fn the_settings_of_a_stopped_server_on_another_port_are_named() -> anyhow::Result<()> {
-    portolan_testkit::program::require_root()?;
+    require_root()?;
     let directory = tempfile::tempdir()?;
     let script = format!(
         "mount --bind {} /var/lib && unset STATE_DIRECTORY && exec \"$0\"",
         directory.path().display()
     );
-    let command = portolan_testkit::process::ProcessBuilder::program("unshare")?.args([
-        "--mount",
-        "sh",
-        "-c",
-        &script,
-        crate::cli::fixture::BINARY,
-    ]);
+    let command =
+        ProcessBuilder::program("unshare")?.args(["--mount", "sh", "-c", &script, BINARY]);
     let start = || {
         TestServer::launch(
             command.clone(),
@@ -242,6 +237,11 @@ fn the_settings_of_a_stopped_server_on_another_port_are_named() -> anyhow::Resul
     drop(first);
     let moved = start()?;
     await_raised(&moved, "settings_elsewhere", &left)?;
-    moved.change("record set nas.lan 192.0.2.1")?;
+    let socket = format!("portolan/{}", moved.ports.dns);
+    run(
+        &["record", "set", "nas.lan", "192.0.2.1", "--at", &socket],
+        &[],
+    )?
+    .ensure_code(0)?;
     await_cleared(&moved, "settings_elsewhere")
 }

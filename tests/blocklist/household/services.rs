@@ -123,3 +123,53 @@ fn a_rule_outlasts_a_catalog_that_is_missing_damaged_or_without_its_service() ->
     site.server.end()?;
     FilteringServer::with_state(&state, &directive)?.expect("tube.example.org", "chat.example.org")
 }
+
+#[test]
+#[ignore = "needs root, nginx"]
+fn a_confirmation_says_what_stays_open() -> anyhow::Result<()> {
+    let lists = ListServer::start()?;
+    lists.put("services.json", catalog(&["tube", "chat"]))?;
+    lists.put("ads.txt", "||ads.example.org^\n")?;
+    let site = FilteringServer::start(
+        &format!("blocklist {{;services {};}}", lists.url("services.json")),
+        &[],
+    )?;
+    site.add_kids()?;
+    let add_list = format!("block list add {} --group kids", lists.url("ads.txt"));
+    site.change(&[&add_list, "group set kids --time-zone UTC"])?;
+    let timed = "block allow service:chat --group kids --during 15:00-16:00";
+    for (line, words, is_said) in [
+        ("block deny youtube.com", "(service:youtube)", true),
+        (timed, "at other times", true),
+        (
+            "block deny service:chat --group kids",
+            "whole service",
+            false,
+        ),
+        (timed, "at other times", false),
+        (
+            "block deny chat.example.org --group kids",
+            "whole service",
+            false,
+        ),
+        ("block deny ads.tube.example.org", "whole service", false),
+        ("block deny www.tube.example.org", "(service:tube)", true),
+        (
+            "block list disable ads.txt",
+            "no longer protects the group kids.",
+            true,
+        ),
+        ("block list enable ads.txt", "no longer", false),
+        (
+            "block list remove ads.txt",
+            "no longer protects the group kids.",
+            true,
+        ),
+    ] {
+        let ended = site.command(line, "")?;
+        ended.ensure_code(0)?;
+        let reply = ended.stdout + &ended.stderr;
+        ensure!(reply.contains(words) == is_said, "{line}: {reply}");
+    }
+    Ok(())
+}
