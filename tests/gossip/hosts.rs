@@ -82,7 +82,12 @@ fn five_hosts_outlive_restarts_a_power_cut_a_retirement_and_a_late_tunnel() -> a
 
     // Forgetting also ends the alarm and the hold of a host that has crashed.
     cluster.node_mut(3).kill()?;
-    await_status(&cluster, &[0, 1, 2], "node4 is unreachable")?;
+    // The quote rules out the report of another member, which may notice the failure sooner.
+    await_status(
+        &cluster,
+        &[0, 1, 2],
+        "\"The cluster member node4 is unreachable",
+    )?;
     command(cluster.node(0), "members forget node4")?.ensure_code(0)?;
     share_new_name(&mut cluster, &[0, 1, 2], "crash")?;
     await_status(&cluster, &[0, 1, 2], "All is well.")
