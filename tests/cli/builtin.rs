@@ -138,7 +138,7 @@ fn the_first_record_and_rule_open_the_settings_and_outlive_a_restart() -> anyhow
     server.command("record rm a.test A", 5)?;
     ensure!(!state.path().join("settings.redb").exists());
 
-    server.command("record set nas.home.arpa A 192.168.1.20", 0)?;
+    server.command("record set nas.home.arpa 192.168.1.20", 0)?;
     server.command("block deny ads.example.org", 0)?;
     ensure_answers(&server)?;
     drop(server);

@@ -235,13 +235,5 @@ fn the_settings_of_a_stopped_server_on_another_port_are_named() -> anyhow::Resul
     await_cleared(&second, "settings_elsewhere")?;
     let left = format!("/var/lib/portolan/{}", first.ports.dns);
     drop(first);
-    let moved = start()?;
-    await_raised(&moved, "settings_elsewhere", &left)?;
-    let socket = format!("portolan/{}", moved.ports.dns);
-    run(
-        &["record", "set", "nas.lan", "192.0.2.1", "--at", &socket],
-        &[],
-    )?
-    .ensure_code(0)?;
-    await_cleared(&moved, "settings_elsewhere")
+    await_raised(&start()?, "settings_elsewhere", &left).map(drop)
 }

@@ -194,9 +194,10 @@ pub(super) fn pid_file_unwritable(path: &Path, error: &io::Error) -> Problem {
 
 pub(super) fn settings_elsewhere(port: u16, other: &Path, own: &Path) -> Problem {
     let (other, own) = (other.display().to_string(), own.display());
-    let title = format!("The settings for port {port} are in {other}, and this server has none.");
-    Problem::new(SETTINGS_ELSEWHERE, other, title).with_remedy(format!(
-        "If you have changed its port, stop the server, and replace {own} with that directory."
+    let title =
+        format!("This server started without settings, and those of port {port} are in {other}.");
+    Problem::new(SETTINGS_ELSEWHERE, &other, title).with_remedy(format!(
+        "If it has moved from that port, stop it, and run: mv -T --backup=numbered {other} {own}"
     ))
 }
 

@@ -1,14 +1,12 @@
 //! Opens the stored state that a configuration uses, and releases the rest.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use portolan_admin::accounts::{password, tokens};
 use portolan_admin::is_server_running;
 use portolan_config::ValidatedConfig;
-use portolan_problems::ProblemReporter;
 use portolan_runtime::clock::now;
-use portolan_state::{SettingsSnapshot, directories_of_other_ports};
+use portolan_state::directories_of_other_ports;
 
 use super::{Supervisor, problems};
 use crate::crashes;
@@ -42,13 +40,12 @@ impl Supervisor {
         }
     }
 
-    /// Names the directory of a stopped server on another port, until this one has a setting. It is not
+    /// Names the directory of a stopped server on another port, if this one starts without settings. It is not
     /// taken over, because that server may start again.
     pub(super) async fn report_settings_elsewhere(&self) {
         let settings = &self.services.settings;
-        let has_setting =
-            |snapshot: &Arc<SettingsSnapshot>| snapshot.active(now()).next().is_some();
-        let is_new = settings.accept_changes() && !has_setting(&settings.snapshot());
+        let is_new =
+            settings.accept_changes() && settings.snapshot().active(now()).next().is_none();
         let own = settings
             .directory()
             .path()
@@ -62,12 +59,7 @@ impl Supervisor {
             Some(problems::settings_elsewhere(port, &other, &own))
         });
         if let Ok(Some(problem)) = found.await {
-            let (reporter, mut snapshots) = (ProblemReporter::new(), settings.subscribe());
-            reporter.raise(problem);
-            self.services.tasks.spawn(async move {
-                drop(snapshots.wait_for(has_setting).await);
-                drop(reporter);
-            });
+            self.problems.raise(problem);
         }
     }
 
