@@ -14,7 +14,7 @@ mod unsigned;
 use std::sync::Arc;
 
 use portolan_namespace::is_public_top_level_domain;
-use portolan_proto::Rtype;
+use portolan_proto::{Rcode, Rtype};
 use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
 
 use self::client::SimulatedClient;
@@ -77,7 +77,8 @@ impl Explainer {
             format!("{owner} {ttl} IN {} {}", record.rtype, record.value)
         });
         let steps = steps::steps(&collected, &trace);
-        let is_public = !collected.facts.has_siblings
+        let is_public = (!collected.facts.has_siblings || name.label_count() == 2)
+            && trace.rcode() != Some(Rcode::NXDOMAIN)
             && name
                 .labels()
                 .skip(1)
@@ -95,10 +96,12 @@ impl Explainer {
             is_public,
             self.view.redact,
         );
-        // The component that has raised the cause as a problem knows its remedy best.
+        // The component that has raised the cause as a problem knows its remedy best. Of several zones,
+        // the closest has the name.
         let raised = problems
             .iter()
-            .find(|problem| problem.code == diagnosis.cause);
+            .filter(|problem| problem.code == diagnosis.cause)
+            .max_by_key(|problem| problem.subject.len());
         let explanation = QueryExplanation {
             question: ExplainedQuery {
                 name: name.to_string(),

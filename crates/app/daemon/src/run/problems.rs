@@ -114,11 +114,20 @@ pub(super) fn directive_ignored(ignored: &IgnoredDirective) -> Problem {
         .with_plugin(name)
 }
 
-/// Returns a problem report for the configuration warnings that [`directive_ignored`] does not
-/// cover, or `None` if there are none.
+/// Returns a problem report for the configuration warnings that have no problem of their
+/// own, or `None` if there are none.
 pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Problem> {
     let positions = loaded.warnings.iter().map(|warning| &warning.position);
-    let mut others = positions.filter(|at| loaded.ignored.iter().all(|it| it.position != **at));
+    let stages = loaded.config.blocks.iter().flat_map(|block| block.stages());
+    let mut covered =
+        Vec::from_iter(stages.filter_map(|stage| stage.remedy.and(Some(stage.position))));
+    covered.extend(
+        loaded
+            .ignored
+            .iter()
+            .map(|ignored| ignored.position.clone()),
+    );
+    let mut others = positions.filter(|at| !covered.contains(at));
     let first = others.next()?;
     let detail = match others.count() + 1 {
         1 => format!("There is one warning, at {first}."),

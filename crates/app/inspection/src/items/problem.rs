@@ -12,15 +12,6 @@ use crate::text::join_abridged;
 /// The maximum number of listed problems with the same code.
 const MAX_PER_CODE: usize = 10;
 
-/// The codes of problems, each with that of another which it causes.
-const CONSEQUENCES: [(&str, &str); 5] = [
-    ("state_directory_unusable", "querylog_not_stored"),
-    ("file_missing", "config_warnings"),
-    ("unreachable_directive", "config_warnings"),
-    ("no_upstream", "failures"),
-    ("no_upstream", "overloaded"),
-];
-
 /// A current problem of the server, as listed in the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Problem")]
@@ -82,8 +73,7 @@ impl ServerProblemItem {
             !self.is_malfunction(),
             !self.can_be_headline(),
             self.severity != Severity::Critical.as_str(),
-            // Without upstreams, every device loses the Internet.
-            self.code != "no_upstream",
+            !self.stops_public_names(),
         ]
     }
 
@@ -94,7 +84,15 @@ impl ServerProblemItem {
                 .members
                 .iter()
                 .all(|member| cause.members.contains(member))
-            && CONSEQUENCES.contains(&(&cause.code, &self.code))
+            && match &*self.code {
+                "failures" | "overloaded" => cause.stops_public_names(),
+                "querylog_not_stored" => cause.code == "state_directory_unusable",
+                _ => false,
+            }
+    }
+
+    fn stops_public_names(&self) -> bool {
+        self.code == "no_upstream" && self.subject == "."
     }
 
     /// Returns whether this problem means that a configured feature does not work.
