@@ -165,7 +165,8 @@ impl Environment for ProcessEnvironment {
     fn value(&self, name: &str) -> Option<String> {
         // A value that is not UTF-8 must not be treated as unset: it may be a secret.
         let mut value = std::env::var_os(name)?.to_string_lossy().into_owned();
-        // A shell keeps the line endings of Windows. Members that run with such a secret depend on it.
+        // A shell keeps the line endings of Windows. In the secret, they are part of the key that
+        // the other members use.
         if value.ends_with('\r') && name != "CLUSTER_SECRET" {
             value.pop();
         }

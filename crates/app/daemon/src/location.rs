@@ -102,7 +102,7 @@ impl ListenerConfigLocations {
 /// Returns a phrase that says how to move the admin endpoint at `addr`.
 fn another_admin_port(addr: &str) -> String {
     match addr {
-        ":8080" => "with CONSOLE_PORT, or in the Corefile if that sets one".to_owned(),
+        ":8080" => "with CONSOLE_PORT, or in the Corefile".to_owned(),
         _ => format!("by changing the argument of the directive{CorefileAdvice}"),
     }
 }

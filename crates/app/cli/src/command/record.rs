@@ -74,7 +74,9 @@ pub(crate) fn run(options: &ServerOptions, args: &RecordArgs) -> anyhow::Result<
     let (method, request) = match &args.action {
         RecordCommand::Delete(_) if values.is_empty() => (RouteMethod::Delete, None),
         _ if values.is_empty() => {
-            print_error("a value is missing: write NAME ADDRESS, or NAME TYPE VALUE");
+            print_error(
+                "a value is missing: write NAME ADDRESS, or NAME TYPE VALUE, as in: www CNAME nas",
+            );
             return Ok(EXIT_USAGE);
         }
         RecordCommand::Set(new) => (

@@ -26,7 +26,7 @@ pub(super) const PARTIAL_TRIAL: &str =
     "There are too many names, devices and times to try them all.";
 
 pub(super) const OPEN_AT_OTHER_TIMES: &str = "No list or rule blocks it at other times. To allow it \
-    only at these times, block it first, and then add them again.";
+    only at these times, block it first, and then add this rule again.";
 
 /// The number of audiences that a sentence names.
 const MAX_NAMED_AUDIENCES: usize = 6;

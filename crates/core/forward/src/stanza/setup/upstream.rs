@@ -181,7 +181,11 @@ fn is_path(text: &str) -> bool {
 
 /// Returns the error message for a text that is not a valid upstream.
 fn not_address(text: &str) -> String {
-    format!("failed to resolve {text:?}: not an IP address, host name or file")
+    let advice = match text.contains([';', '"']) {
+        true => " (here and in UPSTREAMS, separate upstreams with spaces, and use no quotes)",
+        false => "",
+    };
+    format!("failed to resolve {text:?}: not an IP address, host name or file{advice}")
 }
 
 #[cfg(test)]
@@ -290,6 +294,7 @@ mod tests {
             ("tls://", "invalid address"),
             ("a27.0.0.1", "failed to resolve"),
             ("8.8.8.256", "failed to resolve"),
+            ("192.0.2.1;192.0.2.2", "with spaces"),
             ("8.8.8.8:0", "invalid port"),
             ("8.8.8.8:99999", "invalid port"),
             ("8.8.8.8:dns", "invalid port"),
