@@ -252,6 +252,14 @@ fn offline_and_without_docker_each_cause_has_one_remedy() -> anyhow::Result<()> 
     let variables =
         "DOCKER_SOCKET=unix:///missing HOSTIP=127.0.0.1 UPSTREAMS='192.0.2.1 192.0.2.2'";
     let server = IsolatedServer::start_with(variables, "-dns.port 5354")?;
+    ensure!(eventually(|| server
+        .command("explain nas.example.org", 0)
+        .is_ok_and(|text| text.contains("Docker"))));
+    ensure!(
+        !server
+            .command("explain www.example.org", 0)?
+            .contains("Docker")
+    );
     eventually(|| {
         server.dig("example.net")?;
         let status = server.command("status --json", 4)?;

@@ -13,8 +13,7 @@ mod unsigned;
 
 use std::sync::Arc;
 
-use portolan_namespace::is_public_top_level_domain;
-use portolan_proto::{Rcode, Rtype};
+use portolan_proto::Rtype;
 use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
 
 use self::client::SimulatedClient;
@@ -77,23 +76,12 @@ impl Explainer {
             format!("{owner} {ttl} IN {} {}", record.rtype, record.value)
         });
         let steps = steps::steps(&collected, &trace);
-        let is_public = (!collected.facts.has_siblings || name.label_count() == 2)
-            && trace.rcode() != Some(Rcode::NXDOMAIN)
-            && name
-                .labels()
-                .skip(1)
-                .last()
-                .is_some_and(is_public_top_level_domain)
-            && matches!(
-                diagnosis.cause,
-                "forwarded" | "cached" | "failed" | "no_upstream"
-            );
         let problems = problems::affecting(
-            &collected.layout,
+            &collected,
             name,
             &trace,
             &steps,
-            is_public,
+            diagnosis.cause,
             self.view.redact,
         );
         // The component that has raised the cause as a problem knows its remedy best. Of several zones,
@@ -115,9 +103,9 @@ impl Explainer {
             cause: diagnosis.cause.to_owned(),
             title: diagnosis.title,
             text: diagnosis.text,
-            remedy: raised
-                .map(|problem| problem.remedy.clone())
-                .or(diagnosis.remedy),
+            remedy: diagnosis
+                .remedy
+                .map(|own| raised.map_or(own, |problem| problem.remedy.clone())),
             near,
             publications: Vec::new(),
             problems,

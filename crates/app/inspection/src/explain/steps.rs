@@ -251,12 +251,6 @@ fn local_summary(
         _ if is_over => not_reached(),
         (_, true) if trace.local.end.is_some() => ("answers", describe_answer(collected, &mine)),
         (_, true) => ("decides", format!("{count}, no match and no fallthrough")),
-        (_, false)
-            if name == "docker-cluster"
-                && collected.layout.docker_unreachable_since(block).is_some() =>
-        {
-            ("passes", format!("{count}, Docker is unreachable"))
-        }
         (_, false) if names == 0 => ("passes", count),
         (_, false) => ("passes", format!("{count}, no match")),
     }

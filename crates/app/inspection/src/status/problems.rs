@@ -1,11 +1,12 @@
 //! Reads the problem registry for `status` and `explain`.
 
+use portolan_namespace::is_public_top_level_domain;
 use portolan_problems::{ActiveProblem, Severity};
 use portolan_proto::Name;
 use portolan_server::QueryTrace;
 use serde::{Deserialize, Serialize};
 
-use crate::active::ActiveConfigSnapshot;
+use crate::explain::facts::collect::CollectedQueryFacts;
 use crate::items::ExplanationStep;
 use crate::items::problem::ServerProblemItem;
 use crate::text::format_timestamp;
@@ -48,13 +49,13 @@ impl DetailedProblem {
 }
 
 /// Returns the current problems that can affect a query for `qname`, given the directives that it
-/// passes through. A name `is_public` if nothing suggests that a local source should have it.
+/// passes through and the `cause` of its answer.
 pub(crate) fn affecting(
-    layout: &ActiveConfigSnapshot,
+    collected: &CollectedQueryFacts,
     qname: &Name,
     trace: &QueryTrace,
     steps: &[ExplanationStep],
-    is_public: bool,
+    cause: &str,
     redact: fn(&str) -> String,
 ) -> Vec<ServerProblemItem> {
     let mut names = vec![qname, &trace.effective_name];
@@ -63,16 +64,20 @@ pub(crate) fn affecting(
         .iter()
         .filter(|it| !matches!(&*it.result, "skipped" | "not_reached"));
     let mut reached: Vec<&str> = reached.map(|it| &*it.step).collect();
+    reached.retain(|step| !(trace.is_special && *step == "forward"));
     // Upstreams also resolve the target of a local alias, and cause the failures that are cached.
     if trace.preview.is_some() || trace.cached.as_ref().is_some_and(|entry| entry.is_failure) {
         reached.push("forward");
     }
     // `loadbalance` is not a step, but it orders the addresses of every answer.
-    let block = trace.block.as_ref().and_then(|block| layout.block(block));
+    let block = trace
+        .block
+        .as_ref()
+        .and_then(|block| collected.layout.block(block));
     if block.is_some_and(|block| block.directive_location("loadbalance").is_some()) {
         reached.push("loadbalance");
     }
-    if let Some(block) = block.filter(|_| is_public) {
+    if let Some(block) = block.filter(|_| is_public(qname, cause, collected)) {
         reached.retain(|step| block.layers.iter().all(|layer| layer.plugin != *step));
     }
     let active = portolan_problems::active().into_iter();
@@ -80,6 +85,22 @@ pub(crate) fn affecting(
     let mut related = Vec::from_iter(related.map(|active| problem_item(active, redact)));
     related.sort_by_key(ServerProblemItem::rank);
     ServerProblemItem::abridged(related)
+}
+
+/// Returns whether nothing suggests that a local source should have a name.
+fn is_public(name: &Name, cause: &str, collected: &CollectedQueryFacts) -> bool {
+    let is_domain = name.label_count() == 2;
+    name.labels()
+        .skip(1)
+        .last()
+        .is_some_and(is_public_top_level_domain)
+        && (is_domain || !collected.facts.has_siblings)
+        && match cause {
+            "failed" | "no_upstream" => true,
+            // A source that has never loaded gives no siblings, and may have `nas.example.org`.
+            "forwarded" | "cached" => is_domain || name.labels().next() == Some(b"www"),
+            _ => false,
+        }
 }
 
 /// Returns whether a problem can affect a query that involves `names` and the `reached` directives.
