@@ -56,10 +56,13 @@ const MAX_SERVERS: usize = 1_024;
 
 impl MemberReporter {
     pub(crate) fn answer_sightings(&self) -> Vec<u8> {
-        let (sightings, servers) = (
+        let (mut sightings, servers) = (
             self.view.clients.sightings().0,
             self.view.clients.own_addresses(),
         );
+        for sighting in &mut sightings {
+            sighting.is_local = false;
+        }
         json(&SightingsReply { sightings, servers }).into_bytes()
     }
 }

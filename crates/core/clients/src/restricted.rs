@@ -85,6 +85,7 @@ impl RestrictedDevices {
                     mac: client.mac.map(|mac| mac.0),
                     first: last,
                     last,
+                    is_local: true,
                 });
             }
         }
@@ -106,6 +107,9 @@ impl RestrictedDevices {
                 .and_then(|name| self.devices.get_mut(&name))
             {
                 device.last_query = device.last_query.max(Some(sighting.last));
+                device.last_query_here = device
+                    .last_query_here
+                    .max(sighting.is_local.then_some(sighting.last));
             }
         }
     }
@@ -117,16 +121,14 @@ impl RestrictedDevices {
     }
 
     /// Returns whether no restricted device has used another member much more recently than this one.
-    /// Returns `None` if all their queries are from before the start, and so may have gone to any member.
-    pub(crate) fn is_this_member_used(&self) -> Option<bool> {
-        let devices = || self.devices.values();
-        let here = devices().filter_map(|device| device.last_query_here).max();
-        let anywhere = devices().filter_map(|device| device.last_query).max();
-        let since = devices().map(|device| device.since).min();
-        match (here, anywhere) {
-            (None, Some(_)) if anywhere <= since => None,
-            _ => Some(since.is_some() && here.map(|time| time + DAY / 24) >= anywhere),
-        }
+    pub(crate) fn is_this_member_used(&self) -> bool {
+        let devices = self.devices.values();
+        let here = devices
+            .clone()
+            .filter_map(|device| device.last_query_here)
+            .max();
+        let anywhere = devices.filter_map(|device| device.last_query).max();
+        !self.devices.is_empty() && here.map(|time| time + DAY / 24) >= anywhere
     }
 
     /// Returns the devices that are selected by MAC address, have been silent for days, and may be

@@ -19,6 +19,9 @@ pub struct Sighting {
     /// The first query with this MAC address, or else from this address, in seconds since 1970.
     pub(crate) first: u64,
     pub(crate) last: u64,
+    /// Whether the last query came to this member. The files of earlier releases do not say.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_local: bool,
 }
 
 /// The query log's settings for privacy, which sightings follow.
@@ -75,7 +78,9 @@ impl Sightings {
                 sighting.first = sighting.first.min(known.first);
             }
             let known = self.by_device.entry(sighting.key()).or_insert(sighting);
-            let latest = std::cmp::max_by_key(*known, sighting, |sighting| sighting.last);
+            let latest = std::cmp::max_by_key(*known, sighting, |sighting| {
+                (sighting.last, sighting.is_local)
+            });
             *known = Sighting {
                 first: known.first.min(sighting.first),
                 ..latest
@@ -182,6 +187,7 @@ mod tests {
             mac,
             first: time,
             last: time,
+            is_local: true,
         }
     }
 

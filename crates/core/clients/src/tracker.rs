@@ -222,10 +222,8 @@ impl ClientTracker {
             .clients
             .values()
             .any(|client| client.role == ClientRole::Router && client.is_name_trusted);
-        // A standby gets hardly any queries besides the router's own.
-        let may_be_standby = !table.members.is_empty() && percent >= MIN_HIDING_PERCENT;
         let is_relaying = percent >= MIN_RELAYED_PERCENT
-            && restricted.is_this_member_used().unwrap_or(!may_be_standby)
+            && restricted.is_this_member_used()
             && !is_hidden
             && !is_named;
         reporter.replace(

@@ -416,16 +416,21 @@ fn a_standby_does_not_miss_a_device_that_asks_the_other_member() {
 
     active.update(4 * DAY);
     active.visit(7, &[IPV4]);
-    assert!(!active.is_missing(&mut there) && there.is_this_member_used() == Some(true));
-    here.sightings
-        .merge(there.sightings.iter().copied(), &standby.table, 4 * DAY);
-    assert!(!standby.is_missing(&mut here) && !here.are_all_silent());
-    assert_eq!(here.is_this_member_used(), Some(false));
-
+    assert!(!active.is_missing(&mut there) && there.is_this_member_used());
     let mut restarted = RestrictedDevices::default();
-    restarted.sightings = here.sightings;
-    standby.is_missing(&mut restarted);
-    assert_eq!(restarted.is_this_member_used(), None);
+    restarted
+        .sightings
+        .merge(there.sightings.iter().copied(), &standby.table, 4 * DAY);
+    assert!(!standby.is_missing(&mut restarted) && restarted.is_this_member_used());
+
+    let sent = there.sightings.iter().map(|sighting| crate::Sighting {
+        is_local: false,
+        ..*sighting
+    });
+    here.sightings.merge(sent, &standby.table, 4 * DAY);
+    assert!(
+        !standby.is_missing(&mut here) && !here.are_all_silent() && !here.is_this_member_used()
+    );
 }
 
 #[test]
