@@ -231,8 +231,15 @@ fn the_settings_of_a_stopped_server_on_another_port_are_named() -> anyhow::Resul
             ".:@dns {\n custom-records\n health 127.0.0.1:@health\n}\n",
         )
     };
-    let (first, second) = (start()?, start()?);
-    await_cleared(&second, "settings_elsewhere")?;
+    let first = start()?;
+    let socket = format!("portolan/{}", first.ports.dns);
+    run(
+        &["record", "set", "nas.lan", "192.0.2.1", "--at", &socket],
+        &[],
+    )?
+    .ensure_code(0)?;
+    // This server leaves a later directory without settings.
+    await_cleared(&start()?, "settings_elsewhere")?;
     let left = format!("/var/lib/portolan/{}", first.ports.dns);
     drop(first);
     await_raised(&start()?, "settings_elsewhere", &left).map(drop)

@@ -270,9 +270,9 @@ impl Supervisor {
             files: now,
         };
         services.plugins.ready(deadlines).await?;
+        supervisor.report_settings_elsewhere().await;
         services.server.release_queries();
         supervisor.report_crashes(&loaded.config).await;
-        supervisor.report_settings_elsewhere().await;
         // Commands take the socket as the sign that they can read and change the stored state.
         supervisor.open_command_socket();
         drop(starting);

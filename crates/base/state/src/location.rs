@@ -5,7 +5,8 @@ use std::env;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::settings::has_settings;
+use crate::settings_file::SettingsDatabase;
+use crate::store::FILE_NAME;
 
 /// The state directory of the container image, and the parent of root's default ones.
 pub(crate) const SYSTEM_DIRECTORY: &str = "/var/lib/portolan";
@@ -50,6 +51,12 @@ pub fn directories_of_other_ports(own: &Path) -> Vec<(u16, PathBuf)> {
         Reverse(path.metadata().ok().map(|metadata| metadata.mtime()))
     });
     found
+}
+
+fn has_settings(directory: &Path) -> bool {
+    let mut has_any = false;
+    let copy = SettingsDatabase::open_copy(&directory.join(FILE_NAME));
+    copy.and_then(|copy| copy.read(|_| has_any = true)).is_ok() && has_any
 }
 
 #[cfg(test)]

@@ -415,7 +415,7 @@ impl SharedSettingsInner {
     }
 }
 
-pub(crate) fn has_settings(root: &Path) -> bool {
+fn has_settings(root: &Path) -> bool {
     root.join(FILE_NAME).exists() || !backups::list(root).is_empty()
 }
 
