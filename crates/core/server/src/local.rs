@@ -131,16 +131,21 @@ impl LocalRecordLayer {
             _ if is_left => LayerLookupResult::Unknown,
             // A wildcard alias stands for hosts, and not for `_acme-challenge`.
             LayerLookupResult::Cname(_) | LayerLookupResult::Answer(_)
-                if name.get(1) == Some(&b'_')
-                    && !entries.has(self.layer)
+                if !describes_addresses(qtype)
                     && Name::from_wire(name).is_ok_and(|name| {
-                        self.missing_type_falls_through(&Qname::from(&name), qtype)
+                        self.is_wildcard_attribute(entries, &name)
+                            && self.missing_type_falls_through(&Qname::from(&name), qtype)
                     }) =>
             {
                 LayerLookupResult::NoData
             }
             _ => found,
         }
+    }
+
+    /// Returns whether `name` is only matched by a wildcard, and is not that of a host (RFC 8552).
+    pub(crate) fn is_wildcard_attribute(&self, entries: NameEntries<'_>, name: &Name) -> bool {
+        !entries.has(self.layer) && name.labels().any(|label| label.starts_with(b"_"))
     }
 
     /// Returns whether to skip this one of a block's `layers`, because another has a better claim to a name.

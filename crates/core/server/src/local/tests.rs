@@ -321,7 +321,7 @@ fn a_wildcard_with_type_fallthrough_still_answers_service_queries() {
     for (qname, qtype, expected) in [
         ("_acme-challenge.home.test", Rtype::TXT, "next"),
         ("_acme-challenge.apps.test", Rtype::TXT, "next"),
-        ("_acme-challenge.apps.test", Rtype::CNAME, "next"),
+        ("s._domainkey.apps.test", Rtype::CNAME, "next"),
         ("nas.home.test", Rtype::MX, "next"),
         ("nas.home.test", Rtype::HTTPS, no_data),
         ("_8123._https.nas.home.test", Rtype::HTTPS, no_data),

@@ -3,7 +3,7 @@
 //! With `fallthrough_unsupported`, the upstreams answer for the other types of a local name. A cache
 //! would apply some parts of their responses to the name's address too.
 
-use portolan_proto::{Flags, Message, Qname, Query, Rcode, Rrset, Rtype, Section};
+use portolan_proto::{Flags, Message, Query, Rcode, Rrset, Rtype, Section};
 use portolan_table::TableSnapshot;
 
 use super::outcome::QueryOutcome;
@@ -53,7 +53,10 @@ impl ForwardedQuery<'_> {
             .map(|record| record.rtype)
             .collect();
 
-        if public_types.contains(&Rtype::CNAME) && !self.may_be_alias(&name, layer) {
+        // ACME challenges and DKIM keys are often delegated with an alias.
+        if public_types.contains(&Rtype::CNAME)
+            && !layer.is_wildcard_attribute(snapshot.find(name.as_wire()), &name.to_name())
+        {
             // RFC 1034 §3.6.2: an alias stands for all types of its name.
             let chain: Vec<_> = self.chain.iter().map(Rrset::borrowed).collect();
             let soa = NegativeSoaParams::for_name(&name, layer, snapshot.serial());
@@ -75,12 +78,5 @@ impl ForwardedQuery<'_> {
             response.keep_answers();
             relay::write(out, query, params, &response, response.ede());
         }
-    }
-
-    /// Returns whether `name` is only matched by a wildcard, and is not that of a host (RFC 8552).
-    /// ACME challenges and DKIM keys are often delegated with an alias.
-    fn may_be_alias(&self, name: &Qname, layer: &LocalRecordLayer) -> bool {
-        !self.snapshot.find(name.as_wire()).has(layer.layer)
-            && name.to_name().labels().any(|label| label.starts_with(b"_"))
     }
 }
