@@ -146,12 +146,17 @@ fn a_confirmation_says_what_stays_open() -> anyhow::Result<()> {
             "whole service",
             false,
         ),
-        (timed, "at other times", false),
         (
             "block deny chat.example.org --group kids",
             "whole service",
             false,
         ),
+        (
+            "block forget chat.example.org --group kids",
+            "removed",
+            true,
+        ),
+        (timed, "at other times", false),
         ("block deny ads.tube.example.org", "whole service", false),
         ("block deny www.tube.example.org", "(service:tube)", true),
         (

@@ -274,7 +274,7 @@ impl EffectWording<'_> {
                 let id = service_of_site(rule.names.name()?, &self.trial.after.catalog_rules())?;
                 let service = self.trial.after.service_name(&id);
                 Some(format!(
-                    "The app of {service} may still work, because it uses other names too. To stop it, block the whole service (service:{id})."
+                    "The {service} app may still work, because it uses other names too. To stop it, block the whole service (service:{id})."
                 ))
             }
             _ => None,

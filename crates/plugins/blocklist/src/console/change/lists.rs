@@ -3,6 +3,7 @@
 use portolan_admin::fields::Parsed;
 use portolan_clients::ClientName;
 use portolan_household::change::NewList;
+use portolan_household::group::Group;
 use portolan_household::list::{GroupSelection, List};
 use portolan_household::{Audience, ChangeError, ListLocation, Remedy};
 use portolan_inspection::MAX_NAMED_MEMBERS;
@@ -61,7 +62,7 @@ impl ChangeRequest {
             .iter()
             .find(|former| former.url == list.url);
         let losers = self.groups_losing(former.map(|former| &former.value), |group| {
-            list.groups.includes(group)
+            list.groups.includes(group.name)
         });
         let name = self.store(|draft| draft.add_list(list)).await?;
         let mut report = self.report_list(&name, "added", None).await?;
@@ -166,24 +167,25 @@ impl ChangeRequest {
         })
     }
 
-    /// Names the groups for which a list blocked names before the change, apart from those that keep it.
+    /// Names the groups for which a list blocked names before the change.
     fn groups_losing(
         &self,
         list: Option<&List>,
-        keeps: impl Fn(ClientName) -> bool,
+        is_unaffected: impl Fn(&Group) -> bool,
     ) -> Option<String> {
         let list = list.filter(|list| !list.is_allowlist)?;
-        let losers =
-            self.before.household.groups().filter(|group| {
-                group.filtering && list.applies_to(group.name) && !keeps(group.name)
-            });
+        let losers = self
+            .before
+            .household
+            .groups()
+            .filter(|group| list.applies_to(group.name) && !is_unaffected(group));
         let losers = Vec::from_iter(losers.map(|group| Audience::Group(group.name)));
         (!losers.is_empty()).then(|| join_audiences(&losers))
     }
 
     /// Says who loses a list that is removed or disabled. The sentence has a leading space.
     fn describe_loss(&self, name: &str) -> String {
-        let losers = self.groups_losing(self.before.household.list(name), |_| false);
+        let losers = self.groups_losing(self.before.household.list(name), |group| !group.filtering);
         losers.map_or_else(String::new, |losers| {
             format!(" It no longer protects {losers}.")
         })
