@@ -270,7 +270,7 @@ impl Supervisor {
             files: now,
         };
         services.plugins.ready(deadlines).await?;
-        supervisor.report_settings_elsewhere().await;
+        supervisor.report_settings_elsewhere();
         services.server.release_queries();
         supervisor.report_crashes(&loaded.config).await;
         // Commands take the socket as the sign that they can read and change the stored state.

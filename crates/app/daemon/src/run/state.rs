@@ -1,7 +1,5 @@
 //! Opens the stored state that a configuration uses, and releases the rest.
 
-use std::path::Path;
-
 use portolan_admin::accounts::{password, tokens};
 use portolan_admin::is_server_running;
 use portolan_config::ValidatedConfig;
@@ -41,25 +39,18 @@ impl Supervisor {
     }
 
     /// Names the directory of a stopped server on another port, if this one starts without settings. It is not
-    /// taken over, because that server may start again.
-    pub(super) async fn report_settings_elsewhere(&self) {
+    /// taken over, because that server may start again. This blocks.
+    pub(super) fn report_settings_elsewhere(&self) {
         let settings = &self.services.settings;
-        let is_new =
-            settings.accept_changes() && settings.snapshot().active(now()).next().is_none();
-        let own = settings
-            .directory()
-            .path()
-            .filter(|_| is_new)
-            .map(Path::to_owned);
-        let found = tokio::task::spawn_blocking(move || {
-            let own = own?;
-            let (port, other) = directories_of_other_ports(&own)
-                .into_iter()
-                .find(|(port, _)| !is_server_running(*port))?;
-            Some(problems::settings_elsewhere(port, &other, &own))
-        });
-        if let Ok(Some(problem)) = found.await {
-            self.problems.raise(problem);
+        if settings.accept_changes()
+            && settings.snapshot().active(now()).next().is_none()
+            && let Some(own) = settings.directory().path()
+            && let Some((port, other)) = directories_of_other_ports(own)
+                .iter()
+                .find(|(port, _)| !is_server_running(*port))
+        {
+            self.problems
+                .raise(problems::settings_elsewhere(*port, other, own));
         }
     }
 
