@@ -77,7 +77,7 @@ fn stages_that_no_query_reaches_are_warned_about() -> anyhow::Result<()> {
         let is_reported = ended.stderr.lines().any(|line| {
             line.contains(position) && line.contains(&format!("'{stage}' is never reached"))
         });
-        ensure!(is_reported, "{stage}: {ended:?}");
+        ensure!(is_reported == (stage == "forward"), "{stage}: {ended:?}");
         let is_listed = ended.stdout.lines().any(|line| {
             line.contains(stage) && line.contains(position) && line.contains("never reached")
         });

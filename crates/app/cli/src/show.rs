@@ -12,7 +12,11 @@ use self::columns::table;
 /// Formats a title with its text as one line, and the remedy as another.
 fn sentences(title: &str, text: &str, remedy: Option<&str>) -> Vec<String> {
     let mut lines = vec![format!("{title} {text}").trim_end().to_owned()];
-    lines.extend(remedy.map(|remedy| format!("What to do: {remedy}")));
+    lines.extend(
+        remedy
+            .filter(|remedy| !remedy.is_empty())
+            .map(|remedy| format!("What to do: {remedy}")),
+    );
     lines
 }
 

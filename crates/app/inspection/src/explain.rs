@@ -22,6 +22,7 @@ use self::facts::collect::CollectedQueryFacts;
 use self::plugin::{ExplainContext, ExplainPlugin};
 use self::query::{ExplainError, ExplainQueryParams, Reader};
 use crate::SecondaryAnswerCause;
+use crate::items::problem::ServerProblemItem;
 use crate::items::{ExplainedQuery, QueryExplanation};
 use crate::status::problems;
 use crate::view::ServerView;
@@ -211,11 +212,17 @@ impl Explainer {
 }
 
 impl QueryExplanation {
-    /// Returns the related problems whose remedy the explanation does not give itself.
-    pub fn other_problems(&self) -> impl Iterator<Item = &crate::ServerProblemItem> {
-        self.problems
-            .iter()
-            .filter(|problem| Some(&problem.remedy) != self.remedy.as_ref())
+    /// Returns the related problems, without what the explanation says itself: its remedy, and the
+    /// upstreams that fail.
+    pub fn other_problems(&self) -> Vec<ServerProblemItem> {
+        let mut problems = self.problems.clone();
+        problems.retain(|problem| problem.code != "no_upstream" || problem.code != self.cause);
+        for problem in &mut problems {
+            if self.remedy.as_ref() == Some(&problem.remedy) {
+                problem.remedy.clear();
+            }
+        }
+        problems
     }
 
     /// Names the upstream as the cause if it answers with the unspecified address, as a filter does.

@@ -123,7 +123,7 @@ pub(crate) fn explain_page(
                 .map(String::as_str)
                 .filter(|remedy| !remedy.is_empty()),
         )
-        .with_problems(explanation.other_problems()),
+        .with_problems(&explanation.other_problems()),
         question: name,
         client,
         clients,

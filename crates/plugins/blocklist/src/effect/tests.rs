@@ -120,7 +120,7 @@ fn check(
     let is_note = matches!(intent, Intent::Removal(rule) if rule.action == RuleAction::Allow);
     let is_advice = warning
         .as_ref()
-        .is_some_and(|warning| warning.cause.starts_with("The other names of"));
+        .is_some_and(|warning| warning.cause.contains("the whole service"));
     let is_needed = !lost.is_empty() || !unmet.is_empty() && !is_note;
     assert_eq!(
         warning.is_some(),
