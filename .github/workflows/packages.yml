@@ -18,7 +18,19 @@ jobs:
           persist-credentials: false
       - run: .github/names >>"$GITHUB_ENV"
       - run: scripts/setup cross
-      - run: just release
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
+      - name: Try ARMv7, which a release can do without
+        id: armv7
+        continue-on-error: true
+        timeout-minutes: 50
+        run: just release armv7 && just test-release armv7 && scripts/release-image
+      - if: steps.armv7.outcome == 'success'
+        run: just release
+      - if: steps.armv7.outcome != 'success'
+        run: |
+          echo "::warning::ARMv7 has failed, and is left out of the files and the image."
+          just release x86_64 aarch64
       # Artifacts do not keep the permissions of files.
       - run: tar --create --file dist.tar dist/release dist/image
       - uses: actions/upload-artifact@v7
@@ -40,8 +52,8 @@ jobs:
           name: dist
       - run: tar --extract --file dist.tar
       - run: scripts/setup cross
-      - name: Run the x86_64 packages, and the Arm packages under QEMU
-        run: just test-release
+      - name: Run the x86_64 packages, and the 64-bit Arm packages under QEMU
+        run: just test-release x86_64 aarch64
 
   install:
     runs-on: ubuntu-24.04

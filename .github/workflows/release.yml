@@ -52,6 +52,7 @@ jobs:
           password: ${{ github.token }}
       - run: scripts/release-image --push
       - run: scripts/release-notes "$GITHUB_REF_NAME" >notes.md
+      - run: test -e dist/image/linux/arm/v7 || printf '\nThis release has no files and no image for ARMv7.\n' >>notes.md
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "Portolan ${GITHUB_REF_NAME#v}" --notes-file notes.md dist/release/*
         env:
           GH_TOKEN: ${{ github.token }}
