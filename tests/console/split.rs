@@ -189,7 +189,7 @@ fn a_refusal_is_attributed_to_the_upstream_or_the_directive_that_refused() -> an
 
 #[test]
 fn the_recipe_keeps_one_name_public_below_a_local_wildcard() -> anyhow::Result<()> {
-    let page = include_str!("../../docs/guides/routers.md");
+    let page = include_str!("../../docs/guides/recipes.md");
     let (_, section) = page
         .split_once("## A public name below")
         .context("no recipe")?;
