@@ -33,7 +33,7 @@ type Experiment = fn(Trial<'_>, &mut ExperimentReport) -> anyhow::Result<()>;
 
 /// The experiments, by their names on the command line.
 #[rustfmt::skip]
-const EXPERIMENTS: [(&str, Experiment); 22] = [
+const EXPERIMENTS: [(&str, Experiment); 21] = [
     ("spread-3", |trial, report| spread::run(3, 150, trial, report)),
     ("spread-10", |trial, report| spread::run(10, 400, trial, report)),
     ("spread-30", |trial, report| spread::run(30, 1_000, trial, report)),
@@ -42,7 +42,6 @@ const EXPERIMENTS: [(&str, Experiment); 22] = [
     ("idle-5", |trial, report| traffic::run(5, trial, report)),
     ("idle-15", |trial, report| traffic::run(15, trial, report)),
     ("idle-50", |trial, report| traffic::run(50, trial, report)),
-    ("idle-100", |trial, report| traffic::run(100, trial, report)),
     ("burst", spread::burst),
     ("churn", |trial, report| churn::run(ChurnDisturbance::None, trial, report)),
     ("churn-loss", |trial, report| churn::run(ChurnDisturbance::Loss, trial, report)),
