@@ -335,9 +335,12 @@ fn failing_upstreams_are_explained_by_their_failure() -> anyhow::Result<()> {
         format!("{frozen} times out and {gone} refuses"),
     ]
     .map(|failures| {
+        // This remedy replaces a general one once the outage is a problem.
         format!(
             "The lookup of www.example.net fails. {failures}, so clients get SERVFAIL. -> Check \
-             that this host can reach the upstreams."
+             that a DNS server listens at {gone}, and that no firewall rejects this host. Check \
+             that this host can reach {frozen}, and that the server there is running and can \
+             resolve names."
         )
     });
     let mut last = None;
@@ -353,7 +356,7 @@ fn failing_upstreams_are_explained_by_their_failure() -> anyhow::Result<()> {
     for part in [
         &format!("{gone} refuses"),
         &format!("{frozen} times out"),
-        ", so clients get SERVFAIL. -> Check that this host can reach the upstreams.",
+        ", so clients get SERVFAIL. -> Check that a DNS server listens at",
     ] {
         check_shown(site.ports.health, "name=www.example.net", part)?;
     }
