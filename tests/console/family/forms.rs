@@ -151,7 +151,7 @@ fn the_form_and_the_banner_of_a_pause_name_what_stays_on_only_after_a_login() ->
 fn the_overview_says_when_all_lists_are_switched_off() -> anyhow::Result<()> {
     let family = FamilyFixture::start(&["nas"])?;
     for group in ["kids", "default"] {
-        ensure!(family.page("/", &[])?.contains("Blocking is on."));
+        ensure!(family.page("/", &[])?.contains("<b>Blocking is on.</b>"));
         family.change(&format!("groups/set?name={group}&filtering=off"))?;
     }
     let page = family.page("/", &[])?;

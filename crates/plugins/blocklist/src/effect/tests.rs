@@ -120,7 +120,11 @@ fn check(
     let is_note = matches!(intent, Intent::Removal(rule) if rule.action == RuleAction::Allow);
     let is_advice = warning
         .as_ref()
-        .is_some_and(|warning| warning.cause.contains("the whole service"));
+        .and_then(|warning| warning.cause.split(". ").next())
+        .is_some_and(|first| {
+            first.starts_with("The other names of")
+                || first.ends_with("because it uses other names too")
+        });
     let is_needed = !lost.is_empty() || !unmet.is_empty() && !is_note;
     assert_eq!(
         warning.is_some(),
