@@ -132,6 +132,7 @@ impl LocalRecordLayer {
             // A wildcard alias stands for hosts, and not for `_acme-challenge`.
             LayerLookupResult::Cname(_) | LayerLookupResult::Answer(_)
                 if !describes_addresses(qtype)
+                    && self.fallthrough_unsupported
                     && Name::from_wire(name).is_ok_and(|name| {
                         self.is_wildcard_attribute(entries, &name)
                             && self.missing_type_falls_through(&Qname::from(&name), qtype)
