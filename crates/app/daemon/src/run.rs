@@ -270,8 +270,8 @@ impl Supervisor {
             files: now,
         };
         services.plugins.ready(deadlines).await?;
-        supervisor.report_settings_elsewhere();
         services.server.release_queries();
+        supervisor.report_settings_elsewhere();
         supervisor.report_crashes(&loaded.config).await;
         // Commands take the socket as the sign that they can read and change the stored state.
         supervisor.open_command_socket();

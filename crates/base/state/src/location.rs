@@ -34,7 +34,7 @@ pub(crate) fn choose(
 
 /// Returns the default directories of other ports that have settings, the latest first. There are none
 /// if the operator has chosen the directory `own`. This blocks.
-pub fn directories_of_other_ports(own: &Path) -> Vec<(u16, PathBuf)> {
+pub fn directories_of_other_ports(own: &Path) -> impl Iterator<Item = (u16, PathBuf)> {
     let parent = own
         .parent()
         .filter(|_| env::var_os("STATE_DIRECTORY").is_none());
@@ -46,11 +46,12 @@ pub fn directories_of_other_ports(own: &Path) -> Vec<(u16, PathBuf)> {
     let mut found = Vec::from_iter(
         entries.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path()))),
     );
-    found.retain(|(_, path)| path != own && has_settings(path));
     found.sort_by_cached_key(|(_, path)| {
         Reverse(path.metadata().ok().map(|metadata| metadata.mtime()))
     });
     found
+        .into_iter()
+        .filter(move |(_, path)| path != own && has_settings(path))
 }
 
 fn has_settings(directory: &Path) -> bool {

@@ -45,12 +45,11 @@ impl Supervisor {
         if settings.accept_changes()
             && settings.snapshot().active(now()).next().is_none()
             && let Some(own) = settings.directory().path()
-            && let Some((port, other)) = directories_of_other_ports(own)
-                .iter()
-                .find(|(port, _)| !is_server_running(*port))
+            && let Some((port, other)) =
+                directories_of_other_ports(own).find(|(port, _)| !is_server_running(*port))
         {
             self.problems
-                .raise(problems::settings_elsewhere(*port, other, own));
+                .raise(problems::settings_elsewhere(port, &other, own));
         }
     }
 
