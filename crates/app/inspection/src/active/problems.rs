@@ -23,11 +23,9 @@ pub(super) fn for_block(block: &ServerBlock, stages: &[StageReachability]) -> Ve
     // The directives of a block without queries need no problems of their own.
     if problems.len() < block.zones().count() {
         let faults = StageReachability::faults(stages).into_iter();
-        problems.extend(
-            faults.filter_map(|stage| {
-                unreachable_directive(stage, loses_public_names(block, stages))
-            }),
-        );
+        let loses_public_names = loses_public_names(block, stages);
+        problems
+            .extend(faults.filter_map(|stage| unreachable_directive(stage, loses_public_names)));
     }
     problems
 }
