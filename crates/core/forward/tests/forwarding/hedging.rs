@@ -185,9 +185,9 @@ async fn no_query_fails_at_a_quarter_packet_loss() {
     let lossy = || {
         let count = Arc::clone(&count);
         move |query: &ReceivedQuery| {
-            // Drop 28 % of the queries, in a pseudo-random order.
+            // Drop 28 % of the datagrams, in a pseudo-random order. TCP repeats what is lost.
             let number = count.fetch_add(1, Ordering::Relaxed);
-            if number * 7919 % 100 < 28 {
+            if !query.tcp && number * 7919 % 100 < 28 {
                 return UpstreamAction::Drop;
             }
             address(query)
