@@ -60,7 +60,7 @@ impl RequestSchedule {
         members: &MemberRevisions,
         body: impl FnOnce() -> Vec<u8>,
     ) -> MemberReplies {
-        let due = self.take_due(members, now());
+        let due = self.take_due(members, requests.is_overloaded(), now());
         if due.is_empty() {
             return MemberReplies::default();
         }
@@ -84,7 +84,12 @@ impl RequestSchedule {
         self.attempts.get(id).map_or(0, |last| last.failures)
     }
 
-    fn take_due(&mut self, members: &MemberRevisions, now: Instant) -> Vec<String> {
+    fn take_due(
+        &mut self,
+        members: &MemberRevisions,
+        is_overloaded: bool,
+        now: Instant,
+    ) -> Vec<String> {
         self.attempts.retain(|id, _| members.contains_key(id));
         let max_delay = self.interval * u32::try_from(members.len()).unwrap_or(1);
         let mut due = Vec::from_iter(members);
@@ -105,7 +110,9 @@ impl RequestSchedule {
             _ => true,
         });
         let burst = Duration::from_secs((MAX_BURST * members.len()).max(MAX_RECIPIENTS) as u64);
-        self.paced_until = self.paced_until.clamp(now, now + burst);
+        // Overload uses up the burst, because catching up at once would bring it back.
+        let earliest = if is_overloaded { now + burst } else { now };
+        self.paced_until = self.paced_until.clamp(earliest, now + burst);
         let allowed = usize::try_from((now + burst - self.paced_until).as_secs()).unwrap_or(0);
         due.truncate(allowed.min(MAX_RECIPIENTS));
         self.paced_until += Duration::from_secs(due.len() as u64);
@@ -152,7 +159,7 @@ mod tests {
         let round = |second| {
             let (time, revision) = (start + Duration::from_secs(second), revision_at(second));
             let members = (0..members).map(|id| (id.to_string(), revision)).collect();
-            let due = schedule.take_due(&members, time);
+            let due = schedule.take_due(&members, false, time);
             for id in &due {
                 schedule.record(id, revision, failure, time);
             }
@@ -173,6 +180,17 @@ mod tests {
     #[test]
     fn constant_changes_slow_down_to_one_request_a_second() {
         assert_eq!(requests(49, |second| second, None)[20..], [1; 160]);
+    }
+
+    #[test]
+    fn overload_stops_the_requests_and_they_resume_one_at_a_time() {
+        let (start, members) = (now(), (0..49).map(|id| (id.to_string(), 0)).collect());
+        let mut schedule = RequestSchedule::new("test", Duration::from_secs(10), start);
+        let sent = [0, 1, 2, 3].map(|second| {
+            let time = start + Duration::from_secs(second);
+            schedule.take_due(&members, second < 2, time).len()
+        });
+        assert_eq!(sent, [0, 0, 1, 1]);
     }
 
     #[test]

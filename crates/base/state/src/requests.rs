@@ -40,6 +40,11 @@ pub trait MemberTransport: Send + Sync {
     /// Returns the identity of this process in the cluster.
     fn local_member(&self) -> MemberIdentity;
 
+    /// Returns whether the members do not keep up with their messages.
+    fn is_overloaded(&self) -> bool {
+        false
+    }
+
     /// Starts sending a request to the members with the IDs in `only`, or else to all others. The
     /// result arrives within `timeout`.
     fn send(
@@ -182,6 +187,11 @@ impl MemberRequests {
     /// Returns the identity of this process, or `None` if it is not a member of a cluster.
     pub fn local_member(&self) -> Option<MemberIdentity> {
         Some(self.transports().first()?.local_member())
+    }
+
+    /// Returns whether requests for which nobody waits should be postponed.
+    pub fn is_overloaded(&self) -> bool {
+        self.transports().iter().any(|it| it.is_overloaded())
     }
 
     /// Sends requests through a cluster for as long as `transport` exists.

@@ -281,6 +281,12 @@ impl GossipNode {
         self.sockets.advertise
     }
 
+    /// Returns whether this member is repeatedly suspected, or misses the replies to its probes.
+    /// memberlist counts both in its health score, and lowers that with each answered probe.
+    pub(crate) fn is_overloaded(&self) -> bool {
+        self.list().health_score() > 1
+    }
+
     /// Gossips a message, which must fit into a datagram. Has no effect without other members.
     pub(crate) fn broadcast(&self, message: Bytes) {
         self.queue.push(message);

@@ -146,6 +146,10 @@ impl MemberTransport for MemberRequestRouter {
         identity(&self.roster.load().me)
     }
 
+    fn is_overloaded(&self) -> bool {
+        self.roster.load().gossip.is_overloaded()
+    }
+
     fn send(
         &self,
         only: Option<&[String]>,
