@@ -1,6 +1,6 @@
 //! Tests of the problems that cluster members report.
 
-use std::net::UdpSocket;
+use std::net::{TcpListener, UdpSocket};
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
@@ -169,6 +169,16 @@ fn another_cluster_that_tries_to_join_is_no_problem() -> anyhow::Result<()> {
         .ports
         .await_address("a.example.org", [192, 0, 2, 1])?;
     first.await_healthy()
+}
+
+#[test]
+fn a_member_that_reaches_no_seed_logs_only_that_it_is_alone() -> anyhow::Result<()> {
+    let port = free_port();
+    let _silent = TcpListener::bind(("127.0.0.3", port))?;
+    let member = TestMember::start(1, port, &format!("{SEEDS} 127.0.0.3"))?;
+    member.site.await_count("is alone in its cluster", 1)?;
+    assert_eq!(member.site.count("seed_unreachable"), 0);
+    Ok(())
 }
 
 #[test]

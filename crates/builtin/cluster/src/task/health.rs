@@ -90,11 +90,11 @@ impl ClusterTask {
                 .retain(|address| Some(*address) != view.address);
         }
         let seeds = self.seeds.lookups();
-        let is_alone = self.start.is_over
-            && views
-                .iter()
-                .all(|view| view.state == MemberState::Local || view.is_held)
+        let knows_nobody = views
+            .iter()
+            .all(|view| view.state == MemberState::Local || view.is_held)
             && self.hosts.failed().next().is_none();
+        let is_alone = knows_nobody && self.start.is_over;
         let mismatches = self.mismatches(&seeds, is_alone);
         let reporter = &self.health.reporter;
         let alone = is_alone.then(|| self.isolation(&seeds, &mismatches));
@@ -108,7 +108,7 @@ impl ClusterTask {
         let refused = refused.map(|(ip, mismatch)| problems::member_refused(*ip, *mismatch));
         reporter.replace(problems::MEMBER_REFUSED, refused);
         self.report_unresolved(&seeds);
-        let unreachable = seeds.iter().filter(|_| !is_alone);
+        let unreachable = seeds.iter().filter(|_| !knows_nobody);
         let unreachable = unreachable.filter_map(|it| self.unreachable(it, &mismatches));
         reporter.replace(problems::SEED_UNREACHABLE, unreachable);
         let (host, port) = (&self.config.name, self.config.bind.port());
