@@ -110,7 +110,7 @@ impl RequestSchedule {
             _ => true,
         });
         let burst = Duration::from_secs((MAX_BURST * members.len()).max(MAX_RECIPIENTS) as u64);
-        // Overload uses up the burst, because catching up at once would bring it back.
+        // No burst is allowed after an overload, because it would overload the cluster again.
         let earliest = if is_overloaded { now + burst } else { now };
         self.paced_until = self.paced_until.clamp(earliest, now + burst);
         let allowed = usize::try_from((now + burst - self.paced_until).as_secs()).unwrap_or(0);

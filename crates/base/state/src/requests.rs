@@ -189,7 +189,7 @@ impl MemberRequests {
         Some(self.transports().first()?.local_member())
     }
 
-    /// Returns whether requests for which nobody waits should be postponed.
+    /// Returns whether a cluster is overloaded, in which case background requests should wait.
     pub fn is_overloaded(&self) -> bool {
         self.transports().iter().any(|it| it.is_overloaded())
     }
