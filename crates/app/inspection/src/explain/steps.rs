@@ -196,7 +196,7 @@ fn zone(
             ),
         },
         None if is_over || !trace.steps.iter().any(|note| has_zones(note.plugin)) => not_reached(),
-        None => ("passes", "not in its zones".to_owned()),
+        None => ("passes", "no match in its zones".to_owned()),
     }
 }
 

@@ -10,7 +10,7 @@ impl RecordItem {
             Some("beside_other_data") => "the name has other records",
             Some("several_aliases") => "another alias comes first",
             Some("earlier_stage") => "another directive comes first",
-            Some("not_asked") => "queries for the name go to another server block",
+            Some("not_asked") => "queries for the name are rewritten or go to another server block",
             Some("zone_data") => "the zone has its own records",
             Some("delegated") => "the zone delegates it",
             Some("signed_zone") => "the zone was signed elsewhere",
