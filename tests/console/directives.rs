@@ -38,6 +38,22 @@ fn all_lines_of_rewrite_are_one_step() -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_cause_refers_to_the_rewritten_name() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
+    engine.run("web", "web.home.arpa");
+    let server = engine.serve("rewrite name suffix .lan .home.arpa answer auto", &[])?;
+    let found = "web.lan is 192.0.2.10. The answer comes from container web on this host. \
+                 web.lan is rewritten to web.home.arpa.";
+    await_explanation(server.ports.health, "name=web.lan", "known", found)?;
+    let missing = api_get(&server, "explain?name=webb.lan")?;
+    ensure!(
+        missing["title"] == "webb.home.arpa is not a local name.",
+        "{missing}"
+    );
+    Ok(())
+}
+
+#[test]
 fn a_container_excluded_by_the_only_filter_is_a_cause() -> anyhow::Result<()> {
     let engine = EngineFixture::start()?;
     engine.run_with("db", &[("tier", "data")]);

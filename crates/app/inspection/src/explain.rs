@@ -126,6 +126,10 @@ impl Explainer {
         for plugin in &self.plugins {
             plugin.explain(&mut explanation, &query).await;
         }
+        if trace.effective_name != *name {
+            let (from, to) = (&collected.facts.qname, &collected.facts.name);
+            explanation.text = format!("{} {from} is rewritten to {to}.", explanation.text);
+        }
         Ok(match self.required_tsig_location(&trace, &trace_request) {
             Some(written) => explanation.unsigned(&written),
             None => explanation,

@@ -544,7 +544,7 @@ impl QueryFacts {
 
     /// Returns a one-sentence headline that describes the response that the client gets.
     fn answer_title(&self) -> String {
-        let name = &self.name;
+        let name = &self.qname;
         match &self.result {
             ClientQueryOutcome::Response { code, values }
                 if code == "NOERROR" && values.is_empty() =>

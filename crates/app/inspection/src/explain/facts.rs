@@ -20,8 +20,10 @@ use crate::sources::zones::ZoneState;
 /// have no trailing dot.
 #[derive(Clone, Debug, Default)]
 pub struct QueryFacts {
-    /// The queried name.
+    /// The name that is looked up, after `rewrite`. Causes and remedies refer to it.
     pub(crate) name: String,
+    /// The name in the client's query.
+    pub(crate) qname: String,
     /// The queried type.
     pub(crate) rtype: String,
     /// The client's address.

@@ -9,6 +9,7 @@ const NAME: &str = "app.example.org";
 fn facts() -> QueryFacts {
     QueryFacts {
         name: NAME.to_owned(),
+        qname: NAME.to_owned(),
         rtype: "A".to_owned(),
         client: "192.0.2.50".to_owned(),
         block: Some(config_ref("example.org", Some("Corefile:20"))),

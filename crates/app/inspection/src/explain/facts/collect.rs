@@ -180,7 +180,8 @@ impl QueryFactCollector<'_> {
         let stanza = trace.answering_stanza.or(first).unwrap_or(0);
         let upstreams = preview.into_iter().flat_map(|preview| &preview.upstreams);
         QueryFacts {
-            name: display_name(&self.trace_request.qname),
+            name: display_name(&trace.effective_name),
+            qname: display_name(&self.trace_request.qname),
             rtype: self.trace_request.qtype.to_string(),
             client: self.trace_request.client.to_string(),
             block: trace.zone.as_ref().map(|zone| ConfigDirectiveRef {
