@@ -45,11 +45,13 @@ fn a_cause_refers_to_the_rewritten_name() -> anyhow::Result<()> {
     let found = "web.lan is 192.0.2.10. The answer comes from container web on this host. \
                  web.lan is rewritten to web.home.arpa.";
     await_explanation(server.ports.health, "name=web.lan", "known", found)?;
-    let missing = api_get(&server, "explain?name=webb.lan")?;
-    ensure!(
-        missing["title"] == "webb.home.arpa is not a local name.",
-        "{missing}"
-    );
+    for (query, title) in [
+        ("name=webb.lan", "webb.home.arpa is not a local name."),
+        ("name=web.lan&type=AAAA", "web.lan has no AAAA record."),
+    ] {
+        let explanation = api_get(&server, &format!("explain?{query}"))?;
+        ensure!(explanation["title"] == title, "{explanation}");
+    }
     Ok(())
 }
 

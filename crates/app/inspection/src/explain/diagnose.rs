@@ -134,12 +134,11 @@ impl QueryFacts {
                 ))
             }
             LocalRecordPresence::OtherTypes(types) => {
-                let title = format!("{name} has no {} record.", self.rtype);
                 let text = format!(
                     "The name has only {} records, so the answer is empty.",
                     join_list(types)
                 );
-                Some(QueryDiagnosis::new("other_type", title, text))
+                Some(QueryDiagnosis::new("other_type", self.answer_title(), text))
             }
             LocalRecordPresence::Records => Some(self.diagnose_local_records()),
         }
@@ -272,9 +271,8 @@ impl QueryFacts {
         let decides = format!("{} has no fallthrough for this name.", decider.phrase());
         let remedy = self.forwarding_remedy(decider);
         if self.result == ClientQueryOutcome::NoResponse {
-            let title = format!("{name} gets no answer.");
             let text = format!("It is not a local name, and {decides}");
-            return QueryDiagnosis::new("dropped", title, text).with_remedy(remedy);
+            return QueryDiagnosis::new("dropped", self.answer_title(), text).with_remedy(remedy);
         }
         QueryDiagnosis::new("unknown", not_local, format!("{decides} {effect}")).with_remedy(remedy)
     }
@@ -308,11 +306,10 @@ impl QueryFacts {
             }
         };
         if is_failure {
-            let title = format!("The lookup of {} fails.", self.name);
             let text = format!(
                 "No upstream had an answer, or a validator rejected it as bogus. The failure {until}"
             );
-            return QueryDiagnosis::new("failed", title, text);
+            return QueryDiagnosis::new("failed", self.failure_title(), text);
         }
         let text = format!("The answer came from an upstream and {until}");
         let remedy = format!(
@@ -326,7 +323,6 @@ impl QueryFacts {
 
     /// Diagnoses a query that is forwarded to upstreams.
     fn diagnose_forwarded(&self) -> QueryDiagnosis {
-        let name = &self.name;
         if let ClientQueryOutcome::Response { code, .. } = &self.result {
             let text = match (&self.forward_failure, &**code) {
                 (Some(failure), _) => {
@@ -349,12 +345,8 @@ impl QueryFacts {
                 "upstream"
             };
             let remedy = format!("Check that this host can reach the {many}.");
-            return QueryDiagnosis::new(
-                "no_upstream",
-                format!("The lookup of {name} fails."),
-                text,
-            )
-            .with_remedy(remedy);
+            return QueryDiagnosis::new("no_upstream", self.failure_title(), text)
+                .with_remedy(remedy);
         }
         let order: Vec<&str> = self.upstreams.iter().map(|it| &*it.address).collect();
         let text = match &order[..] {
@@ -365,7 +357,7 @@ impl QueryFacts {
                 then.join(", then to ")
             ),
         };
-        QueryDiagnosis::new("forwarded", format!("{name} is looked up upstream."), text)
+        QueryDiagnosis::new("forwarded", self.answer_title(), text)
     }
 
     /// Returns the cause identifier, a description and a suggested fix for a source that mentions
@@ -560,10 +552,14 @@ impl QueryFacts {
             ClientQueryOutcome::Response { code, .. } if code == "REFUSED" => {
                 format!("The query for {name} is refused.")
             }
-            ClientQueryOutcome::Response { .. } => format!("The lookup of {name} fails."),
+            ClientQueryOutcome::Response { .. } => self.failure_title(),
             ClientQueryOutcome::NoResponse => format!("{name} gets no answer."),
             ClientQueryOutcome::Upstreams => format!("{name} is looked up upstream."),
         }
+    }
+
+    fn failure_title(&self) -> String {
+        format!("The lookup of {} fails.", self.qname)
     }
 
     /// Returns a sentence that describes what clients get when they query the name.
