@@ -23,8 +23,8 @@ jobs:
       - name: Try ARMv7, which a release can do without
         id: armv7
         continue-on-error: true
-        timeout-minutes: 50
-        run: just release armv7 && just test-release armv7 && scripts/release-image
+        # `timeout` ends the whole process group, so that no compiler keeps the lock that the next step needs.
+        run: timeout --kill-after=1m 50m sh -c 'just release armv7 && just test-release armv7 && scripts/release-image'
       - if: steps.armv7.outcome == 'success'
         run: just release
       - if: steps.armv7.outcome != 'success'

@@ -52,7 +52,7 @@ jobs:
           name: fuzz-artifacts
           path: fuzz/artifacts
 
-  # Finds a fault on Arm or in the packaging before a release does.
+  # Finds a fault on Arm or in the packaging before a release does. A fault on ARMv7 is only a warning.
   packages:
     uses: ./.github/workflows/packages.yml
 
