@@ -63,6 +63,22 @@ fn a_container_that_replaces_another_is_the_owner() -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_source_that_a_reload_has_replaced_is_not_listed() -> anyhow::Result<()> {
+    let corefile = |address: &str| {
+        format!(
+            ".:@dns {{\nhealth 127.0.0.1:@health\nhosts /dev/null {{\n{address} nas.lan\n}}\n}}"
+        )
+    };
+    let server = TestServer::start(&corefile("192.0.2.1"))?;
+    await_rows(&server, "type=A", "/value", &["192.0.2.1"])?;
+    server.reload(&corefile("192.0.2.2"))?;
+    let list = api_get(&server, "records?type=A")?;
+    ensure!(list["total"] == 1, "{list}");
+    ensure!(list["items"][0]["value"] == "192.0.2.2", "{list}");
+    Ok(())
+}
+
+#[test]
 fn a_record_is_hidden_if_no_query_for_it_reaches_its_block() -> anyhow::Result<()> {
     let engine = EngineFixture::start()?;
     let names = "app.example.org,app.lab.example.org,app.example.net,app.v.example.org,*.com";

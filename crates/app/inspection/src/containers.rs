@@ -43,7 +43,7 @@ type ContainerKey = (String, String, String);
 impl ServerView {
     /// Counts the containers that have records, and the hosts, without asking any engine or member.
     pub async fn count_containers_and_hosts(&self) -> Option<(usize, usize)> {
-        let listing = self.builder.list_rows().await?;
+        let listing = self.list_rows().await?;
         let keys = container_keys(&listing, &self.active_config.load(), &self.host());
         let containers =
             BTreeSet::from_iter(keys.iter().flatten().map(|(host, name, _)| (host, name)));
@@ -89,7 +89,7 @@ impl ServerView {
         is_authorized: bool,
     ) -> Vec<ContainerItem> {
         let records = async {
-            let listing = self.builder.list_rows().await?;
+            let listing = self.list_rows().await?;
             let (config, host) = (self.active_config.load().clone(), self.host());
             let snapshot = self.server.table().load_full();
             scan::run(move || read_records(&listing, &snapshot, &config, &host))

@@ -57,7 +57,7 @@ impl RecordList {
     pub async fn page(&self, filter: RecordFilter) -> ListPage<RecordItem> {
         let host = self.view.host();
         let layout = self.view.active_config.load().clone();
-        let Some(listing) = self.view.builder.list_rows().await else {
+        let Some(listing) = self.view.list_rows().await else {
             return RecordPageBuilder::new(&filter).finish();
         };
         let snapshot = self.view.server.table().load_full();

@@ -8,6 +8,7 @@ use portolan_household::Household;
 use portolan_runtime::clock::now;
 use portolan_server::{QueryTrace, QueryTraceRequest, Server};
 use portolan_state::SharedSettings;
+use portolan_table::TableRecordListing;
 use portolan_table::writer::TableBuilderHandle;
 
 use crate::active::ActiveConfig;
@@ -42,6 +43,15 @@ impl ServerView {
             || self.active_config.load().host.clone(),
             |member| member.name,
         )
+    }
+
+    /// Lists the rows of the active configuration, or returns `None` if the server is stopping.
+    /// Around a reload, the table also has the layers of the next or the previous one.
+    pub(crate) async fn list_rows(&self) -> Option<TableRecordListing> {
+        let config = self.active_config.load().clone();
+        let mut listing = self.builder.list_rows().await?;
+        listing.retain_layers(|layer| config.inspector(layer).is_some());
+        Some(listing)
     }
 
     /// Returns the household in the current settings.

@@ -34,6 +34,13 @@ impl TableRecordListing {
         Self { snapshot, sources }
     }
 
+    /// Leaves out the rows of each layer for which `is_kept` is false, and frees their sources.
+    pub fn retain_layers(&mut self, is_kept: impl Fn(TableLayerId) -> bool) {
+        for slot in &mut self.sources {
+            slot.take_if(|key| !is_kept(key.0));
+        }
+    }
+
     /// Iterates over the sources in order of their number, with `None` for a free number.
     pub fn sources(&self) -> impl Iterator<Item = Option<&RecordSource>> {
         self.sources
@@ -45,7 +52,8 @@ impl TableRecordListing {
     pub fn for_each(&self, mut visit: impl FnMut(&[u8], &ListedNameRecords<'_>)) {
         for shard in self.snapshot.shards() {
             for at in 0..shard.count() {
-                let claims = claims_at(shard, at);
+                let mut claims = claims_at(shard, at);
+                claims.retain(|claim| self.source(claim.source).is_some());
                 if !claims.is_empty() {
                     visit(
                         shard.owner(at),
@@ -57,6 +65,11 @@ impl TableRecordListing {
                 }
             }
         }
+    }
+
+    fn source(&self, number: u32) -> Option<&RecordSource> {
+        let slot = self.sources.get(usize::try_from(number).ok()?)?;
+        slot.as_ref().map(|key| &key.1)
     }
 }
 
@@ -83,11 +96,7 @@ impl ListedNameRecords<'_> {
     /// Returns each record with its source and whether it is served, in the order of
     /// [`values`](Self::values).
     pub fn explain(&self) -> Vec<RecordServingStatus> {
-        let source = |number: u32| {
-            let slot = self.listing.sources.get(usize::try_from(number).ok()?)?;
-            slot.as_ref().map(|key| &key.1)
-        };
-        explain(&self.claims, source)
+        explain(&self.claims, |number| self.listing.source(number))
     }
 }
 

@@ -75,7 +75,7 @@ async fn check(view: &ServerView) -> Option<Vec<Problem>> {
     {
         return None;
     }
-    let listing = view.builder.list_rows().await?;
+    let listing = view.list_rows().await?;
     let snapshot = view.server.table().load_full();
     let found = tokio::task::spawn_blocking(move || problems(&listing, &snapshot, &layout));
     found.await.ok()

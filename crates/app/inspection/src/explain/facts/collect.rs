@@ -108,7 +108,7 @@ impl CollectedQueryFacts {
         let (_, stats) = view.builder.counts().await;
         if facts.known == LocalRecordPresence::Nothing
             && trace.block.is_some()
-            && let Some(listing) = view.builder.list_rows().await
+            && let Some(listing) = view.list_rows().await
         {
             collector
                 .add_history_and_similar_names(listing, &mut facts)
