@@ -6,23 +6,6 @@ use super::{MAX_VALUES, QueryDiagnosis};
 use crate::explain::facts::{BypassedLocalName, LocalRecordPresence, QueryFacts};
 use crate::text::{join_abridged, join_list};
 
-/// Top-level domains that have no public zones below them.
-const PRIVATE_DOMAINS: [&str; 13] = [
-    "arpa",
-    "corp",
-    "docker",
-    "example",
-    "home",
-    "internal",
-    "intranet",
-    "invalid",
-    "lan",
-    "local",
-    "localdomain",
-    "localhost",
-    "test",
-];
-
 impl QueryFacts {
     /// Diagnoses a forwarded answer whose CNAME chain contains a name for which this server has
     /// different records. Returns `None` if there is no such name.
@@ -98,7 +81,6 @@ impl QueryFacts {
     /// Returns whether the name looks like a registered domain. Without the public suffix list, a
     /// domain such as example.co.uk is missed; a query for its MX record is still explained.
     fn is_bare_domain(&self) -> bool {
-        let top = self.name.split_once('.').map(|(_, top)| top);
-        top.is_some_and(|top| !top.contains('.') && !PRIVATE_DOMAINS.contains(&top))
+        self.name.split('.').count() == 2
     }
 }

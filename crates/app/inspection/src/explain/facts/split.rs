@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use portolan_corefile::fallthrough::Fallthrough;
+use portolan_namespace::is_public_top_level_domain;
 use portolan_proto::{Name, Rcode, Rtype};
 use portolan_server::{AnswerRecord, QueryTrace, QueryTraceRequest, Server};
 use portolan_table::MAX_CHAIN;
@@ -14,7 +15,7 @@ use crate::active::inspector::RecordSourceInspector;
 use crate::text::display_name;
 
 /// Returns details of the directive that keeps queries for other types of a local name, such as MX,
-/// from being forwarded, or `None` if none does.
+/// from being forwarded. Returns `None` if none does, or if the name cannot have public records.
 pub(crate) fn hidden_types(
     layout: &ActiveConfigSnapshot,
     block: &ActiveServerBlock,
@@ -26,6 +27,7 @@ pub(crate) fn hidden_types(
     // Every type follows an alias, and a zone has records of all types itself.
     if layer.plugin != trace.plugin
         || is_forwarded_elsewhere
+        || !is_public_top_level_domain(trace.effective_name.labels().last()?)
         || !trace.local.aliases.is_empty()
         || block.zones.enclosing(&trace.effective_name).is_some()
     {
