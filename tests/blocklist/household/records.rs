@@ -17,7 +17,7 @@ fn values(site: &FilteringServer, name: &str, qtype: RecordType) -> anyhow::Resu
 #[test]
 fn a_custom_record_overrides_only_its_own_name_and_ranks_after_hosts() -> anyhow::Result<()> {
     let site = FilteringServer::start(
-        "hosts {;192.0.2.9 tv.example.org;fallthrough;};custom-records",
+        "hosts {;192.0.2.9 tv.example.org;fallthrough;};custom-records;rewrite name old.lan new.lan",
         &[],
     )?;
     site.change(&[
@@ -31,6 +31,8 @@ fn a_custom_record_overrides_only_its_own_name_and_ranks_after_hosts() -> anyhow
         0,
         "The hosts directive answers first.",
     )?;
+    let rewritten = "Queries for this name are rewritten to new.lan.";
+    site.ensure_output("record set old.lan A 192.0.2.41", 0, rewritten)?;
     for (name, qtype, expected) in [
         (
             "files.example.org",

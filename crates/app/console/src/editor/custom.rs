@@ -166,6 +166,12 @@ impl<'l> CustomRecords<'l> {
                 return None;
             }
             obstacle.get_or_insert_with(|| match trace.plugin {
+                _ if trace.effective_name != *name => {
+                    format!(
+                        "Queries for this name are rewritten to {}",
+                        trace.effective_name
+                    )
+                }
                 "" | "forward" | "cache" => {
                     format!("The server block for this name lacks {PLUGIN}.")
                 }
