@@ -214,7 +214,6 @@ fn the_recipe_keeps_one_name_public_below_a_local_wildcard() -> anyhow::Result<(
         )
         .replace("{$UPSTREAMS:8.8.8.8 1.1.1.1}", &upstream.addr().to_string())
         .replace(":54 {", ":@dns {\nbind 127.0.0.1")
-        .replace("8.8.8.8 1.1.1.1", &upstream.addr().to_string())
         .replace("docker-cluster {", &docker);
     ensure!(corefile.matches("forward . 127.").count() == corefile.matches("forward .").count());
     let server = TestServer::start(&corefile)?;
