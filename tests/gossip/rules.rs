@@ -11,8 +11,9 @@ mod timed;
 
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::wait::{TEST_TIMEOUT, pause, time_limit};
+use serde_json::Value;
 
 use self::fixture::BlockingCluster;
 use super::fixture::{on_hosts, on_loopback};
@@ -159,7 +160,10 @@ fn without_a_secret_rules_stay_local_and_a_problem_says_so() -> anyhow::Result<(
         node.settings.set("CLUSTER_SECRET", "");
     }
     site.cluster.start()?;
-    ensure!(!site.run(0, "status")?.stdout.contains("no secret"));
+    let status: Value = serde_json::from_str(&site.run(0, "status --json")?.stdout)?;
+    let problems = status["problems"].as_array().context("no problems")?;
+    let is_unshared = |problem: &Value| problem["code"] == "settings_not_shared";
+    ensure!(!problems.iter().any(is_unshared), "{status}");
     site.block(0, &format!("deny {ADS}"))?;
     let problem = site.await_problem(0, "settings_not_shared")?;
     ensure!(problem.to_string().contains("CLUSTER_SECRET"), "{problem}");
