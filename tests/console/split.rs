@@ -94,7 +94,7 @@ fn in_a_zone_the_deeper_name_is_the_cause() -> anyhow::Result<()> {
 #[test]
 fn a_label_on_the_bare_domain_is_reported_as_hiding_public_records() -> anyhow::Result<()> {
     let engine = EngineFixture::start()?;
-    engine.run("site", "example.org,site.home.arpa");
+    engine.run("site", "example.org,site.home.arpa,media");
     let upstream = ScriptedUpstream::start(|query| {
         ReplyBuilder::to(query)
             .answer(Rtype::MX, 60, &[0, 10, 0])
@@ -115,10 +115,12 @@ fn a_label_on_the_bare_domain_is_reported_as_hiding_public_records() -> anyhow::
         &expected,
     )?;
     ensure!(api_get(&server, "explain?name=example.org")?["remedy"] == remedy);
-    // A private domain has no public records to hide.
-    let private = api_get(&server, "explain?name=site.home.arpa&type=MX")?;
-    ensure!(private["cause"] == "other_type", "{private}");
-    ensure!(private["remedy"].is_null(), "{private}");
+    // These have no public records to hide, although `media` is also a top-level domain.
+    for name in ["site.home.arpa", "media"] {
+        let private = api_get(&server, &format!("explain?name={name}&type=MX"))?;
+        ensure!(private["cause"] == "other_type", "{private}");
+        ensure!(private["remedy"].is_null(), "{private}");
+    }
 
     let server = engine.serve_with("fallthrough\nfallthrough_unsupported", &forward, &[])?;
     server.ports.await_address("example.org", LOCAL)?;

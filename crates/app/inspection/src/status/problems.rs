@@ -1,6 +1,6 @@
 //! Reads the problem registry for `status` and `explain`.
 
-use portolan_namespace::is_public_top_level_domain;
+use portolan_namespace::is_in_public_domain;
 use portolan_problems::{ActiveProblem, Severity};
 use portolan_proto::Name;
 use portolan_server::QueryTrace;
@@ -90,10 +90,7 @@ pub(crate) fn affecting(
 /// Returns whether nothing suggests that a local source should have a name.
 fn is_public(name: &Name, cause: &str, collected: &CollectedQueryFacts) -> bool {
     let is_domain = name.label_count() == 2;
-    name.labels()
-        .skip(1)
-        .last()
-        .is_some_and(is_public_top_level_domain)
+    is_in_public_domain(name.labels())
         && (is_domain || !collected.facts.has_siblings)
         && match cause {
             "failed" | "no_upstream" => true,

@@ -5,7 +5,7 @@ use std::iter::successors;
 use std::sync::Arc;
 
 use portolan_forward::ForwardConfig;
-use portolan_namespace::is_public_top_level_domain;
+use portolan_namespace::is_in_public_domain;
 use portolan_proto::Rtype;
 use portolan_table::{LayerLookupResult, TableLayerId, TableSnapshot};
 
@@ -84,11 +84,8 @@ impl CustomRecordScope {
     /// Returns whether a name may have records in the public DNS. Any other stays in the local
     /// network.
     pub(super) fn is_public(&self, name: &[u8]) -> bool {
-        let top_level = ancestors(name)
-            .skip(1)
-            .last()
-            .and_then(|last| last.get(1..last.len() - 1));
-        top_level.is_some_and(is_public_top_level_domain)
+        let labels = ancestors(name).filter_map(|name| name.get(1..=usize::from(*name.first()?)));
+        is_in_public_domain(labels)
             && self
                 .closest(name)
                 .is_none_or(|(_, route)| route != ZoneRoute::Withheld)

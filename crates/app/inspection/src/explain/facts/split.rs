@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_namespace::is_public_top_level_domain;
+use portolan_namespace::is_in_public_domain;
 use portolan_proto::{Name, Rcode, Rtype};
 use portolan_server::{AnswerRecord, QueryTrace, QueryTraceRequest, Server};
 use portolan_table::MAX_CHAIN;
@@ -27,7 +27,7 @@ pub(crate) fn hidden_types(
     // Every type follows an alias, and a zone has records of all types itself.
     if layer.plugin != trace.plugin
         || is_forwarded_elsewhere
-        || !is_public_top_level_domain(trace.effective_name.labels().last()?)
+        || !is_in_public_domain(trace.effective_name.labels())
         || !trace.local.aliases.is_empty()
         || block.zones.enclosing(&trace.effective_name).is_some()
     {
