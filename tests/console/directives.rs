@@ -4,7 +4,9 @@ use anyhow::ensure;
 
 use super::fixture::EngineFixture;
 use super::lists::api_get;
+use super::zones::ZONE;
 use crate::observe::explain::await_explanation;
+use crate::server::TestServer;
 
 #[test]
 fn a_dns64_address_is_explained_with_its_owner_and_not_counted() -> anyhow::Result<()> {
@@ -52,6 +54,18 @@ fn a_cause_refers_to_the_rewritten_name() -> anyhow::Result<()> {
         let explanation = api_get(&server, &format!("explain?{query}"))?;
         ensure!(explanation["title"] == title, "{explanation}");
     }
+    Ok(())
+}
+
+#[test]
+fn an_alias_into_another_block_is_not_a_rewrite() -> anyhow::Result<()> {
+    let corefile = "example.org:@dns {\nhealth 127.0.0.1:@health\nfile db\n}\n\
+                    .:@dns {\nloadbalance\nhosts /dev/null {\n192.0.2.7 cdn.example.net\n}\n}";
+    let zone = format!("{ZONE}shop CNAME cdn.example.net.\n");
+    let server = TestServer::start_with(corefile, |launch, _| launch.file("db", &zone))?;
+    let explanation = api_get(&server, "explain?name=shop.example.org")?;
+    let text = "The answer comes from the zone example.org (Corefile:3). Clients get 192.0.2.7.";
+    ensure!(explanation["text"] == text, "{explanation}");
     Ok(())
 }
 

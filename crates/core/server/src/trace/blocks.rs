@@ -109,9 +109,7 @@ fn copy(block: &RuntimeServerBlock, recorder: &QueryTraceRecorder) -> RuntimeSer
         Arc::new(recorder.wrap(filter)) as Arc<_>
     });
     let mut query_filters: Vec<Arc<dyn QueryFilter>> = query_filters.collect();
-    if !query_filters.is_empty() || !block.response_filters().is_empty() {
-        query_filters.push(Arc::new(recorder.clone()));
-    }
+    query_filters.push(Arc::new(recorder.clone()));
     let response_filters = block.response_filters().iter();
     let response_filters =
         response_filters.map(|it| it.without_metrics().unwrap_or_else(|| Arc::clone(it)));
@@ -151,8 +149,8 @@ impl QueryTraceRecorder {
         std::mem::take(&mut *self.steps.lock())
     }
 
-    /// Returns the queried name and type after rewriting, or `None` if the server block has no
-    /// query filters that can change them.
+    /// Returns the queried name and type after rewriting, or `None` if a query filter ended the
+    /// query.
     pub(super) fn effective_question(&self) -> Option<(Name, Rtype)> {
         self.question.lock().clone()
     }
