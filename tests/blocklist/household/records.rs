@@ -33,6 +33,7 @@ fn a_custom_record_overrides_only_its_own_name_and_ranks_after_hosts() -> anyhow
     )?;
     let rewritten = "Queries for this name are rewritten to new.lan.";
     site.ensure_output("record set old.lan A 192.0.2.41", 0, rewritten)?;
+    site.ensure_output("record set old.lan A 192.0.2.42 --json", 0, "not_asked")?;
     for (name, qtype, expected) in [
         (
             "files.example.org",

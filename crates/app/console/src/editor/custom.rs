@@ -9,8 +9,8 @@ use portolan_custom_records::directive::PLUGIN;
 use portolan_household::Stored;
 use portolan_household::record::CustomRrset;
 use portolan_inspection::ActiveConfigSnapshot;
-use portolan_inspection::records::hidden::EARLIER_STAGE;
-use portolan_inspection::text::format_timestamp;
+use portolan_inspection::records::hidden::{EARLIER_STAGE, NOT_ASKED};
+use portolan_inspection::text::{display_name, format_timestamp};
 use portolan_members::ChangedSetting;
 use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rdata, Rrset, Rtype, address_from_rdata};
@@ -61,7 +61,7 @@ impl<'l> CustomRecords<'l> {
         set: &DynamicRrset,
     ) -> (DynamicRrsetItem, Option<String>) {
         let values = value_texts(&set.rrset);
-        let obstacle = self.obstacle(name, set.rtype(), &values);
+        let (reason, obstacle) = self.obstacle(name, set.rtype(), &values).unzip();
         let item = DynamicRrsetItem {
             name: name.to_string(),
             rtype: type_name(set.rtype()),
@@ -75,7 +75,7 @@ impl<'l> CustomRecords<'l> {
                 "served"
             }
             .to_owned(),
-            reason: obstacle.as_ref().map(|_| EARLIER_STAGE.to_owned()),
+            reason: reason.map(str::to_owned),
             author: set.origin.author.clone(),
             time: format_timestamp(set.origin.time),
             client: None,
@@ -142,7 +142,7 @@ impl<'l> CustomRecords<'l> {
     }
 
     /// Queries the records at each listener, and returns why none answers with them.
-    fn obstacle(&self, name: &Name, rtype: Rtype, values: &[String]) -> Option<String> {
+    fn obstacle(&self, name: &Name, rtype: Rtype, values: &[String]) -> Option<Obstacle> {
         let request = QueryTraceRequest {
             qname: name.clone(),
             qtype: rtype,
@@ -165,20 +165,31 @@ impl<'l> CustomRecords<'l> {
             if has_records(&trace) {
                 return None;
             }
-            obstacle.get_or_insert_with(|| match trace.plugin {
-                _ if trace.effective_name != *name => {
-                    format!(
-                        "Queries for this name are rewritten to {}",
-                        trace.effective_name
-                    )
-                }
-                "" | "forward" | "cache" => {
-                    format!("The server block for this name lacks {PLUGIN}.")
-                }
-                plugin => format!("The {plugin} directive answers first."),
-            });
+            obstacle.get_or_insert_with(|| obstacle_in(&trace, name));
         }
         obstacle
+    }
+}
+
+/// The reason why queries do not get a record, as the API's identifier and as a sentence.
+type Obstacle = (&'static str, String);
+
+/// Returns why a traced query for `name` did not get its custom records.
+fn obstacle_in(trace: &QueryTrace, name: &Name) -> Obstacle {
+    if trace.effective_name != *name {
+        let target = display_name(&trace.effective_name);
+        let text = format!("Queries for this name are rewritten to {target}.");
+        return (NOT_ASKED, text);
+    }
+    match trace.plugin {
+        "" | "forward" | "cache" => (
+            NOT_ASKED,
+            format!("The server block for this name lacks {PLUGIN}."),
+        ),
+        plugin => (
+            EARLIER_STAGE,
+            format!("The {plugin} directive answers first."),
+        ),
     }
 }
 

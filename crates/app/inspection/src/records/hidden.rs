@@ -11,7 +11,8 @@ use crate::active::block::ActiveServerBlock;
 use crate::derived;
 use crate::sources::zones::{ZoneState, state_at};
 
-pub(crate) const NOT_ASKED: &str = "not_asked";
+/// The reason for a record whose queries are rewritten or go to another server block.
+pub const NOT_ASKED: &str = "not_asked";
 /// The reason for a record whose queries another directive answers first.
 pub const EARLIER_STAGE: &str = "earlier_stage";
 
