@@ -1,10 +1,13 @@
 //! Tests of explanations for directives that rewrite queries or filter containers.
 
 use anyhow::ensure;
+use portolan_proto::Rtype;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::fixture::EngineFixture;
 use super::lists::api_get;
 use super::zones::ZONE;
+use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::explain::await_explanation;
 use crate::server::TestServer;
 
@@ -66,6 +69,41 @@ fn an_alias_into_another_block_is_not_a_rewrite() -> anyhow::Result<()> {
     let explanation = api_get(&server, "explain?name=shop.example.org")?;
     let text = "The answer comes from the zone example.org (Corefile:3). Clients get 192.0.2.7.";
     ensure!(explanation["text"] == text, "{explanation}");
+    Ok(())
+}
+
+#[test]
+fn a_resolved_query_goes_on_with_the_local_names_and_the_other_blocks() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| {
+        let reply = ReplyBuilder::to(query);
+        if query.qname.as_wire().starts_with(b"\x04keys") {
+            let gate = b"\x04gate\x07example\x03net\0";
+            reply.answer(Rtype::CNAME, 60, gate).send()
+        } else if query.qtype == Rtype::A {
+            reply.a([203, 0, 113, 4], 60).send()
+        } else {
+            reply.soa(60, 60).send()
+        }
+    })?;
+    let corefile = format!(
+        "example.org:@dns {{\nhealth 127.0.0.1:@health\nfile db\ndns64 {{\nallow_ipv4\n}}\n}}
+         .:@dns {{
+             rewrite cname exact gate.example.net gate.example.net
+             hosts /dev/null {{\n192.0.2.7 gate.example.net\nfallthrough\n}}
+             forward . {}
+         }}",
+        upstream.addr()
+    );
+    let zone = format!("{ZONE}shop CNAME cdn.example.net.\n");
+    let server = TestServer::start_with(&corefile, |launch, _| launch.file("db", &zone))?;
+    for (query, address) in [
+        ("name=keys.example.net", "192.0.2.7"),
+        ("name=shop.example.org&type=AAAA", "64:ff9b::cb00:7104"),
+    ] {
+        let explanation = api_get(&server, &format!("explain?{query}&resolve=true"))?;
+        let last = explanation["records"][1].as_str().unwrap_or_default();
+        ensure!(last.ends_with(address), "{explanation}");
+    }
     Ok(())
 }
 

@@ -254,7 +254,8 @@ impl Server {
     /// Completes a trace that stopped before forwarding, by querying the upstreams as for a real
     /// client. Returns `None` if the task fails.
     pub async fn resolve(&self, trace: QueryTrace) -> Option<QueryTrace> {
-        self.queries.run_untracked(trace.resolve()).await
+        let table = Arc::clone(&self.shared.table);
+        self.queries.run_untracked(trace.resolve(table)).await
     }
 
     /// Returns the addresses of the active listeners.

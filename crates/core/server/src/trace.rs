@@ -90,6 +90,9 @@ pub struct QueryTrace {
     /// The pending query and the recorder for its forwarding error, if the trace stopped before
     /// querying the upstreams.
     pending: Option<(Box<PendingQuery>, QueryTraceRecorder)>,
+    /// The instrumented blocks. They refer to each other only weakly, so the trace must own them for
+    /// as long as the pending query can follow an alias.
+    routing: Option<ListenerRouting>,
 }
 
 /// The final result of a traced query.
@@ -113,14 +116,12 @@ impl QueryTrace {
     }
 
     /// Completes the trace by querying the upstreams, if the response depends on them.
-    pub(crate) async fn resolve(mut self) -> Self {
+    pub(crate) async fn resolve(mut self, table: Arc<RecordTable>) -> Self {
         let Some((pending, recorder)) = self.pending.take() else {
             return self;
         };
         let mut out = Vec::new();
-        pending
-            .finish(&shared(&Arc::default()), None, &mut out)
-            .await;
+        pending.finish(&shared(&table), None, &mut out).await;
         self.result = parse_result(out);
         self.error = recorder.failure();
         let upstream = recorder.upstream();
@@ -207,6 +208,7 @@ fn trace_over(
         stanza: None,
         is_client_refused: false,
         pending: None,
+        routing: None,
     };
     let (Some((_, block)), Ok(query)) = (found, &read) else {
         let mut out = Vec::new();
@@ -240,6 +242,7 @@ fn trace_over(
         &snapshot,
     );
     trace.stanza = stanza(block, &trace.effective_name, trace.effective_type);
+    trace.routing = Some(blocks.routing);
     trace
 }
 
