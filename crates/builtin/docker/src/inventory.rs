@@ -33,6 +33,7 @@ use crate::source::probe_policy::HealthProbePolicy;
 use crate::verdict::hold::{EngineAbsence, Hold};
 use crate::verdict::location::HostState;
 use crate::verdict::rows::{RowKind, RowsBySource};
+use crate::verdict::state::RowState;
 use crate::verdict::{Served, Verdict};
 
 /// The mirror of one engine, and the verdicts that follow from it.
@@ -255,10 +256,8 @@ impl ContainerInventory {
             .values_mut()
             .filter(|verdict| verdict.hold().is_some())
         {
-            for hold in Arc::make_mut(verdict)
-                .served
-                .iter_mut()
-                .flat_map(|served| &mut served.hold)
+            if let Some(served) = &mut Arc::make_mut(verdict).served
+                && let RowState::Held { hold, .. } = &mut served.state
             {
                 hold.postpone(absence, &self.config, now);
             }

@@ -1,23 +1,12 @@
 //! Decides which rows a container or service has, and why.
 //!
 //! [`Verdict::next`] is a pure function of the engine's facts and the previous verdict. The table, the
-//! publishers, the store and all reports use its result.
-//!
-//! ```text
-//!            runs, is healthy enough       stops, fails its check,
-//!            and has an address            or is removed
-//!  absent ---------------------> served ---------------------------> held
-//!    ^                             ^                                 |  |
-//!    |                             +---------- runs again -----------+  |
-//!    +------------------------ the hold is over ------------------------+
-//! ```
-//!
-//! A restarting container keeps its rows beyond the [`hold`], and so does a stopped one if that is
-//! configured. They are then on standby: any other container with the same names takes precedence.
+//! publishers, the store and all reports use its result. [`state`] has the life cycle of the rows.
 
 pub(crate) mod hold;
 pub(crate) mod location;
 pub(crate) mod rows;
+pub(crate) mod state;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,6 +17,7 @@ use portolan_table::{HoldReason, RecordPriority};
 use self::hold::{Hold, may_return};
 use self::location::{ContainerAddressProblem, HostState, Location};
 use self::rows::WorkloadRows;
+use self::state::{Entitlement, RowState};
 use crate::config::DockerConfig;
 use crate::facts::{ContainerFacts, ContainerId, HealthStatus, ProcessState, WorkloadKind};
 use crate::naming::records::ContainerRecords;
@@ -78,9 +68,7 @@ pub(crate) enum Reason {
 pub(crate) struct Served {
     pub(crate) rows: WorkloadRows,
     pub(crate) location: Location,
-    /// Whether the rows yield to those of any other container.
-    pub(crate) is_standby: bool,
-    pub(crate) hold: Option<Hold>,
+    pub(crate) state: RowState,
     /// The reason for which the table treats the rows as held, if it does.
     pub(crate) mark: Option<HoldReason>,
     /// The rank of the records for publishers.
@@ -169,7 +157,7 @@ impl Verdict {
             .cloned()
             .or_else(|| next.serve(self, location, context));
         if let Some(served) = &mut served {
-            served.mark = hold::mark(served.hold, context);
+            served.mark = hold::mark(served.state.hold(), context);
             served.priority = next.priority(served, last);
         }
         let awaited_until = next.expected_until.filter(|until| {
@@ -203,8 +191,14 @@ impl Verdict {
         self.facts.as_ref().is_some_and(|facts| facts.is_alive())
     }
 
+    pub(crate) fn state(&self) -> RowState {
+        self.served
+            .as_ref()
+            .map_or(RowState::Absent, |served| served.state)
+    }
+
     pub(crate) fn hold(&self) -> Option<Hold> {
-        self.served.as_ref()?.hold
+        self.state().hold()
     }
 
     /// Returns the records and the rows, unless they are left from before a reload or a restart.
@@ -241,7 +235,8 @@ impl Verdict {
     fn priority(&self, served: &Served, last: Option<&Served>) -> RecordPriority {
         let may_restart = self.process() == ProcessState::Restarting
             || served
-                .hold
+                .state
+                .hold()
                 .is_some_and(|hold| hold.reason == HoldReason::Stopped);
         match last {
             Some(last) if may_restart && served.mark != Some(HoldReason::EngineAway) => {
@@ -254,7 +249,7 @@ impl Verdict {
     /// Returns whether its rows are on standby. A container of `docker compose run` has the names of its
     /// service, but does not serve them.
     fn yields(&self, served: &Served) -> bool {
-        served.is_standby
+        served.state.is_standby()
             || self
                 .records
                 .as_ref()
@@ -299,22 +294,17 @@ impl Verdict {
         }
     }
 
-    /// Returns the container's rows, if it has earned them or had some before. `location` is `None`
-    /// while it is unknown where its names point.
+    /// Returns the container's rows, or the last ones while it is unknown where its names point.
     fn build_rows(
         &self,
         before: &Self,
         location: Option<Location>,
         context: &VerdictContext<'_>,
     ) -> Option<Served> {
-        let last = before.served.as_deref();
-        let health = self.facts.as_ref().map(|facts| facts.health);
-        let health = health.or_else(|| Some(last?.health)).unwrap_or_default();
         let (Some(records), Some(location)) = (&self.records, location) else {
             return Some(Served {
                 former_names: Vec::new(),
-                health,
-                ..last?.clone()
+                ..before.served.as_deref()?.clone()
             });
         };
         let former_names = self.former_names(before, context);
@@ -322,50 +312,72 @@ impl Verdict {
             rows: WorkloadRows::new(records, &former_names, &location, context),
             location,
             former_names,
-            health,
             ..Served::default()
         })
     }
 
-    /// Decides whether the container has rows and how they are marked, and sets the deadline.
+    /// Decides the state of the container's rows, builds them if it has any, and sets the deadline.
     fn serve(
         &mut self,
         before: &Self,
         location: Option<Location>,
         context: &VerdictContext<'_>,
     ) -> Option<Served> {
-        let (last, is_eligible) = (before.served.as_deref(), self.is_eligible());
-        let stays_on_standby = location
-            .as_ref()
-            .is_some_and(|location| self.stays_on_standby(location, context.config));
-        if self.reason == Reason::Unnamed || last.is_none() && !is_eligible && !stays_on_standby {
+        let last = before.served.as_deref();
+        let health = match &self.facts {
+            Some(facts) => facts.health,
+            None => last?.health,
+        };
+        let entitlement = self.entitlement(location.as_ref(), context.config);
+        let known_location = location.as_ref().or(last.map(|last| &last.location))?;
+        let state =
+            before
+                .state()
+                .next(entitlement, self.may_lose_address(known_location), |hold| {
+                    hold::decide(hold, health, || (context.has_replacement)(before), context)
+                });
+        if matches!(state, RowState::Absent) {
             return None;
         }
-        let mut served = self.build_rows(before, location, context)?;
-        let may_lose_address = self.process() != ProcessState::Running
-            && (self.kind == WorkloadKind::Service || !served.location.own_addresses().is_empty());
-        let is_standby = last.is_none_or(|last| last.is_standby) || may_lose_address;
-        let held = last.filter(|_| !(is_eligible || stays_on_standby && is_standby));
-        let has_replacement = || (context.has_replacement)(before);
-        let hold =
-            held.and_then(|last| hold::decide(last.hold, served.health, has_replacement, context));
-        (served.hold, served.is_standby) = match (last, hold) {
-            (_, Some(_)) => (hold, is_standby),
-            // It has restarted, and may not have its old address.
-            (Some(last), None) if is_eligible && served.location.is_stale => {
-                (last.hold, last.is_standby)
-            }
-            _ if is_eligible || stays_on_standby => (None, stays_on_standby),
-            _ => return None,
+
+        // The hold of a container that runs again waits for its address, and not for a time.
+        let hold = match entitlement {
+            Entitlement::Unconfirmed => None,
+            _ => state.hold(),
         };
-        served.is_inherited = hold.is_some() && last.is_some_and(|last| last.is_inherited);
+        let served = Served {
+            state,
+            health,
+            is_inherited: hold.is_some() && last.is_some_and(|last| last.is_inherited),
+            ..self.build_rows(before, location, context)?
+        };
         self.is_overdue = hold.is_some_and(|hold| hold.until <= context.now);
-        let ends = served.former_names.iter().map(|(_, until)| *until);
-        self.deadline = ends
+        self.deadline = served
+            .former_names
+            .iter()
+            .map(|(_, until)| *until)
             .chain(hold.map(|hold| hold.until))
             .filter(|at| *at > context.now)
             .min();
         Some(served)
+    }
+
+    /// Returns what the container is entitled to. `location` is `None` while it is unknown where its
+    /// names point.
+    fn entitlement(&self, location: Option<&Location>, config: &DockerConfig) -> Entitlement {
+        match location {
+            _ if self.reason == Reason::Unnamed => Entitlement::Unnamed,
+            Some(location) if self.is_eligible() && location.is_stale => Entitlement::Unconfirmed,
+            Some(_) if self.is_eligible() => Entitlement::Earned,
+            Some(location) if self.stays_on_standby(location, config) => Entitlement::MayReturn,
+            _ => Entitlement::Lost,
+        }
+    }
+
+    /// Returns whether the engine may give the addresses of the container's names to another one.
+    fn may_lose_address(&self, location: &Location) -> bool {
+        self.process() != ProcessState::Running
+            && (self.kind == WorkloadKind::Service || !location.own_addresses().is_empty())
     }
 
     /// Returns whether a container that does not run has its rows on standby.
@@ -407,7 +419,10 @@ impl Served {
     /// Returns the state of rows from the store, which have yet to be added.
     pub(crate) fn stored(now: Instant) -> Self {
         Self {
-            hold: Some(Hold::stored(now)),
+            state: RowState::Held {
+                hold: Hold::stored(now),
+                is_standby: false,
+            },
             is_inherited: true,
             ..Self::default()
         }

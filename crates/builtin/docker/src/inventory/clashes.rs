@@ -60,7 +60,10 @@ impl NameClashDetector {
                 .as_ref()
                 .and_then(|facts| facts.labels.as_ref());
             let project = labels.and_then(|labels| derived.project_if_ambiguous(labels));
-            let served = verdict.served.as_ref().filter(|served| !served.is_standby);
+            let served = verdict
+                .served
+                .as_ref()
+                .filter(|served| !served.state.is_standby());
             let Some((project, served)) = project.zip(served) else {
                 continue;
             };

@@ -139,7 +139,7 @@ impl ContainerInventory {
         self.deadlines.extend(next.deadline.map(entry));
         let has_released = next.kind == WorkloadKind::Container
             && next.served.as_ref().is_some_and(|served| {
-                served.is_standby && !served.location.own_addresses().is_empty()
+                served.state.is_standby() && !served.location.own_addresses().is_empty()
             });
         let is_faulty = !faults::of_workload(next).is_empty();
         for (set, is_member) in [
@@ -186,7 +186,7 @@ impl ContainerInventory {
     fn claim(&self, verdict: &Verdict) -> BTreeSet<Name> {
         match (&verdict.records, &verdict.served) {
             (Some(records), Some(served))
-                if !served.is_standby
+                if !served.state.is_standby()
                     && matches!(self.host.placement(&served.location), Placement::At(_)) =>
             {
                 records
