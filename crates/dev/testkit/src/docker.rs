@@ -58,6 +58,10 @@ pub struct FakeContainer {
     pub network: Option<(String, String)>,
     /// The ID or name of another container whose network stack this one shares.
     pub network_host: Option<String>,
+    /// The TCP port of the host at which its port 80 is published.
+    pub port: Option<u16>,
+    /// The time of its creation in Unix seconds.
+    pub created: i64,
 }
 
 /// An HTTP request received by the fake Docker Engine.
@@ -94,6 +98,9 @@ struct FakeDockerShared {
 struct FakeDockerState {
     containers: BTreeMap<String, FakeContainer>,
     swarm: swarm::FakeSwarm,
+    podman: podman::FakePodman,
+    /// The number of lists that have included each container.
+    times_listed: HashMap<String, usize>,
     /// Past events, each with its Unix time in nanoseconds.
     past: Vec<(u128, String)>,
     requests: Vec<EngineRequest>,
@@ -101,9 +108,11 @@ struct FakeDockerState {
     failures: HashMap<&'static str, Vec<u16>>,
     /// The delay between reading the container list and sending it.
     list_delay: Duration,
+    /// The further delay of a list that includes an exited container.
+    exited_list_delay: Duration,
     /// The delay between sending the headers of an event stream and subscribing it.
     subscribe_delay: Duration,
-    /// Whether events omit container labels, as Podman's do.
+    /// Whether events omit container labels.
     omits_labels: bool,
     /// A callback that runs after the next container list is read and before it is sent.
     after_list: Option<RequestHook>,
@@ -230,6 +239,8 @@ impl FakeContainer {
             env: Vec::new(),
             network: None,
             network_host: None,
+            port: None,
+            created: 0,
         }
     }
 
@@ -284,6 +295,27 @@ impl FakeContainer {
             ("paused", _) => "Up 2 seconds (Paused)".to_owned(),
             ("restarting", _) => "Restarting (137) 2 seconds ago".to_owned(),
             _ => "Exited (137) 2 seconds ago".to_owned(),
+        }
+    }
+
+    /// Returns whether the container's process exists.
+    fn has_process(&self) -> bool {
+        matches!(self.state.as_str(), "running" | "paused" | "stopping")
+    }
+
+    /// Returns the `Ports` of a list entry.
+    fn listed_ports(&self) -> Value {
+        self.port
+            .iter()
+            .map(|port| json!({ "PrivatePort": 80, "PublicPort": port, "Type": "tcp" }))
+            .collect()
+    }
+
+    /// Returns the published port in the format of an inspection.
+    fn port_map(&self) -> Value {
+        match self.port {
+            Some(port) => json!({ "80/tcp": [{ "HostIp": "", "HostPort": port.to_string() }] }),
+            None => json!({}),
         }
     }
 
@@ -514,6 +546,17 @@ impl EngineControl {
         self.shared.state.lock().list_delay = delay;
     }
 
+    /// Delays the lists that include an exited container.
+    pub fn delay_lists_of_exited(&self, delay: Duration) {
+        self.shared.state.lock().exited_list_delay = delay;
+    }
+
+    /// Returns the number of lists that have included a container.
+    pub fn times_listed(&self, id: &str) -> usize {
+        let state = self.shared.state.lock();
+        state.times_listed.get(id).copied().unwrap_or_default()
+    }
+
     /// Delays the subscription of event streams after their headers are sent.
     pub fn delay_subscriptions(&self, delay: Duration) {
         self.shared.state.lock().subscribe_delay = delay;
@@ -524,7 +567,7 @@ impl EngineControl {
         self.shared.state.lock().path_filter = Some(paths);
     }
 
-    /// Omits container labels from events, as Podman does.
+    /// Omits container labels from events. Docker and Podman 4 send them, but a client cannot rely on that.
     pub fn omit_labels(&self) {
         self.shared.state.lock().omits_labels = true;
     }
@@ -551,25 +594,47 @@ impl FakeDockerState {
         self.failures.get_mut(kind)?.pop()
     }
 
-    /// Builds the response to `/containers/json`.
-    fn list(&self, filters: &RequestFilters) -> Value {
-        let show = |container: &FakeContainer| {
-            json!({
-                "Id": container.id,
-                "Names": [format!("/{}", container.name)],
-                "Image": container.image,
-                "Labels": container.labels,
-                "State": container.state,
-                "Status": container.status_text(),
-                "HostConfig": container.host_config(),
-                "NetworkSettings": container.networks(),
-            })
-        };
-        self.containers
+    /// Builds the response to `/containers/json`, or the message of its error, and returns it with
+    /// its delay.
+    fn list(&mut self, filters: &RequestFilters) -> (Result<Value, String>, Duration) {
+        let selected: Vec<&FakeContainer> = self
+            .containers
             .values()
-            .filter(|container| filters.accepts_state(&container.state))
-            .map(show)
-            .collect()
+            .filter(|container| filters.accepts(container, self.podman.is_imitated))
+            .collect();
+        if let Some(message) = self.podman.list_error(filters, &selected) {
+            return (Err(message), self.list_delay);
+        }
+        let mut delay = self.list_delay;
+        if selected.iter().any(|container| container.state == "exited") {
+            delay += self.exited_list_delay;
+        }
+        for container in &selected {
+            *self.times_listed.entry(container.id.clone()).or_default() += 1;
+        }
+        let entries = selected.iter().map(|container| self.list_entry(container));
+        (Ok(entries.collect()), delay)
+    }
+
+    fn list_entry(&self, container: &FakeContainer) -> Value {
+        let mut entry = json!({
+            "Id": container.id,
+            "Names": [format!("/{}", container.name)],
+            "Image": container.image,
+            "Created": container.created,
+            "Labels": container.labels,
+            "State": container.state,
+            "Status": container.status_text(),
+            "Ports": [],
+            "NetworkSettings": container.networks(),
+        });
+        if container.has_process() || self.podman.is_imitated {
+            entry["Ports"] = container.listed_ports();
+        }
+        if !self.podman.is_imitated {
+            entry["HostConfig"] = container.host_config();
+        }
+        entry
     }
 
     /// Builds the response to `/containers/{id}/json`, or returns `None` if there is no such
@@ -586,13 +651,19 @@ impl FakeDockerState {
         if let Some(health) = &container.health {
             state["Health"] = json!({ "Status": health, "FailingStreak": 0, "Log": [] });
         }
+        let mut host_config = container.host_config();
+        host_config["PortBindings"] = container.port_map();
+        let mut settings = container.networks();
+        if container.has_process() {
+            settings["Ports"] = container.port_map();
+        }
         Some(json!({
             "Id": container.id,
             "Name": format!("/{}", container.name),
             "State": state,
             "Config": { "Image": container.image, "Labels": container.labels, "Env": container.env },
-            "HostConfig": container.host_config(),
-            "NetworkSettings": container.networks(),
+            "HostConfig": host_config,
+            "NetworkSettings": settings,
         }))
     }
 }

@@ -88,8 +88,8 @@ async fn list(
         } else {
             None
         };
-        let list = state.list(&RequestFilters::parse(query));
-        (failure, list, state.list_delay, hook)
+        let (list, delay) = state.list(&RequestFilters::parse(query));
+        (failure, list, delay, hook)
     };
     if let Some(hook) = hook {
         hook(&EngineControl {
@@ -97,9 +97,10 @@ async fn list(
         });
     }
     tokio::time::sleep(delay).await;
-    match failure {
-        Some(status) => write_json(stream, status, &json!({ "message": "list fails" })).await,
-        None => write_json(stream, 200, &list).await,
+    match (failure, list) {
+        (Some(status), _) => write_json(stream, status, &json!({ "message": "list fails" })).await,
+        (None, Err(message)) => write_json(stream, 500, &json!({ "message": message })).await,
+        (None, Ok(list)) => write_json(stream, 200, &list).await,
     }
 }
 
@@ -109,6 +110,10 @@ async fn inspect(
     shared: &Arc<FakeDockerShared>,
     id: &str,
 ) -> io::Result<()> {
+    let damage = shared.state.lock().podman.damage_of(id);
+    if let Some(message) = damage {
+        return write_json(stream, 500, &json!({ "message": message })).await;
+    }
     let (failure, found) = {
         let mut state = shared.state.lock();
         (state.next_failure("inspect"), state.inspect(id))

@@ -1,11 +1,17 @@
 //! The query parameters with which a client selects containers and events.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
+
+use super::FakeContainer;
 
 /// The `all` and `filters` parameters of a request.
 #[derive(Debug)]
 pub(super) struct RequestFilters {
     all: bool,
+    pub(super) states: BTreeSet<String>,
+    ids: BTreeSet<String>,
     filters: Value,
 }
 
@@ -13,20 +19,36 @@ impl RequestFilters {
     pub(super) fn parse(query: &str) -> Self {
         let value = |prefix| query.split('&').find_map(|pair| pair.strip_prefix(prefix));
         let filters = value("filters=").and_then(|it| serde_json::from_slice(&decode(it)).ok());
+        let filters: Value = filters.unwrap_or_default();
+        let set = |name| {
+            values(&filters, name)
+                .into_iter()
+                .map(str::to_owned)
+                .collect()
+        };
         Self {
             all: matches!(value("all="), Some("1" | "true")),
-            filters: filters.unwrap_or_default(),
+            states: set("status"),
+            ids: set("id"),
+            filters,
         }
     }
 
-    /// Returns whether a list includes a container in this state.
-    pub(super) fn accepts_state(&self, state: &str) -> bool {
-        let wanted = self.values("status");
-        if wanted.is_empty() {
-            return self.all || matches!(state, "running" | "paused" | "restarting");
+    /// Returns whether a list includes a container.
+    pub(super) fn accepts(&self, container: &FakeContainer, is_podman: bool) -> bool {
+        let has_id = self.ids.is_empty() || self.ids.iter().any(|id| container.id.starts_with(id));
+        has_id && self.accepts_state(&container.state, is_podman)
+    }
+
+    fn accepts_state(&self, state: &str, is_podman: bool) -> bool {
+        match state {
+            // Podman selects its additional state `stopped` by the name `exited`.
+            "stopped" if !self.states.is_empty() => self.states.contains("exited"),
+            _ if !self.states.is_empty() => self.states.contains(state),
+            "running" => true,
+            "paused" | "restarting" if !is_podman => true,
+            _ => self.all,
         }
-        // Podman selects its additional state `stopped` by the name `exited`.
-        wanted.contains(&if state == "stopped" { "exited" } else { state })
     }
 
     /// Returns whether a subscription includes the event on this line.
@@ -35,20 +57,20 @@ impl RequestFilters {
         [("type", "Type"), ("event", "Action")]
             .into_iter()
             .all(|(filter, field)| {
-                let (wanted, value) = (self.values(filter), event[field].as_str());
+                let (wanted, value) = (values(&self.filters, filter), event[field].as_str());
                 // The filter `health_status` selects `health_status: healthy`.
                 let value = value.and_then(|it| it.split(':').next());
                 wanted.is_empty() || value.is_some_and(|it| wanted.contains(&it))
             })
     }
+}
 
-    /// Returns the values of one filter, which clients write as an array or as an object.
-    fn values(&self, name: &str) -> Vec<&str> {
-        match &self.filters[name] {
-            Value::Array(values) => values.iter().filter_map(Value::as_str).collect(),
-            Value::Object(values) => values.keys().map(String::as_str).collect(),
-            _ => Vec::new(),
-        }
+/// Returns the values of one filter, which clients write as an array or as an object.
+fn values<'a>(filters: &'a Value, name: &str) -> Vec<&'a str> {
+    match &filters[name] {
+        Value::Array(values) => values.iter().filter_map(Value::as_str).collect(),
+        Value::Object(values) => values.keys().map(String::as_str).collect(),
+        _ => Vec::new(),
     }
 }
 
