@@ -8,6 +8,7 @@ pub(crate) mod events;
 pub(crate) mod inspection;
 pub(crate) mod lenient;
 pub(crate) mod list;
+mod list_reader;
 pub(crate) mod mirror;
 pub(crate) mod relay;
 pub(crate) mod requests;

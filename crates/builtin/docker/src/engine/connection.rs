@@ -29,7 +29,7 @@ const ERROR_BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_ATTEMPTS: usize = 3;
 
 /// Maximum size of a response in octets, enough for a list of 100,000 containers.
-const MAX_RESPONSE_SIZE: usize = 256 << 20;
+pub(super) const MAX_RESPONSE_SIZE: usize = 256 << 20;
 
 /// Maximum size of an error response in octets.
 const MAX_ERROR_BODY_SIZE: usize = 1 << 20;
