@@ -45,7 +45,8 @@ fn a_container_that_is_being_replaced_is_one_row_in_its_project() -> anyhow::Res
     let lists = requests
         .iter()
         .filter(|request| request.starts_with("/containers/json"));
-    ensure!(lists.count() == 1, "{requests:#?}");
+    // One list is of the running containers, and one of the stopped ones.
+    ensure!(lists.count() == 2, "{requests:#?}");
     Ok(())
 }
 

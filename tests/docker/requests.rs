@@ -29,6 +29,9 @@ fn a_start_costs_one_inspection_and_no_reader_costs_a_request() -> anyhow::Resul
                 .starts_with("names ")
                 .then(|| "/networks".to_owned()),
         );
+        // The stopped containers are listed once.
+        expected.push("/containers/json".to_owned());
+        ensure!(eventually(|| engine.request_log().len() == expected.len()));
         let at = format!("portolan/{}", server.ports.dns);
         for id in ["a", "b", "c"] {
             let name = format!("{id}.example.org");

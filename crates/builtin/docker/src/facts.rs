@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::facts::details::ContainerDetails;
 use crate::facts::network::ContainerNetworks;
 use crate::facts::ports::PortMapping;
+use crate::naming::pattern::{is_one_off, is_task};
 
 /// The ID of a container or Swarm service.
 pub(crate) type ContainerId = Arc<str>;
@@ -90,6 +91,8 @@ pub(crate) struct ContainerFacts {
     pub(crate) labels: Option<Arc<Labels>>,
     /// The image reference as the user wrote it.
     pub(crate) image: String,
+    /// The time of its creation in Unix seconds, if a list has shown it.
+    pub(crate) created: Option<i64>,
     /// The details from an inspection.
     pub(crate) details: Option<Arc<ContainerDetails>>,
     /// The networks of a running container, if they are known and current.
@@ -136,6 +139,9 @@ pub(crate) enum ContainerInspectResult {
     /// The request failed for another reason.
     Failed,
 }
+
+/// The number of ID digits that engines accept for the whole, and use as a container's default host name.
+pub(crate) const SHORT_ID_LEN: usize = 12;
 
 /// The number of octets that are kept of a label. It exceeds the limit of each reader, which
 /// therefore still reports a label that is too long.
@@ -198,6 +204,19 @@ impl ContainerFacts {
         self.is_running() || self.process == ProcessState::Restarting
     }
 
+    /// Returns whether this is a container that has run, and is not known to be restarting.
+    pub(crate) fn has_exited(&self) -> bool {
+        self.service.is_none()
+            && matches!(self.process, ProcessState::Ended | ProcessState::Stopped)
+    }
+
+    /// Returns whether Compose or Swarm has created the container to run only once.
+    pub(crate) fn is_job(&self) -> bool {
+        self.labels
+            .as_ref()
+            .is_some_and(|labels| is_one_off(labels) || is_task(labels))
+    }
+
     /// Returns whether something is unknown that both a list and an inspection show.
     pub(crate) fn lacks_listed_facts(&self) -> bool {
         self.process != ProcessState::Removed && self.labels.is_none()
@@ -226,6 +245,7 @@ impl ContainerFacts {
     /// never changes.
     pub(crate) fn merge(&mut self, seen: Self, is_current: bool) {
         (self.labels, self.network_host) = (seen.labels, seen.network_host);
+        self.created = seen.created.or(self.created);
         self.bindings = seen.bindings.or_else(|| self.bindings.take());
         // A list has only the ID of an image whose tag has moved to another one.
         if self.image.is_empty() || self.image.starts_with("sha256:") {

@@ -8,6 +8,7 @@ pub(crate) mod actions;
 mod clashes;
 pub(crate) mod faults;
 mod judging;
+mod stopped;
 #[cfg(test)]
 mod tests;
 mod unused_networks;
@@ -25,6 +26,7 @@ use self::unused_networks::UnusedNetworks;
 use crate::config::DockerConfig;
 use crate::engine::endpoint::EngineEndpoint;
 use crate::engine::mirror::{ContainerInspectRequest, EngineMirror, MirrorUpdate};
+use crate::engine::requests::stopped_lists::StoppedListState;
 use crate::facts::event::ContainerEvent;
 use crate::facts::{ContainerFacts, ContainerId, ContainerInspectResult, WorkloadKind};
 use crate::naming::labels::HealthCheckLabel;
@@ -45,14 +47,18 @@ pub(crate) struct ContainerInventory {
     host: HostState,
     /// The verdicts of all that the mirror has, and of the containers whose rows outlive them.
     verdicts: BTreeMap<ContainerId, Arc<Verdict>>,
-    /// The kinds of which the engine has reported all that names depend on.
+    /// The kinds of which the engine has reported all that the names of running ones depend on.
     listed: BTreeSet<WorkloadKind>,
+    /// The best outcome that a list of stopped containers has had.
+    stopped_list: StoppedListState,
     is_away: bool,
     deadlines: BTreeSet<(Instant, ContainerId)>,
     /// The containers that have a problem.
     faulty: BTreeSet<ContainerId>,
     /// The containers that have exited, and whose names still point to their own addresses.
     released: BTreeSet<ContainerId>,
+    /// The containers that have exited and have no rows.
+    described: BTreeSet<ContainerId>,
     pub(crate) totals: InventoryTotals,
     clashes: NameClashDetector,
     unused_networks: UnusedNetworks,
@@ -86,10 +92,12 @@ impl ContainerInventory {
             host,
             verdicts: BTreeMap::new(),
             listed: BTreeSet::new(),
+            stopped_list: StoppedListState::default(),
             is_away: false,
             deadlines: BTreeSet::new(),
             faulty: BTreeSet::new(),
             released: BTreeSet::new(),
+            described: BTreeSet::new(),
             totals: InventoryTotals::default(),
             clashes: NameClashDetector::default(),
         }
@@ -194,7 +202,7 @@ impl ContainerInventory {
         actions
     }
 
-    /// Applies the list of all containers, which ends an absence of the engine.
+    /// Applies the list of running and created containers, which ends an absence of the engine.
     pub(crate) fn handle_list(
         &mut self,
         list: Vec<ContainerFacts>,
@@ -233,12 +241,7 @@ impl ContainerInventory {
     ) {
         self.listed.insert(WorkloadKind::Container);
         actions.has_changed = true;
-        for id in self.ids_where(|verdict| {
-            verdict
-                .served
-                .as_ref()
-                .is_some_and(|served| served.is_inherited)
-        }) {
+        for id in self.ids_where(Verdict::is_inherited) {
             self.judge(&id, now, actions);
         }
     }
@@ -318,7 +321,19 @@ impl ContainerInventory {
             is_listed: self.listed.contains(&WorkloadKind::Container),
             is_away: self.is_away,
             is_missing: false,
+            has_all_ports: self.stopped_list != StoppedListState::Awaited
+                && !self.mirror.awaits_bindings(),
+            inspected: Vec::new(),
         }
+    }
+
+    /// Returns whether the engine has reported all that names depend on.
+    pub(crate) fn is_complete(&self) -> bool {
+        let lacks_services =
+            self.config.settings.swarm && !self.listed.contains(&WorkloadKind::Service);
+        self.listed.contains(&WorkloadKind::Container)
+            && !lacks_services
+            && !self.lacks_stopped_names()
     }
 
     pub(crate) fn has_rows(&self) -> bool {

@@ -6,7 +6,7 @@
 //!                                             snapshot --> reports, ports, client names
 //! ```
 //!
-//! [`engine`] talks to the engine, and keeps a mirror of the [`facts`] of all its containers. Nothing
+//! [`engine`] talks to the engine, and keeps a mirror of the [`facts`] of its containers. Nothing
 //! else lists them. [`naming`] reads which names a container asks for, and [`verdict`] decides which
 //! rows it has, and why. [`inventory`] keeps the verdicts, and the task in [`source`] sends what
 //! differs. Other tasks read a [`snapshot`] of the verdicts, which [`reports`] puts into words.

@@ -13,7 +13,7 @@ use crate::facts::{ContainerFacts, ports};
 use crate::verdict::Verdict;
 use crate::verdict::rows::RowsBySource;
 
-/// The verdicts of all containers and services of one engine.
+/// The verdicts of the containers and services of one engine.
 #[derive(Debug)]
 pub struct EngineSnapshot {
     pub(crate) config: Arc<DockerConfig>,
@@ -25,6 +25,11 @@ pub struct EngineSnapshot {
     /// Whether the last attempt to reach the engine has failed, other than by a timeout. A starting
     /// engine accepts connections, but responds only when it has started its containers.
     pub is_missing: bool,
+    /// Whether the ports of containers are known as far as the engine will tell, also those of stopped
+    /// ones.
+    pub has_all_ports: bool,
+    /// The containers that have no verdict or none with ports, and were inspected for this snapshot.
+    pub(crate) inspected: Vec<ContainerFacts>,
 }
 
 /// A TCP port of this host that a container takes when it runs.
@@ -77,12 +82,10 @@ impl EngineSnapshot {
         found
     }
 
-    /// Returns whether the ports of all containers are known, also of the stopped ones.
-    pub fn has_all_ports(&self) -> bool {
-        self.is_listed
-            && self
-                .containers()
-                .all(|facts| facts.is_running() || facts.bindings.is_some())
+    /// Returns whether the snapshot has the ports that the container called `name` takes.
+    pub(crate) fn has_ports_of(&self, name: &str) -> bool {
+        self.containers()
+            .any(|facts| *facts.name == *name && (facts.is_running() || facts.bindings.is_some()))
     }
 
     /// Returns the time for which the stopped container or service `id` still keeps its names. No such
@@ -118,11 +121,11 @@ impl EngineSnapshot {
     }
 
     fn containers(&self) -> impl Iterator<Item = &ContainerFacts> {
-        let all = self
-            .verdicts
+        self.verdicts
             .iter()
-            .filter_map(|verdict| verdict.facts.as_deref());
-        all.filter(|facts| facts.service.is_none())
+            .filter_map(|verdict| verdict.facts.as_deref())
+            .filter(|facts| facts.service.is_none())
+            .chain(&self.inspected)
     }
 
     /// Returns whether this process runs in one of the containers, with a network of its own.

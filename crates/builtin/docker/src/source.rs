@@ -27,6 +27,7 @@ use self::sink::DockerRecordSink;
 use self::watcher::{EngineWatcher, WatcherRequest};
 use crate::config::DockerConfig;
 use crate::engine::client::EngineClient;
+use crate::facts::ContainerInspectResult;
 use crate::naming::names::covers;
 use crate::snapshot::EngineSnapshot;
 
@@ -108,6 +109,28 @@ impl DockerHandle {
             snapshot
                 .lan_networks
                 .add(networks.into_iter().flatten().flatten());
+        }
+        Some(snapshot)
+    }
+
+    /// Returns a snapshot that includes the ports of the containers called `names`, if they exist. The
+    /// mirror lacks most of the stopped containers of an engine that has many.
+    pub async fn snapshot_with_ports_of(&self, names: &[String]) -> Option<EngineSnapshot> {
+        let mut snapshot = self.snapshot().await?;
+        for name in names {
+            if !snapshot.has_all_ports || snapshot.has_ports_of(name) {
+                continue;
+            }
+            let Ok(client) = EngineClient::new(&self.config.endpoint, &self.tasks) else {
+                snapshot.has_all_ports = false;
+                break;
+            };
+            match client.inspect(name).await {
+                (ContainerInspectResult::Found(facts), _) => snapshot.inspected.push(facts),
+                // An engine that does not respond has not denied that the container exists.
+                (_, Some(error)) if error.status().is_none() => snapshot.has_all_ports = false,
+                _ => {}
+            }
         }
         Some(snapshot)
     }

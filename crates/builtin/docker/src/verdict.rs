@@ -94,7 +94,7 @@ pub(crate) struct VerdictContext<'a> {
 /// What is known about the engine.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct EngineState {
-    /// Whether it has ever reported all that names depend on.
+    /// Whether it has ever reported all that this container's names depend on.
     pub(crate) is_listed: bool,
     pub(crate) is_away: bool,
     pub(crate) responded_at: Option<Instant>,
@@ -189,6 +189,17 @@ impl Verdict {
 
     pub(crate) fn is_alive(&self) -> bool {
         self.facts.as_ref().is_some_and(|facts| facts.is_alive())
+    }
+
+    pub(crate) fn has_exited(&self) -> bool {
+        self.facts.as_ref().is_some_and(|facts| facts.has_exited())
+    }
+
+    /// Returns whether it has rows from before a reload or a restart.
+    pub(crate) fn is_inherited(&self) -> bool {
+        self.served
+            .as_ref()
+            .is_some_and(|served| served.is_inherited)
     }
 
     pub(crate) fn state(&self) -> RowState {

@@ -193,7 +193,8 @@ async fn a_failed_first_list_is_reported_and_tried_again() {
         |_| {},
         |control| {
             control.put(container("c1", "web.example"));
-            control.fail_lists(2);
+            // Each attempt asks for three selections of states.
+            control.fail_lists(6);
         },
     )
     .await;
@@ -312,6 +313,31 @@ async fn periodic_list_corrects_missed_events() {
     fixture.control.forget("c1");
     fixture.control.put(container("c2", "two.example"));
     fixture.until(&["two.example. c2"]).await;
+}
+
+#[tokio::test]
+async fn later_lists_ask_only_for_the_stopped_containers_that_have_names() {
+    let exited = |id, names| FakeContainer {
+        state: "exited".to_owned(),
+        ..container(id, names)
+    };
+    let fixture = DockerFixture::start(
+        |config| {
+            config.reconcile = Duration::from_millis(100);
+            config.settings.linger = Duration::from_millis(50);
+            config.settings.keeps_stopped = true;
+        },
+        |control| {
+            control.put(exited("named", "a.example"));
+            control.put(exited("job", ""));
+        },
+    )
+    .await;
+    fixture.synced().await;
+    assert_eq!(fixture.names(), ["a.example. named"]);
+    fixture.control.forget("named");
+    fixture.until(&[]).await;
+    assert_eq!(fixture.control.times_listed("job"), 1);
 }
 
 #[tokio::test]
@@ -822,6 +848,14 @@ impl DockerFixture {
         timeout(Duration::from_secs(5), synced)
             .await
             .unwrap()
+            .unwrap();
+        let has_listed_stopped = async {
+            while !self.handle.snapshot().await.unwrap().has_all_ports {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        timeout(Duration::from_secs(5), has_listed_stopped)
+            .await
             .unwrap();
     }
 

@@ -120,12 +120,14 @@ impl ReservedPorts {
         loop {
             let is_booting = uptime().is_some_and(|time| time < ENGINE_BOOT_TIME);
             let (mut found, mut is_complete, mut is_known) = (Vec::new(), true, true);
+            let time = now();
+            let expired = self.expired_containers(time);
             for engine in &engines {
-                let Some(snapshot) = engine.snapshot().await else {
+                let Some(snapshot) = engine.snapshot_with_ports_of(&expired).await else {
                     return;
                 };
-                is_complete &= snapshot.has_all_ports();
-                is_known &= snapshot.has_all_ports() || snapshot.is_missing && !is_booting;
+                is_complete &= snapshot.has_all_ports;
+                is_known &= snapshot.has_all_ports || snapshot.is_missing && !is_booting;
                 found.extend(snapshot.ports());
             }
             found.retain(|port| {
@@ -133,7 +135,7 @@ impl ReservedPorts {
                     .iter()
                     .any(|endpoint| endpoint.overlaps(port.address))
             });
-            self.update(found, is_complete, now());
+            self.update(found, is_complete, time);
             self.is_known |= is_known;
             if self.is_known {
                 reserved.send_replace(self.clone());
@@ -146,6 +148,15 @@ impl ReservedPorts {
             sleep(PAUSE).await;
             DockerHandle::any_changed(&mut engines).await;
         }
+    }
+
+    /// Returns the names of the containers whose reservations end unless they still have their ports.
+    fn expired_containers(&self, now: Instant) -> Vec<String> {
+        self.ports
+            .values()
+            .filter(|port| port.expires <= now)
+            .map(|port| port.container.clone())
+            .collect()
     }
 
     /// Adds the ports that containers have now. If these are all of them, ends the expired reservations.

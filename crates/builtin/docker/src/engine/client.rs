@@ -4,13 +4,14 @@
 //! `/containers/json`, `/containers/{id}/json`, `/networks`, and with `swarm` also `/services`,
 //! `/tasks` and `/nodes`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bollard::Docker;
 use bollard::errors::Error as BollardError;
+use bollard::models::ContainerSummary;
 use bollard::query_parameters::{EventsOptions, ListContainersOptions};
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
@@ -21,10 +22,11 @@ use tokio::time::timeout;
 use crate::engine::connection::EngineConnection;
 use crate::engine::endpoint::EngineEndpoint;
 use crate::engine::error::EngineError;
+use crate::engine::list_reader::ContainerListReader;
 use crate::engine::{events, inspection, lenient, list, relay, swarm};
 use crate::facts::event::ContainerEvent;
 use crate::facts::network::LanNetworks;
-use crate::facts::{ContainerFacts, ContainerInspectResult, variables};
+use crate::facts::{ContainerFacts, ContainerId, ContainerInspectResult, SHORT_ID_LEN, variables};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -35,6 +37,17 @@ const NETWORKS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Timeout of `/version`. It is short because the version is only informational.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The path that lists all containers, whatever their state.
+const ALL_CONTAINERS: &str = "/containers/json?all=true";
+
+/// The states in which a container has names, or is about to get them.
+const LIVE_STATES: [&str; 4] = ["running", "paused", "created", "restarting"];
+
+/// The states that are asked for in turn if the engine rejects [`LIVE_STATES`]. Podman has no state
+/// `restarting`. It also fails every list that includes a container which its storage has lost, and
+/// after a power cut that may be a created one.
+const FALLBACK_STATES: [&[&str]; 2] = [&["running", "paused", "created"], &["running", "paused"]];
 
 /// The path that lists the Swarm tasks that should be running: `filters` is
 /// `{"desired-state":["running"]}`.
@@ -139,24 +152,61 @@ impl EngineClient {
         Arc::clone(&self.subscribed)
     }
 
-    /// Lists all containers, including stopped ones.
+    /// Lists the containers that are running, paused, restarting or created.
     pub(crate) async fn list(&self) -> Result<Vec<ContainerFacts>, EngineError> {
-        let all = ListContainersOptions {
+        let mut list = self.list_where("status", &LIVE_STATES).await;
+        for states in FALLBACK_STATES {
+            if list.as_ref().is_err_and(EngineError::is_rejection) {
+                list = self.list_where("status", states).await;
+            }
+        }
+        list
+    }
+
+    /// Lists those of the containers `ids` that exist.
+    pub(crate) async fn list_by_id(
+        self,
+        ids: BTreeSet<ContainerId>,
+    ) -> Result<Vec<ContainerFacts>, EngineError> {
+        let short_ids: Vec<&str> = ids
+            .iter()
+            .map(|id| id.get(..SHORT_ID_LEN).unwrap_or(id))
+            .collect();
+        self.list_where("id", &short_ids).await
+    }
+
+    /// Lists all containers, in batches.
+    pub(crate) fn list_all(self) -> impl Stream<Item = Result<Vec<ContainerFacts>, EngineError>> {
+        let connection = self.connection.clone();
+        stream::once(async move { connection.get(ALL_CONTAINERS).await })
+            .map_ok(|response| ContainerListReader::new(response.into_body()).into_batches())
+            .try_flatten()
+            .map_ok(move |summaries| self.convert_list(summaries))
+    }
+
+    /// Lists the containers that have one of the `values` of the filter `name`.
+    async fn list_where(
+        &self,
+        name: &str,
+        values: &[&str],
+    ) -> Result<Vec<ContainerFacts>, EngineError> {
+        let options = ListContainersOptions {
             all: true,
+            filters: Some(HashMap::from([filter(name, values)])),
             ..ListContainersOptions::default()
         };
         let docker = self.docker();
-        let summaries = complete(
-            LIST_TIMEOUT,
-            docker.list_containers(Some(all)),
-            lenient::list,
-        )
-        .await?;
+        let request = docker.list_containers(Some(options));
+        let summaries = complete(LIST_TIMEOUT, request, lenient::list).await?;
+        Ok(self.convert_list(summaries))
+    }
+
+    fn convert_list(&self, summaries: Vec<ContainerSummary>) -> Vec<ContainerFacts> {
         let mut list = list::convert(summaries);
         for facts in &mut list {
             self.correct_ports(facts);
         }
-        Ok(list)
+        list
     }
 
     /// Adds IPv6 for Podman, which reports only 0.0.0.0 for a port that it forwards in both families.

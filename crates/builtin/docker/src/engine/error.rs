@@ -71,6 +71,11 @@ impl EngineError {
         matches!(self.status(), Some(403 | 404))
     }
 
+    /// Returns whether the engine itself has failed the request, so that another one may succeed.
+    pub(crate) fn is_rejection(&self) -> bool {
+        matches!(self.status(), Some(400 | 500))
+    }
+
     /// Returns the HTTP status code if the engine or a proxy returned an error status.
     pub(crate) fn status(&self) -> Option<u16> {
         match self {

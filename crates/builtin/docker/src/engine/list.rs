@@ -40,6 +40,7 @@ fn convert_entry(summary: ContainerSummary) -> Option<ContainerFacts> {
             .map(|name| strip_leading_slash(name))
             .unwrap_or_default()
             .into(),
+        created: summary.created,
         image: summary.image.unwrap_or_default(),
         is_paused: summary.state == Some(ContainerSummaryStateEnum::PAUSED),
         networks: own_networks.map(|settings| {

@@ -1,5 +1,8 @@
-//! The facts about all containers and services of an engine, kept current from its events, lists and
+//! The facts about the containers and services of an engine, kept current from its events, lists and
 //! inspections. It does no I/O and reads no clock.
+//!
+//! There are two lists. One has the containers that run or were created, and corrects missed events
+//! every minute. The other has the stopped ones. It may be long or fail, so it runs beside the first.
 //!
 //! Events keep arriving while a list is being fetched, and are applied immediately. A list is a
 //! snapshot from some moment between request and response, so it is ignored for containers that had
@@ -16,13 +19,16 @@ mod inspections;
 mod lists;
 mod pending_check;
 mod refusals;
+pub(crate) mod stopped_lists;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
 use self::container::{InspectionState, MirroredContainer};
+use self::lists::ListRequest;
 use self::refusals::RefusedInspectionBackoff;
+use self::stopped_lists::PendingStoppedList;
 use crate::facts::network::{ContainerNetworks, LanNetworks};
 use crate::facts::{ContainerFacts, ContainerId, ProcessState, WorkloadKind};
 
@@ -43,8 +49,8 @@ pub(crate) struct EngineMirror {
     refusals: RefusedInspectionBackoff,
     /// The number of events so far.
     generation: u64,
-    /// The generation and the time at which the pending list was requested.
-    pending_list: Option<(u64, Instant)>,
+    pending_list: Option<ListRequest>,
+    pending_stopped_list: Option<PendingStoppedList>,
     /// The time of the engine's last response about containers, and about services.
     pub(crate) responded_at: BTreeMap<WorkloadKind, Instant>,
     /// The name of the first container, and of the first service, that exceeds the limit.
@@ -89,6 +95,16 @@ pub(crate) struct ContainerInspectRequest {
     generation: u64,
 }
 
+/// The worth of keeping an exited container. The lowest is forgotten first.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RetentionRank {
+    /// A pile of finished jobs must not displace a service that was stopped before them.
+    may_start_again: bool,
+    /// The mirror's generation at the last event, or zero if the container was only listed.
+    last_event: u64,
+    created: Option<i64>,
+}
+
 pub(crate) const MAX_CONTAINERS: usize = 65_536;
 
 /// Maximum length of a chain of containers that each share the network of the next.
@@ -110,10 +126,41 @@ impl EngineMirror {
             .or_else(|| self.services.get(id))
     }
 
+    /// Returns whether the engine has said all about a container that its names depend on, or that
+    /// it was removed.
+    pub(crate) fn has_reported(&self, id: &str) -> bool {
+        match self.get(id) {
+            Some(facts) => facts.details.is_some() || !self.needs.stopped_details,
+            None => self.containers.contains_key(id),
+        }
+    }
+
+    /// Returns whether the ports of a stopped container are still to be inspected.
+    pub(crate) fn awaits_bindings(&self) -> bool {
+        self.containers
+            .values()
+            .any(|container| container.lacks_bindings(&container.facts))
+    }
+
+    pub(crate) fn retention_rank(&self, id: &str) -> Option<RetentionRank> {
+        let container = self.containers.get(id)?;
+        Some(RetentionRank {
+            may_start_again: !container.facts.is_job(),
+            last_event: container.generation,
+            created: container.facts.created,
+        })
+    }
+
+    /// Forgets an exited container. Its next event or a list makes it known again.
+    pub(crate) fn forget(&mut self, id: &str) {
+        self.containers.remove(id);
+    }
+
     /// Forgets pending requests, because a new connection will repeat them. Events may have been
     /// missed in the meantime.
     pub(crate) fn forget_requests(&mut self) {
         self.pending_list = None;
+        self.pending_stopped_list = None;
         self.refusals = RefusedInspectionBackoff::default();
         for container in self.containers.values_mut() {
             (container.inspection, container.exited_at) = (InspectionState::Idle, None);
@@ -157,7 +204,7 @@ impl EngineMirror {
         if container.inspection == InspectionState::Deferred {
             self.deferred.get_or_insert((now, now)).1 = now;
         }
-        if !Arc::ptr_eq(&before, &container.facts) {
+        if is_new || !Arc::ptr_eq(&before, &container.facts) {
             update.changed.insert(Arc::clone(&before.id));
         }
     }

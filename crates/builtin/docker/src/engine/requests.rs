@@ -3,10 +3,12 @@
 pub(crate) mod inspections;
 pub(crate) mod lists;
 pub(crate) mod service_lists;
+pub(crate) mod stopped_lists;
 
 /// The schedulers of all requests other than that for events.
 pub(crate) struct EngineRequests {
     pub(crate) lists: lists::ContainerListScheduler,
+    pub(crate) stopped: stopped_lists::StoppedListScheduler,
     pub(crate) inspections: inspections::ContainerInspectQueue,
     pub(crate) services: service_lists::ServiceListScheduler,
 }

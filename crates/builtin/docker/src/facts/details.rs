@@ -1,6 +1,7 @@
 //! Container details that only an inspection provides: the environment variables of nginx-proxy,
 //! the host name and the network aliases.
 
+use crate::facts::SHORT_ID_LEN;
 use crate::facts::variables::NginxProxyVariables;
 
 /// Maximum number of aliases kept per container.
@@ -53,9 +54,6 @@ fn truncate_name(mut name: String) -> String {
     name.shrink_to_fit();
     name
 }
-
-/// The number of ID digits that an engine uses as a container's default host name.
-const SHORT_ID_LEN: usize = 12;
 
 #[cfg(test)]
 mod tests {

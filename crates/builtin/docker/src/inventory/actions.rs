@@ -43,6 +43,8 @@ pub(crate) struct NameChangeNotice {
     pub(crate) hostnames: PackedNames,
     /// Whether the names are served from now on, rather than no longer.
     pub(crate) has_started: bool,
+    /// Whether the container has exited, so that new names were only found.
+    pub(crate) has_exited: bool,
 }
 
 impl ContainerInventoryActions {
@@ -116,6 +118,7 @@ impl ContainerInventoryActions {
                 name: Arc::clone(&next.name),
                 hostnames,
                 has_started,
+                has_exited: next.has_exited(),
             });
         }
         self.changes.len() > count

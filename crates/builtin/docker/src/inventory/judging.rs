@@ -44,6 +44,7 @@ impl ContainerInventory {
         for id in &update.changed {
             self.end_reassigned(id, now, &mut actions);
         }
+        self.limit_described();
         actions
     }
 
@@ -83,7 +84,7 @@ impl ContainerInventory {
             config,
             host: &self.host,
             engine: EngineState {
-                is_listed: self.listed.contains(&kind),
+                is_listed: self.is_listed(kind, id),
                 is_away: self.is_away,
                 responded_at: self.mirror.responded_at.get(&kind).copied(),
             },
@@ -142,9 +143,11 @@ impl ContainerInventory {
                 served.state.is_standby() && !served.location.own_addresses().is_empty()
             });
         let is_faulty = !faults::of_workload(next).is_empty();
+        let is_described = next.has_exited() && next.served.is_none();
         for (set, is_member) in [
             (&mut self.released, has_released),
             (&mut self.faulty, is_faulty),
+            (&mut self.described, is_described),
         ] {
             set.remove(&next.id);
             set.extend(is_member.then(|| Arc::clone(&next.id)));

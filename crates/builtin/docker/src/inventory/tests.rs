@@ -7,6 +7,7 @@ use serde_json::json;
 use super::faults::ContainerProblem;
 use super::*;
 use crate::engine::mirror::MAX_CONTAINERS;
+use crate::engine::requests::stopped_lists::ListScope;
 use crate::facts::details::ContainerDetails;
 use crate::facts::event::ContainerEventAction;
 use crate::facts::network::ContainerNetworks;
@@ -726,9 +727,22 @@ impl InventoryFixture {
             .iter()
             .map(|id| observed(id, &format!("{id}.example")))
             .collect();
-        let actions = self.inventory.handle_list(list, self.now);
+        let actions = self.inventory.handle_list(list.clone(), self.now);
         self.apply(&actions);
+        self.list_stopped(list);
         actions
+    }
+
+    /// Applies a complete list of all containers, and returns the inspections that it requests.
+    fn list_stopped(&mut self, list: Vec<ContainerFacts>) -> Vec<ContainerInspectRequest> {
+        self.inventory
+            .mirror
+            .begin_stopped_list(ListScope::All, self.now);
+        let batch = self.inventory.handle_stopped_batch(list, self.now);
+        self.apply(&batch);
+        let end = self.inventory.handle_stopped_list_end(self.now);
+        self.apply(&end);
+        [batch.inspect, end.inspect].concat()
     }
 
     /// Lets time pass while the engine responds.

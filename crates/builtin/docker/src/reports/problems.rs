@@ -68,6 +68,32 @@ pub(crate) fn inspections_refused(endpoint: &EngineEndpoint) -> Problem {
         .with_remedy("Configure the socket proxy to allow GET requests for /containers/ID/json.")
 }
 
+/// Describes a list of stopped containers that has failed. `lacks_names` is set if they have names.
+pub(crate) fn stopped_list_fails(
+    endpoint: &EngineEndpoint,
+    error: &EngineError,
+    lacks_names: bool,
+) -> Problem {
+    let effect = match lacks_names {
+        true => {
+            "Running containers have their names, and stopped ones keep those that they had. \
+             Publishers and zone transfers wait for the list."
+        }
+        false => "Running containers have their names.",
+    };
+    let remedy = match error.is_rejection() {
+        true => "Remove the container that the error names, with `podman rm` or `docker rm`.",
+        false => {
+            "Check that `docker ps -a` responds, and remove the containers that are not needed."
+        }
+    };
+    let subject = format!("stopped containers at {endpoint}");
+    let title = format!("The stopped containers at {endpoint} cannot be listed.");
+    new(INSPECTION_FAILS, subject, title)
+        .with_detail(format!("{effect} {}", last_error(error)))
+        .with_remedy(remedy)
+}
+
 pub(crate) fn networks_refused(endpoint: &EngineEndpoint) -> Problem {
     let title = format!("Docker at {endpoint} refuses to list its networks.");
     new(NETWORKS_REFUSED, endpoint.to_string(), title)

@@ -7,6 +7,7 @@
 //! [mirror]: crate::engine::mirror
 
 mod services;
+mod stopped;
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use portolan_runtime::clock::{now, sleep_until, unix_time};
+use portolan_table::LoadState;
 use tokio::time::timeout;
 
 use crate::engine::client::EngineClient;
@@ -23,6 +25,7 @@ use crate::engine::requests::EngineRequests;
 use crate::engine::requests::inspections::{CompletedInspection, ContainerInspectQueue};
 use crate::engine::requests::lists::{ContainerListScheduler, EngineList, RELIST_DELAY};
 use crate::engine::requests::service_lists::ServiceListScheduler;
+use crate::engine::requests::stopped_lists::StoppedListScheduler;
 use crate::engine::socket_watch::SocketWatch;
 use crate::facts::event::{ContainerEvent, ContainerEventAction};
 use crate::inventory::actions::ContainerInventoryActions;
@@ -70,6 +73,7 @@ impl EngineWatcher {
         self.awaits_inspections = false;
         let requests = &mut EngineRequests {
             lists: ContainerListScheduler::new(self.config.follows_lan_networks()),
+            stopped: StoppedListScheduler::default(),
             inspections: ContainerInspectQueue::new(client.independent()),
             services: ServiceListScheduler::new(now()),
         };
@@ -85,6 +89,7 @@ impl EngineWatcher {
                 .into_iter()
                 .chain(requests.lists.due())
                 .min();
+            let reads_stopped = self.is_ready_for_stopped(&requests.stopped);
             tokio::select! {
                 biased;
                 () = self.tasks.cancelled() => return Err(EngineDisconnectReason::Stopped),
@@ -107,15 +112,19 @@ impl EngineWatcher {
                 }
                 Some(request) = self.requests.recv() => self.answer(request).await?,
                 list = requests.lists.next() => {
-                    self.on_list(list, requests).await?;
+                    self.on_list(list, requests, &client).await?;
                     *watch = None;
                 }
                 list = requests.services.next(&client), if self.config.settings.swarm && self.was_synced => {
-                    let actions = self.on_services(list, &mut requests.services).await?;
+                    let actions = self.on_services(list, &mut requests.services);
                     self.apply_actions(actions, requests).await?;
                 }
                 event = events.next() => self.on_event(event.ok_or(EngineError::EndOfEvents)??, requests).await?,
                 done = requests.inspections.next() => self.on_inspected(done, requests).await?,
+                progress = requests.stopped.next(), if reads_stopped => {
+                    let actions = self.on_stopped(progress).await?;
+                    self.apply_actions(actions, requests).await?;
+                }
             }
         }
     }
@@ -162,6 +171,10 @@ impl EngineWatcher {
             self.reporter.retain(problems::EVENTS_MISSING, |_| false);
         }
         let action = event.action;
+        // The removed container may be the one that the engine could not list.
+        if action == ContainerEventAction::Destroy && requests.stopped.has_failed() {
+            requests.lists.schedule_soon(now());
+        }
         requests.services.handle_event(&event, now());
         let actions = self.inventory.handle_event(event, now());
         self.apply_actions(actions, requests).await?;
@@ -218,6 +231,7 @@ impl EngineWatcher {
         &mut self,
         list: Result<EngineList, EngineError>,
         requests: &mut EngineRequests,
+        client: &EngineClient,
     ) -> Result<(), EngineDisconnectReason> {
         let lists = &mut requests.lists;
         let list = match list {
@@ -265,6 +279,7 @@ impl EngineWatcher {
                 self.reporter.raise(problem);
             }
         }
+        self.list_stopped(&mut requests.stopped, client);
         // The first sync is complete only after its inspections, such as for health, have finished.
         self.awaits_inspections = !self.was_synced && self.inventory.mirror.is_inspecting();
         if self.awaits_inspections {
@@ -282,9 +297,6 @@ impl EngineWatcher {
     ) -> Result<(), EngineDisconnectReason> {
         if !self.was_synced {
             self.inventory.complete_first_sync(now(), &mut actions);
-        }
-        if !self.was_synced && !self.awaits_services {
-            self.send_first(&mut actions).await?;
         }
         let is_first = self.synced_at.is_none();
         self.synced_at.get_or_insert_with(now);
@@ -315,6 +327,10 @@ impl EngineWatcher {
         mut actions: ContainerInventoryActions,
         requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
+        if !self.is_complete && self.inventory.is_complete() {
+            self.is_complete = true;
+            self.announce(LoadState::Complete, &mut actions).await?;
+        }
         self.carry_out(&mut actions).await?;
         requests.inspections.add(actions.inspect);
         if actions.relist {

@@ -139,18 +139,18 @@ impl DockerRecordSink {
         is_visible.await.map_err(|_| RecordTableClosed)
     }
 
-    /// Sends the last changes of the first sync, and marks the sync as complete once they and all
-    /// earlier changes are visible.
+    /// Sends changes, and announces `progress` once they and all earlier changes are visible.
     ///
     /// # Errors
     ///
     /// Fails if the table's channel is closed.
-    pub(crate) async fn send_first(
+    pub(crate) async fn announce(
         &self,
+        progress: LoadState,
         changes: Vec<SourceRecordsUpdate>,
     ) -> Result<(), RecordTableClosed> {
         let state = self.state.clone();
-        let published = Box::new(move || LoadState::Complete.announce(&state));
+        let published = Box::new(move || progress.announce(&state));
         let batch = RecordChangeBatch {
             changes,
             published: Some(published),
@@ -171,11 +171,12 @@ impl DockerRecordSink {
             name,
             hostnames,
             has_started,
+            has_exited,
         } in notices
         {
             let (name, hostnames) = (escape_for_log(&name), format_names(&hostnames));
             match (has_started, kind) {
-                (true, WorkloadKind::Container) if is_initial => {
+                (true, WorkloadKind::Container) if is_initial || has_exited => {
                     tracing::debug!(
                         plugin,
                         endpoint,

@@ -14,7 +14,7 @@ use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use portolan_runtime::clock::{now, sleep_until};
 use portolan_runtime::{Backoff, Tasks};
-use portolan_table::{SourceRecordsUpdate, TableLayerId};
+use portolan_table::{LoadState, SourceRecordsUpdate, TableLayerId};
 use portolan_target::PublicAddresses;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -59,6 +59,8 @@ pub(crate) struct EngineWatcher {
     pub(crate) outage: EngineOutageReporter,
     /// Reports the requests that fail on a connection that otherwise works.
     pub(crate) reporter: ProblemReporter,
+    /// Reports that the stopped containers cannot be listed.
+    pub(crate) stopped_reporter: ProblemReporter,
     /// The problem to raise while names point to this host, if the engine is on another one.
     pub(crate) remote_engine: Option<Problem>,
     pub(crate) requests: mpsc::Receiver<WatcherRequest>,
@@ -77,8 +79,8 @@ pub(crate) struct EngineWatcher {
     pub(crate) was_synced: bool,
     /// Whether the first sync waits for inspections.
     pub(crate) awaits_inspections: bool,
-    /// Whether the first sync waits for the services of the swarm.
-    pub(crate) awaits_services: bool,
+    /// Whether [`LoadState::Complete`] has been announced.
+    pub(crate) is_complete: bool,
     /// The engine's version, if it reports one.
     pub(crate) version: Option<String>,
     backoff: Backoff,
@@ -123,7 +125,7 @@ impl EngineWatcher {
             requests,
             changes: watch::Sender::default(),
             remote_engine: is_misdirected.then(|| remote_engine(&config.endpoint)),
-            awaits_services: config.settings.swarm,
+            is_complete: false,
             addresses: HostAddressWatch {
                 host_ips: config.host_ips.clone(),
                 second_ips: config.second_ips.clone(),
@@ -135,6 +137,7 @@ impl EngineWatcher {
             sink,
             outage: EngineOutageReporter::default(),
             reporter: ProblemReporter::new(),
+            stopped_reporter: ProblemReporter::new(),
             tasks,
             synced_at: None,
             absence: None,
@@ -208,6 +211,7 @@ impl EngineWatcher {
         for kind in [INSPECTION_FAILS, SWARM_FAILS, EVENTS_MISSING] {
             self.reporter.retain(kind, |_| false);
         }
+        self.stopped_reporter.retain(INSPECTION_FAILS, |_| false);
         Ok(())
     }
 
@@ -353,16 +357,17 @@ impl EngineWatcher {
         Ok(())
     }
 
-    /// Sends the desired records and table changes that complete the first sync.
-    pub(crate) async fn send_first(
+    /// Sends the desired records and the table changes, and announces `progress` once queries see them.
+    pub(crate) async fn announce(
         &mut self,
+        progress: LoadState,
         actions: &mut ContainerInventoryActions,
     ) -> Result<(), EngineDisconnectReason> {
         let changes = self.take_changes(actions);
         tokio::select! {
             biased;
             () = self.tasks.cancelled() => Err(EngineDisconnectReason::Stopped),
-            sent = self.sink.send_first(changes) => Ok(sent?),
+            sent = self.sink.announce(progress, changes) => Ok(sent?),
         }
     }
 

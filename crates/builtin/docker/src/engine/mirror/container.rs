@@ -13,6 +13,10 @@ pub(super) struct MirroredContainer {
     pub(super) facts: Arc<ContainerFacts>,
     /// Whether the container is to be inspected although no fact is missing.
     pub(super) is_stale: bool,
+    /// Whether it has left the list of running and created containers without an event.
+    pub(super) is_unlisted: bool,
+    /// Whether it had exited before it became known, and its ports are not worth an inspection.
+    pub(super) skips_bindings: bool,
     pub(super) pending_check: Option<Box<PendingHealthCheck>>,
     pub(super) inspection: InspectionState,
     /// The mirror's generation at the container's last event.
@@ -52,6 +56,11 @@ impl InspectionState {
         self == Self::Refused || self.failures() > 0
     }
 
+    /// Returns whether a request is in flight that a name may wait for.
+    pub(super) fn is_urgent(self) -> bool {
+        matches!(self, Self::InFlight { is_background, .. } if !is_background)
+    }
+
     fn failures(self) -> u32 {
         match self {
             Self::InFlight { failures, .. } | Self::Waiting { failures, .. } => failures,
@@ -76,6 +85,22 @@ impl MirroredContainer {
                 at: now,
             };
         }
+    }
+
+    /// Returns whether the container does not run, and an event or an inspection has left a doubt.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        if self.facts.is_alive() || self.facts.process == ProcessState::Removed {
+            return false;
+        }
+        self.is_unlisted || self.is_stale || self.facts.lacks_listed_facts()
+    }
+
+    /// Returns whether the container does not run, and the ports that it would take are wanted.
+    pub(super) fn lacks_bindings(&self, facts: &ContainerFacts) -> bool {
+        if facts.is_running() || facts.process == ProcessState::Removed {
+            return false;
+        }
+        facts.bindings.is_none() && !self.skips_bindings
     }
 
     /// Stores `facts` if they are new. Returns the request for an inspection, if one is due.
@@ -120,7 +145,7 @@ impl MirroredContainer {
             ProcessState::Removed => (false, false),
             ProcessState::Created | ProcessState::Restarting | ProcessState::Stopped => (
                 needs.stopped_details && lacks_details,
-                needs.bindings && facts.bindings.is_none(),
+                needs.bindings && self.lacks_bindings(facts),
             ),
         };
         let is_background = !(is_urgent || self.is_stale || facts.lacks_listed_facts());

@@ -175,15 +175,16 @@ impl EngineMirror {
 
     /// Returns whether an inspection is in flight that a name may wait for.
     pub(crate) fn is_inspecting(&self) -> bool {
-        self.containers.values().any(|container| {
-            matches!(
-                container.inspection,
-                InspectionState::InFlight {
-                    is_background: false,
-                    ..
-                }
-            )
-        })
+        self.containers
+            .values()
+            .any(|container| container.inspection.is_urgent())
+    }
+
+    /// Returns whether such an inspection is in flight for the container `id`.
+    pub(crate) fn is_being_inspected(&self, id: &str) -> bool {
+        self.containers
+            .get(id)
+            .is_some_and(|container| container.inspection.is_urgent())
     }
 
     /// Returns whether the inspection of some container is still being refused.

@@ -1,4 +1,4 @@
-//! Applies the lists of containers and services to the mirror.
+//! Applies the list of running and created containers, and that of services, to the mirror.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::container::MirroredContainer;
 use super::{EngineMirror, MirrorUpdate};
-use crate::facts::{ContainerFacts, ProcessState, WorkloadKind};
+use crate::facts::{ContainerFacts, ContainerId, ProcessState, WorkloadKind};
 
 /// The time that an engine may take to clean up after the event that a container has exited. Until
 /// then, its list may still show the container as running.
@@ -14,60 +14,98 @@ const CLEANUP_WINDOW: Duration = Duration::from_secs(10);
 
 const MAX_SERVICES: usize = 16_384;
 
+/// The moment at which a list was requested.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ListRequest {
+    generation: u64,
+    at: Instant,
+}
+
 impl EngineMirror {
-    /// Records that the list of containers is being requested.
+    /// Records that the list of running and created containers is being requested.
     pub(crate) fn begin_list(&mut self, now: Instant) {
-        self.pending_list = Some((self.generation, now));
+        self.pending_list = Some(self.list_request(now));
     }
 
-    /// Applies the list of all containers.
+    /// Applies the list of running and created containers.
     pub(crate) fn handle_list(&mut self, list: Vec<ContainerFacts>, now: Instant) -> MirrorUpdate {
         let mut update = MirrorUpdate::default();
-        let (generation, requested) = self.pending_list.take().unwrap_or((self.generation, now));
-        let is_current = |container: &MirroredContainer| {
-            container.generation <= generation
-                && container
-                    .exited_at
-                    .is_none_or(|at| at + CLEANUP_WINDOW <= requested)
-        };
+        let request = self
+            .pending_list
+            .take()
+            .unwrap_or_else(|| self.list_request(now));
         self.responded_at.insert(WorkloadKind::Container, now);
         self.first_ignored.remove(&WorkloadKind::Container);
-        let listed = BTreeSet::from_iter(list.iter().map(|facts| &facts.id));
-        self.containers.retain(|id, container| {
-            let is_gone = is_current(container) && !listed.contains(id);
-            if is_gone {
-                self.sharing.remove(id);
-                update.changed.insert(Arc::clone(id));
-            }
-            !is_gone
-        });
+        self.forget_removed(request);
+        self.mark_unlisted(&list, request, now, &mut update);
+
         let mut has_missed_start = false;
         for listed in list {
-            self.edit(
-                &Arc::clone(&listed.id),
-                now,
-                &mut update,
-                |container, facts| {
-                    let was_running = facts.is_running();
-                    facts.merge(listed, is_current(container));
-                    if is_current(container) {
-                        has_missed_start |= facts.is_running() && !was_running;
-                        // The engine's clock may have been set back.
-                        container.last_event = 0;
-                        container.hurry(now);
-                        container.is_stale &= facts.is_running();
-                        // Neither a list nor an inspection shows its networks.
-                        if container.inspection.has_failed() {
-                            facts.networks.get_or_insert_default();
-                        }
-                    }
-                },
-            );
+            let id = Arc::clone(&listed.id);
+            self.edit(&id, now, &mut update, |container, facts| {
+                let was_running = facts.is_running();
+                container.merge_listed(facts, listed, request, now);
+                has_missed_start |= facts.is_running() && !was_running;
+            });
         }
         self.share_networks(now, &mut update);
         MirrorUpdate {
             has_missed_start,
             ..update
+        }
+    }
+
+    pub(super) fn list_request(&self, now: Instant) -> ListRequest {
+        ListRequest {
+            generation: self.generation,
+            at: now,
+        }
+    }
+
+    /// Forgets the removed containers that no pending list can bring back.
+    fn forget_removed(&mut self, request: ListRequest) {
+        let stopped = self.pending_stopped_list.as_ref();
+        self.containers.retain(|_, container| {
+            let is_settled = request.is_current_for(container)
+                && stopped.is_none_or(|stopped| stopped.request.is_current_for(container));
+            container.facts.process != ProcessState::Removed || !is_settled
+        });
+    }
+
+    /// Marks the containers that `list` should have and lacks. They no longer run, but only the list of
+    /// stopped containers can tell whether they still exist.
+    fn mark_unlisted(
+        &mut self,
+        list: &[ContainerFacts],
+        request: ListRequest,
+        now: Instant,
+        update: &mut MirrorUpdate,
+    ) {
+        let listed: BTreeSet<&ContainerId> = list.iter().map(|facts| &facts.id).collect();
+        let unlisted: Vec<ContainerId> = self
+            .containers
+            .iter()
+            .filter(|(id, container)| {
+                let has_stopped = matches!(
+                    container.facts.process,
+                    ProcessState::Stopped | ProcessState::Removed
+                );
+                !has_stopped && !listed.contains(id) && request.is_current_for(container)
+            })
+            .map(|(id, _)| Arc::clone(id))
+            .collect();
+        for id in unlisted {
+            // This counts as the missed event, so that an older list does not undo it.
+            self.generation += 1;
+            let generation = self.generation;
+            self.edit(&id, now, update, |container, facts| {
+                container.generation = generation;
+                container.is_unlisted = true;
+                // The engine may have failed to list the created containers.
+                if facts.process != ProcessState::Created {
+                    facts.process = ProcessState::Stopped;
+                }
+            });
         }
     }
 
@@ -106,5 +144,41 @@ impl EngineMirror {
         }
         update.changed.extend(before.into_keys());
         update
+    }
+}
+
+impl ListRequest {
+    /// Returns whether the list knows at least as much about a container as its events have told.
+    pub(super) fn is_current_for(self, container: &MirroredContainer) -> bool {
+        container.generation <= self.generation
+            && container
+                .exited_at
+                .is_none_or(|at| at + CLEANUP_WINDOW <= self.at)
+    }
+}
+
+impl MirroredContainer {
+    /// Takes over the container's entry in the response to `request`.
+    pub(super) fn merge_listed(
+        &mut self,
+        facts: &mut ContainerFacts,
+        listed: ContainerFacts,
+        request: ListRequest,
+        now: Instant,
+    ) {
+        let is_current = request.is_current_for(self);
+        facts.merge(listed, is_current);
+        if !is_current {
+            return;
+        }
+        // The engine's clock may have been set back.
+        self.last_event = 0;
+        self.is_unlisted = false;
+        self.is_stale &= facts.is_running();
+        self.hurry(now);
+        // Neither a list nor an inspection shows its networks.
+        if self.inspection.has_failed() {
+            facts.networks.get_or_insert_default();
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Schedules requests for an engine's container list.
+//! Schedules requests for the list of an engine's running and created containers.
 
 use std::time::{Duration, Instant};
 
@@ -38,7 +38,7 @@ pub(crate) struct EngineList {
 pub(crate) const RELIST_DELAY: Duration = Duration::from_millis(100);
 
 /// The time after which an engine that has not sent its list is reported. The wait continues.
-const LIST_OVERDUE_AFTER: Duration = Duration::from_secs(10);
+pub(super) const LIST_OVERDUE_AFTER: Duration = Duration::from_secs(10);
 
 impl ContainerListScheduler {
     pub(crate) fn new(with_networks: bool) -> Self {

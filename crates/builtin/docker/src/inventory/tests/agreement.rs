@@ -150,10 +150,11 @@ impl Simulation {
 
     fn list(&mut self, list: Vec<ContainerFacts>) {
         let world = &mut self.world;
-        let mut actions = world.inventory.handle_list(list, world.now);
+        let mut actions = world.inventory.handle_list(list.clone(), world.now);
         world.inventory.complete_first_sync(world.now, &mut actions);
         world.apply(&actions);
         self.requests.extend(actions.inspect);
+        self.requests.extend(world.list_stopped(list));
     }
 
     /// Asserts that both reports give the same reason, and give none for a name that is in the table.

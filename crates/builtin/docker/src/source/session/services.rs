@@ -9,16 +9,16 @@ use crate::inventory::actions::ContainerInventoryActions;
 use crate::reports::problems::{
     PLUGIN, SWARM_FAILS, {self},
 };
-use crate::source::watcher::{EngineDisconnectReason, EngineWatcher};
+use crate::source::watcher::EngineWatcher;
 
 impl EngineWatcher {
     /// Applies a list of services and returns the remaining actions. An engine that is not a
     /// manager has no services; after any other error, the known services stay.
-    pub(super) async fn on_services(
+    pub(super) fn on_services(
         &mut self,
         list: Result<Vec<ContainerFacts>, EngineError>,
         lists: &mut ServiceListScheduler,
-    ) -> Result<ContainerInventoryActions, EngineDisconnectReason> {
+    ) -> ContainerInventoryActions {
         let (services, error) = match list {
             Ok(services) => (services, None),
             Err(error) => (Vec::new(), Some(error)),
@@ -33,16 +33,12 @@ impl EngineWatcher {
             actions = self.inventory.handle_services(services, now());
         } else {
             self.sink.count_error();
+            // The source stays incomplete without the services, or publishers would remove their records.
+            self.sink.first_attempt_failed();
         }
         let is_new = lists.handle_outcome(outcome, !actions.changes.is_empty(), now());
         self.report(error.as_ref(), is_new);
-        // Do not complete the sync without the services: publishers would remove their records.
-        if !is_known {
-            self.sink.first_attempt_failed();
-        } else if std::mem::take(&mut self.awaits_services) {
-            self.send_first(&mut actions).await?;
-        }
-        Ok(actions)
+        actions
     }
 
     /// Reports the outcome of a request for the Swarm service list. `is_new` is set if it differs
