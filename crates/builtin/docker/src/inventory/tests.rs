@@ -22,6 +22,7 @@ mod ports;
 mod refusals;
 mod replacements;
 mod services;
+mod stopped;
 
 #[test]
 fn a_one_off_container_yields_to_the_service_whose_labels_it_has() {

@@ -1,0 +1,203 @@
+//! Tests of the lists of stopped containers, and of the limit on those without rows.
+
+use super::*;
+use crate::engine::mirror::stopped_lists::MAX_PORT_INSPECTIONS;
+use crate::inventory::stopped::MAX_DESCRIBED;
+
+#[test]
+fn only_the_newest_exited_containers_are_kept_and_none_is_inspected() {
+    let mut world = InventoryFixture::new(|_| {});
+    // Podman lists in any order.
+    let count = 3 * MAX_DESCRIBED;
+    let list = (0..count).map(|index| exited(index * 7 % count, ""));
+    assert_eq!(world.list_stopped(list.collect()), []);
+    let newest: BTreeSet<_> = (count - MAX_DESCRIBED..count)
+        .map(|number| exited(number, "").id)
+        .collect();
+    assert!(world.inventory.verdicts.keys().eq(&newest));
+    assert!(world.inventory.mirror.get("e0").is_none());
+    assert!(world.inventory.containers_to_confirm().is_empty());
+    assert!(world.inventory.snapshot().has_all_ports);
+}
+
+#[test]
+fn a_container_that_has_just_stopped_displaces_an_earlier_one() {
+    let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
+    world.list(&["old"]);
+    world.list_stopped(pile(MAX_DESCRIBED));
+    world.event(event("old", ContainerEventAction::Stop));
+    assert_eq!(world.inventory.verdicts.len(), MAX_DESCRIBED);
+    assert!(world.inventory.verdicts.contains_key("old"));
+    assert!(!world.inventory.verdicts.contains_key("e0"));
+}
+
+#[test]
+fn jobs_that_keep_exiting_stay_within_the_limit() {
+    let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
+    for number in 0..MAX_DESCRIBED + 50 {
+        let id = format!("job{number}");
+        world.event(started(&id, "job.example"));
+        let request = world.event(event(&id, ContainerEventAction::Die)).inspect;
+        world.inspected(&request[0], ContainerInspectResult::Refused);
+    }
+    assert_eq!(world.inventory.verdicts.len(), MAX_DESCRIBED);
+}
+
+#[test]
+fn finished_jobs_neither_displace_a_stopped_service_nor_hide_its_ports() {
+    let mut world = InventoryFixture::new(|_| {});
+    let one_off = Labels::from([("com.docker.compose.oneoff".to_owned(), "True".to_owned())]);
+    let mut list = pile(2 * MAX_DESCRIBED);
+    for job in &mut list[1..] {
+        job.labels = Some(Arc::new(one_off.clone()));
+    }
+    let requests = world.list_stopped(list);
+    assert!(requests.iter().map(|request| &*request.id).eq(["e0"]));
+    assert!(!world.inventory.snapshot().has_all_ports);
+}
+
+#[test]
+fn ports_are_inspected_only_if_few_containers_have_exited() {
+    for (count, expected) in [
+        (MAX_PORT_INSPECTIONS, MAX_PORT_INSPECTIONS),
+        (MAX_PORT_INSPECTIONS + 1, 0),
+    ] {
+        let mut world = InventoryFixture::new(|_| {});
+        assert_eq!(world.list_stopped(pile(count)).len(), expected);
+    }
+}
+
+#[test]
+fn a_container_with_a_name_is_kept_beyond_the_limit_and_confirmed() {
+    let mut world = InventoryFixture::new(|config| config.settings.keeps_stopped = true);
+    let mut list = pile(2 * MAX_DESCRIBED);
+    list[0] = exited(0, "old.example");
+    world.list_stopped(list);
+    assert_eq!(world.served(), ["e0 old.example. (standby)"]);
+    assert_eq!(world.inventory.verdicts.len(), MAX_DESCRIBED + 1);
+    assert_eq!(
+        world.inventory.containers_to_confirm(),
+        ["e0".into()].into()
+    );
+}
+
+#[test]
+fn a_container_whose_name_needs_an_inspection_is_kept_until_that_has_ended() {
+    let mut world = InventoryFixture::new(|config| {
+        config.settings.keeps_stopped = true;
+        config.settings.nginx_proxy = true;
+    });
+    for request in world.list_stopped(pile(MAX_DESCRIBED + 2)) {
+        let variables = match &*request.id {
+            "e0" => NginxProxyVariables::from_environment(["VIRTUAL_HOST=old.example"]),
+            _ => NginxProxyVariables::default(),
+        };
+        let details = ContainerDetails {
+            variables,
+            ..ContainerDetails::default()
+        };
+        let found = ContainerFacts {
+            details: Some(Arc::new(details)),
+            process: ProcessState::Stopped,
+            ..observed(&request.id, "")
+        };
+        world.inspected(&request, ContainerInspectResult::Found(found));
+    }
+    assert_eq!(world.served(), ["e0 old.example. (standby)"]);
+    assert_eq!(world.inventory.verdicts.len(), MAX_DESCRIBED + 1);
+}
+
+#[test]
+fn a_slow_list_does_not_undo_what_was_learned_meanwhile() {
+    let mut world = InventoryFixture::new(|config| config.settings.keeps_stopped = true);
+    world.list(&["silent"]);
+    let mirror = &mut world.inventory.mirror;
+    mirror.begin_stopped_list(ListScope::All, world.now);
+    world.event(started("e0", "a.example"));
+    world.event(event("e1", ContainerEventAction::Destroy));
+    world.event(started("new", "new.example"));
+    world.advance(60_000);
+    let running = vec![observed("e0", "a.example"), observed("new", "new.example")];
+    let listed = world.inventory.handle_list(running, world.now);
+    world.apply(&listed);
+
+    let batch = vec![
+        exited(0, "a.example"),
+        exited(1, "b.example"),
+        observed("silent", "silent.example"),
+    ];
+    let listed = world.inventory.handle_stopped_batch(batch, world.now);
+    world.apply(&listed);
+    let ended = world.inventory.handle_stopped_list_end(world.now);
+    world.apply(&ended);
+    world.advance(5_000);
+    assert_eq!(
+        world.served(),
+        [
+            "e0 a.example.",
+            "new new.example.",
+            "silent silent.example. (standby)"
+        ]
+    );
+}
+
+#[test]
+fn stored_names_of_stopped_containers_stay_until_the_engine_has_reported_them() {
+    let mut world = InventoryFixture::new(|config| config.settings.keeps_stopped = true);
+    world.list_stopped(vec![exited(0, "a.example"), exited(1, "b.example")]);
+    let snapshot = world.inventory.snapshot();
+    world.inventory = ContainerInventory::new(Arc::clone(&snapshot.config));
+    world.inventory.restore(snapshot.rows(), world.now);
+    let mut actions = world.inventory.handle_list(Vec::new(), world.now);
+    world.inventory.complete_first_sync(world.now, &mut actions);
+    world.apply(&actions);
+    world.inventory.handle_stopped_list_failure();
+    world.advance(3_600_000);
+    assert_eq!(world.served().len(), 2);
+    assert!(!world.inventory.is_complete());
+
+    world.event(event("e0", ContainerEventAction::Destroy));
+    assert_eq!(world.served(), ["e1 b.example. (standby)"]);
+    world.list_stopped(Vec::new());
+    assert!(world.served().is_empty() && world.inventory.is_complete());
+}
+
+#[test]
+fn a_container_that_podman_is_stopping_keeps_its_name_although_no_status_selects_it() {
+    let mut world = InventoryFixture::new(|_| {});
+    world.list(&["c1"]);
+    world.inventory.handle_list(Vec::new(), world.now);
+    let wanted = world.inventory.containers_to_confirm();
+    assert_eq!(wanted, ["c1".into()].into());
+    let mirror = &mut world.inventory.mirror;
+    mirror.begin_stopped_list(ListScope::Only(wanted), world.now);
+    let batch = vec![observed("c1", "c1.example")];
+    let actions = world.inventory.handle_stopped_batch(batch, world.now);
+    assert_eq!(holds(&actions), [None]);
+    assert!(!actions.has_missed_start);
+}
+
+#[test]
+fn a_container_that_has_lost_its_name_in_a_failed_removal_is_not_described() {
+    let mut world = InventoryFixture::new(|_| {});
+    let dead = ContainerFacts {
+        name: Arc::default(),
+        ..exited(0, "a.example")
+    };
+    world.list_stopped(vec![dead]);
+    assert!(world.inventory.verdicts.is_empty());
+}
+
+/// Returns an exited container as Docker lists it. A higher number is a newer one.
+fn exited(number: usize, names: &str) -> ContainerFacts {
+    ContainerFacts {
+        process: ProcessState::Stopped,
+        created: number.try_into().ok(),
+        bindings: None,
+        ..observed(&format!("e{number}"), names)
+    }
+}
+
+fn pile(count: usize) -> Vec<ContainerFacts> {
+    (0..count).map(|number| exited(number, "")).collect()
+}
