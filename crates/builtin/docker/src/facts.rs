@@ -50,7 +50,7 @@ pub(crate) struct ContainerNamingInputs<'a> {
 /// The state of a container's process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ProcessState {
-    /// The container has never been started.
+    /// The container has never been started, or all tasks of the service have yet to start.
     Created,
     /// The container is running or paused.
     Running,

@@ -86,7 +86,7 @@ pub(crate) struct VerdictContext<'a> {
     pub(crate) config: &'a DockerConfig,
     pub(crate) host: &'a HostState,
     pub(crate) engine: EngineState,
-    /// Returns whether a container is about to start in the place of the given one.
+    /// Returns whether another container is about to start in the place of the given one.
     pub(crate) has_replacement: &'a dyn Fn(&Verdict) -> bool,
     pub(crate) now: Instant,
 }
@@ -228,16 +228,22 @@ impl Verdict {
         }
     }
 
-    /// Returns whether this container is about to start, and is called like `held` or has one of its names.
+    /// Returns whether this container is about to start, and is called like `held` or has one of its
+    /// names. The next task of a service replaces only that service's last one.
     pub(crate) fn replaces(&self, held: &Self, now: Instant) -> bool {
+        if self.expected_until.is_none_or(|until| until <= now) {
+            return false;
+        }
+        if self.kind == WorkloadKind::Service {
+            return self.id == held.id;
+        }
         let mut rows = held
             .served
             .iter()
             .flat_map(|served| served.rows.explicit.iter().chain(&served.rows.derived));
         let shares_name =
             |records: &ContainerRecords| rows.any(|row| records.names().contains(&row.owner));
-        self.expected_until.is_some_and(|until| until > now)
-            && self.id != held.id
+        self.id != held.id
             && (self.name == held.name || self.records.as_ref().is_some_and(shares_name))
     }
 
@@ -341,11 +347,13 @@ impl Verdict {
         };
         let entitlement = self.entitlement(location.as_ref(), context.config);
         let known_location = location.as_ref().or(last.map(|last| &last.location))?;
+        let has_replacement =
+            || self.replaces(before, context.now) || (context.has_replacement)(before);
         let state =
             before
                 .state()
                 .next(entitlement, self.may_lose_address(known_location), |hold| {
-                    hold::decide(hold, health, || (context.has_replacement)(before), context)
+                    hold::decide(hold, health, has_replacement, context)
                 });
         if matches!(state, RowState::Absent) {
             return None;

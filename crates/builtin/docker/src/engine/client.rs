@@ -49,9 +49,9 @@ const LIVE_STATES: [&str; 4] = ["running", "paused", "created", "restarting"];
 /// after a power cut that may be a created one.
 const FALLBACK_STATES: [&[&str]; 2] = [&["running", "paused", "created"], &["running", "paused"]];
 
-/// The path that lists the Swarm tasks that should be running: `filters` is
-/// `{"desired-state":["running"]}`.
-const TASKS: &str = "/tasks?filters=%7B%22desired-state%22%3A%5B%22running%22%5D%7D";
+/// The path that lists the Swarm tasks that should be running, or wait to replace another: `filters` is
+/// `{"desired-state":["running","ready"]}`.
+const TASKS: &str = "/tasks?filters=%7B%22desired-state%22%3A%5B%22running%22%2C%22ready%22%5D%7D";
 
 /// The events of containers and networks, under their Docker and Podman names.
 const EVENTS: [&str; 14] = [

@@ -59,7 +59,7 @@ struct NetworkSpecJson {
 }
 
 /// Joins the services and nodes with the response to `/tasks`. They are not one atomic snapshot, so
-/// tasks of unknown services or nodes are skipped.
+/// tasks of unknown services are skipped, and those on unknown nodes do not count as running.
 ///
 /// # Errors
 ///
@@ -84,11 +84,16 @@ pub(crate) fn join(
         }
     }
     for task in serde_json::from_slice::<Option<Vec<TaskJson>>>(tasks)?.unwrap_or_default() {
+        let Some(service) = found.get_mut(&task.service) else {
+            continue;
+        };
         if task.status.state == "running"
-            && let Some(service) = found.get_mut(&task.service)
             && let Some(node) = addresses.get(&task.node)
         {
             add_task(service, task, *node);
+        } else if !service.is_running() {
+            // Swarm still wants this task, so it will start it or replace it.
+            service.process = ProcessState::Created;
         }
     }
     Ok(found.into_values().collect())

@@ -91,7 +91,7 @@ impl ContainerInventory {
             has_replacement: &|held| {
                 self.verdicts
                     .values()
-                    .any(|other| other.replaces(held, now))
+                    .any(|other| other.id != held.id && other.replaces(held, now))
             },
             now,
         };

@@ -11,8 +11,8 @@ pub(super) fn describe(reason: HoldReason, host: &str) -> String {
                 .to_owned()
         }
         HoldReason::Replacement => {
-            "The container's replacement has been created, but has not started yet. Its names \
-             are held for a few minutes."
+            "Its replacement has been created, but has not started yet. Its names are held for a \
+             few minutes."
                 .to_owned()
         }
         HoldReason::EngineAway => format!(

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::engine::{lenient, swarm};
+use crate::verdict::START_TIMEOUT;
 
 #[test]
 fn stopped_host_network_service_is_removed_by_the_first_list_after_linger() {
@@ -31,4 +32,79 @@ fn stopped_host_network_service_is_removed_by_the_first_list_after_linger() {
         inventory.handle_services(list(b"[]"), due);
         assert_eq!(inventory.totals.names, 0);
     }
+}
+
+#[test]
+fn a_service_keeps_its_name_while_its_task_is_replaced() {
+    let mut world = InventoryFixture::new(|config| config.settings.swarm = true);
+    poll(&mut world, &["running"], 0);
+    poll(&mut world, &["ready"], 0);
+    for state in ["ready", "preparing", "starting", "failed"] {
+        poll(&mut world, &[state], 15);
+        assert_eq!(
+            served(&world).mark,
+            Some(HoldReason::Replacement),
+            "{state}"
+        );
+    }
+    poll(&mut world, &["running"], 15);
+    assert_eq!(served(&world).mark, None);
+}
+
+#[test]
+fn a_service_loses_its_name_if_no_task_is_wanted_or_none_starts_in_time() {
+    let timeout = START_TIMEOUT.as_secs();
+    for (tasks, seconds) in [(&[][..], 5), (&["pending"], timeout)] {
+        let mut world = InventoryFixture::new(|config| config.settings.swarm = true);
+        poll(&mut world, &["running"], 0);
+        poll(&mut world, tasks, 0);
+        for _ in 0..seconds {
+            assert_eq!(world.table.len(), 1, "{tasks:?}");
+            poll(&mut world, tasks, 1);
+        }
+        assert!(world.table.is_empty(), "{tasks:?}");
+    }
+}
+
+#[test]
+fn a_service_that_has_never_run_gets_no_name_and_holds_no_other() {
+    let mut world = InventoryFixture::new(|config| config.settings.swarm = true);
+    world.event(started("c1", "a.lan"));
+    world.event(event("c1", ContainerEventAction::Destroy));
+    poll(&mut world, &["starting"], 0);
+    world.advance(5_000);
+    assert!(world.table.is_empty());
+}
+
+#[test]
+fn a_server_that_restarts_during_an_update_keeps_the_name_of_the_service() {
+    let mut world = InventoryFixture::new(|config| config.settings.swarm = true);
+    poll(&mut world, &["running"], 0);
+    let snapshot = world.inventory.snapshot();
+    world.inventory = ContainerInventory::new(Arc::clone(&snapshot.config));
+    world.inventory.restore(snapshot.rows(), world.now);
+    poll(&mut world, &["starting"], 1);
+    assert_eq!(served(&world).mark, Some(HoldReason::Replacement));
+}
+
+/// Lets `seconds` pass, and lists one service whose wanted tasks are in these `states`.
+fn poll(world: &mut InventoryFixture, states: &[&str], seconds: u64) {
+    world.advance(seconds * 1_000);
+    let service = r#"[{"ID":"s","Spec":{"Labels":{"coredns.host.name":"a.lan"}}}]"#;
+    let node = r#"[{"ID":"a","Status":{"Addr":"192.0.2.2"}}]"#;
+    let tasks: serde_json::Value = states
+        .iter()
+        .map(|state| json!({ "ServiceID": "s", "NodeID": "a", "Status": { "State": state } }))
+        .collect();
+    let list = swarm::join(
+        lenient::list(service).unwrap(),
+        tasks.to_string().as_bytes(),
+        lenient::list(node).unwrap(),
+    );
+    let actions = world.inventory.handle_services(list.unwrap(), world.now);
+    world.apply(&actions);
+}
+
+fn served(world: &InventoryFixture) -> &Served {
+    world.inventory.verdicts["s"].served.as_ref().unwrap()
 }
