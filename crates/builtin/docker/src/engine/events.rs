@@ -79,10 +79,10 @@ pub(crate) fn convert(message: EventMessage) -> Option<ContainerEvent> {
     let mut labels = actor.attributes.unwrap_or_default();
     if message.typ == Some(EventMessageTypeEnum::NETWORK) {
         let is_move = matches!(message.action.as_deref(), Some("connect" | "disconnect"));
+        // Docker has the driver in `type`, and Podman in `driver`.
+        let driver = labels.get("type").or_else(|| labels.get("driver"));
         let is_new_in_lan = message.action.as_deref() == Some("create")
-            && labels
-                .get("type")
-                .is_some_and(|driver| LanNetworks::is_driver(driver));
+            && driver.is_some_and(|driver| LanNetworks::is_driver(driver));
         let (id, action) = match labels.remove("container").filter(|id| !id.is_empty()) {
             Some(container) => (container, ContainerEventAction::Network),
             // For Podman, the actor is the container instead of the network.
@@ -197,6 +197,25 @@ mod tests {
         );
         let line = line.replace("connect", "create");
         assert!(parse_line(line.as_bytes()).unwrap().is_none());
+    }
+
+    #[test]
+    fn a_new_lan_network_is_recognized_in_the_events_of_docker_and_podman() {
+        for (attributes, is_lan) in [
+            (r#""name": "lan", "type": "macvlan""#, true),
+            (r#""name": "", "network": "lan", "driver": "macvlan""#, true),
+            (r#""name": "", "network": "lan", "driver": "bridge""#, false),
+        ] {
+            let line = format!(
+                r#"{{"Type": "network", "Action": "create",
+                    "Actor": {{"ID": "6b80", "Attributes": {{{attributes}}}}}}}"#
+            );
+            let action = parse_line(line.as_bytes())
+                .unwrap()
+                .map(|event| event.action);
+            let expected = is_lan.then_some(ContainerEventAction::LanNetwork);
+            assert_eq!(action, expected, "{attributes}");
+        }
     }
 
     #[test]
