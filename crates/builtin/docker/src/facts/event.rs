@@ -24,11 +24,11 @@ pub(crate) enum ContainerEventAction {
     Create,
     /// The container started.
     Start,
-    /// The container was restarted. A `Start` event precedes this one.
+    /// The container is restarted. Docker sends this after `Start`, and Podman before `Die`.
     Restart,
     /// The container's process exited.
     Die,
-    /// The container was stopped. A `Die` event precedes this one.
+    /// The container was stopped. Docker sends this after `Die`. Podman may send it before, or not at all.
     Stop,
     /// The container was removed.
     Destroy,

@@ -34,7 +34,7 @@ impl EngineMirror {
         update.relist = event.action == ContainerEventAction::PodmanNetwork;
         let is_running = known.is_some_and(|container| container.facts.is_running());
         match event.action {
-            // A `start` event came before this one, but a `die` may have come in between.
+            // Docker has sent `start` before this event, but a `die` may have come in between.
             ContainerEventAction::Restart => update.relist = !is_running,
             ContainerEventAction::LanNetwork if self.needs.lan_networks => {
                 self.lan_networks.add([id.to_string()]);
@@ -87,6 +87,8 @@ impl MirroredContainer {
                 (self.exited_at, facts.is_paused) = (None, false);
                 if !facts.is_running() {
                     facts.start();
+                    // It gets its networks from their owner, but the ports of a pod only from an inspection.
+                    self.is_stale |= facts.network_host.is_some();
                     (self.inspection, self.pending_check) = (InspectionState::Idle, None);
                 }
             }
