@@ -114,6 +114,23 @@ impl Verdict {
         facts: Option<&Arc<ContainerFacts>>,
         context: &VerdictContext<'_>,
     ) -> Self {
+        let next = self.decide(facts, context);
+        if self.keeps_last_names(facts) && next.hold().is_none() {
+            // The container may have been renamed during the hold.
+            return next.decide(facts, context);
+        }
+        next
+    }
+
+    /// Returns whether the container is held with the names that it had when it last ran. Portainer
+    /// renames a stopped container to make room for its replacement.
+    fn keeps_last_names(&self, facts: Option<&Arc<ContainerFacts>>) -> bool {
+        self.hold().is_some()
+            && !self.is_inherited()
+            && facts.is_some_and(|facts| !facts.is_running())
+    }
+
+    fn decide(&self, facts: Option<&Arc<ContainerFacts>>, context: &VerdictContext<'_>) -> Self {
         let VerdictContext {
             config,
             host,
@@ -134,7 +151,9 @@ impl Verdict {
             records: self.records.clone(),
             ..Self::default()
         };
-        if let Some(inputs) = facts.and_then(|facts| facts.naming_inputs()) {
+        if self.keeps_last_names(facts) {
+            next.diagnostics.clone_from(&self.diagnostics);
+        } else if let Some(inputs) = facts.and_then(|facts| facts.naming_inputs()) {
             let request = screening::read(inputs, config);
             next.records = Some(ContainerRecords::new(&request));
             next.diagnostics = LabelDiagnostics::from_request(request);

@@ -57,6 +57,37 @@ fn former_names_are_limited_and_removed_with_their_container() {
 }
 
 #[test]
+fn a_stopped_container_that_makes_room_for_its_replacement_is_held_with_its_last_name() {
+    let mut table = PatternFixture::new(NamePatternPlaceholder::Container);
+    table.event("cam", ContainerEventAction::Start);
+    table.event("cam", ContainerEventAction::Stop);
+    table.event("cam-old", ContainerEventAction::Rename);
+    let created = ContainerEvent {
+        name: Some("cam".to_owned()),
+        labels: Labels::from([("version".to_owned(), "2".to_owned())]),
+        ..event("c2", ContainerEventAction::Create)
+    };
+    table.inventory.handle_event(created, table.now);
+    for _ in 0..10 {
+        assert_eq!(table.derived(), ["cam.lan."]);
+        table.advance(5_000);
+    }
+}
+
+#[test]
+fn a_container_that_is_renamed_during_its_hold_has_the_new_name_on_standby() {
+    let mut table = PatternFixture::new(NamePatternPlaceholder::Container);
+    let mut config = DockerConfig::clone(&table.inventory.config);
+    config.settings.keeps_stopped = true;
+    table.inventory = ContainerInventory::new(Arc::new(config));
+    table.event("a", ContainerEventAction::Start);
+    table.event("a", ContainerEventAction::Stop);
+    table.event("b", ContainerEventAction::Rename);
+    table.advance(5_000);
+    assert_eq!(table.derived(), ["b.lan."]);
+}
+
+#[test]
 fn rename_does_not_affect_service_names() {
     let mut table = PatternFixture::new(NamePatternPlaceholder::Service);
     table.event("shop_db_1", ContainerEventAction::Start);
