@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use arc_swap::{ArcSwap, Guard};
 use portolan_custom_records::CustomRecordSource;
+use portolan_docker::Linger;
 use portolan_forward::Resolver;
 use portolan_problems::ProblemReporter;
 use portolan_runtime::clock::{now, wall_time};
@@ -109,14 +110,14 @@ impl ActiveConfigSnapshot {
         self.source(layer).map_or("", |source| source.plugin)
     }
 
-    /// Returns the remaining time for which the records of the stopped container `id` are served.
-    pub(crate) async fn lingers(&self, id: &Arc<str>) -> Option<Duration> {
+    /// Returns the situation of the container or service `id`, if its linger time is running.
+    pub(crate) async fn lingers(&self, id: &Arc<str>) -> Option<Linger> {
         for engine in self.engines() {
             if let Ok(Some(snapshot)) =
                 timeout(ENGINE_REPLY_TIMEOUT, engine.watcher.snapshot()).await
-                && let Some(left) = snapshot.remaining_linger(id, now())
+                && let Some(linger) = snapshot.linger(id, now())
             {
-                return Some(left);
+                return Some(linger);
             }
         }
         None

@@ -37,6 +37,7 @@ pub use naming::labels::fuzz::check as fuzz_labels;
 pub use naming::labels::{MAX_TTL, NAMES_LABEL, TARGET_LABEL, TTL_LABEL};
 pub use naming::pattern::NamePatternConfig;
 pub use reports::container_match::{ContainerMatchReason, ContainerNameMatch};
+pub use reports::linger::Linger;
 pub use reports::missing_name::MissingName;
 pub use reports::summary::{ContainerState, SummaryCache, WebPort, WorkloadSummary};
 pub use snapshot::{ContainerPort, EngineSnapshot};

@@ -2,10 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use portolan_host_network::host_addresses;
-use portolan_table::HoldReason;
 
 use crate::config::DockerConfig;
 use crate::facts::network::LanNetworks;
@@ -86,19 +84,6 @@ impl EngineSnapshot {
     pub(crate) fn has_ports_of(&self, name: &str) -> bool {
         self.containers()
             .any(|facts| *facts.name == *name && (facts.is_running() || facts.bindings.is_some()))
-    }
-
-    /// Returns the time for which the stopped container or service `id` still keeps its names. No such
-    /// time runs while the engine is away, or while a replacement is expected.
-    pub fn remaining_linger(&self, id: &str, now: Instant) -> Option<Duration> {
-        let verdict = self
-            .verdicts
-            .iter()
-            .find(|verdict| *verdict.id == *id && !verdict.is_eligible())?;
-        let hold = verdict
-            .hold()
-            .filter(|hold| hold.reason == HoldReason::Stopped && !self.is_away)?;
-        (hold.until > now).then(|| hold.until - now)
     }
 
     pub(crate) fn rows(&self) -> RowsBySource {

@@ -36,6 +36,7 @@ pub(crate) struct Verdict {
     pub(crate) diagnostics: Option<Arc<LabelDiagnostics>>,
     pub(crate) address_fault: Option<Box<ContainerAddressProblem>>,
     pub(crate) reason: Reason,
+    pub(crate) entitlement: Entitlement,
     pub(crate) served: Option<Box<Served>>,
     /// The time until which a container that was created is expected to get its names.
     pub(crate) expected_until: Option<Instant>,
@@ -76,7 +77,7 @@ pub(crate) struct Served {
     /// Whether the rows date from before a reload or a restart.
     pub(crate) is_inherited: bool,
     /// The container's last known health.
-    health: HealthStatus,
+    pub(crate) health: HealthStatus,
     /// The names that patterns gave it before a rename, with the times at which they end.
     former_names: Vec<(Name, Instant)>,
 }
@@ -164,6 +165,7 @@ impl Verdict {
             .as_ref()
             .and_then(|location| location.fault.clone());
         next.reason = next.reason(location.as_ref(), context);
+        next.entitlement = next.entitlement(location.as_ref(), config);
         next.expected_until = match (next.process(), next.reason) {
             (ProcessState::Created, _) => Some(self.expected_until.unwrap_or(now + START_TIMEOUT)),
             (ProcessState::Running, Reason::Pending | Reason::Unhealthy) => self.expected_until,
@@ -364,22 +366,20 @@ impl Verdict {
             Some(facts) => facts.health,
             None => last?.health,
         };
-        let entitlement = self.entitlement(location.as_ref(), context.config);
         let known_location = location.as_ref().or(last.map(|last| &last.location))?;
         let has_replacement =
             || self.replaces(before, context.now) || (context.has_replacement)(before);
-        let state =
-            before
-                .state()
-                .next(entitlement, self.may_lose_address(known_location), |hold| {
-                    hold::decide(hold, health, has_replacement, context)
-                });
+        let state = before.state().next(
+            self.entitlement,
+            self.may_lose_address(known_location),
+            |hold| hold::decide(hold, health, has_replacement, context),
+        );
         if matches!(state, RowState::Absent) {
             return None;
         }
 
         // The hold of a container that runs again waits for its address, and not for a time.
-        let hold = match entitlement {
+        let hold = match self.entitlement {
             Entitlement::Unconfirmed => None,
             _ => state.hold(),
         };

@@ -147,11 +147,8 @@ impl QueryFacts {
     /// Diagnoses a query that is answered with local records.
     fn diagnose_local_records(&self) -> QueryDiagnosis {
         let title = self.answer_title();
-        if let (Some(left), [owner]) = (self.lingers, &self.owners[..]) {
-            let seconds = left.as_secs().max(1);
-            let title = format!("{} for another {seconds} s.", title.trim_end_matches('.'));
-            let text = format!("{} has stopped.", capitalize(&owner.phrase()));
-            return QueryDiagnosis::new("lingers", title, text);
+        if let (Some(linger), [owner]) = (self.lingers, &self.owners[..]) {
+            return hold::diagnose_linger(linger, title, owner);
         }
         if let Some((owner, before)) = &self.shadowed {
             let text = format!(

@@ -10,6 +10,7 @@ pub mod zones;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use portolan_docker::Linger;
 use portolan_table::HoldReason;
 
 use crate::items::RecordProvenance;
@@ -53,9 +54,8 @@ pub struct QueryFacts {
     pub(crate) hidden_by_zone: Option<RecordProvenance>,
     /// The wildcard that answers for the name, if any.
     pub(crate) wildcard: Option<String>,
-    /// The time for which the name is still served after its only container has stopped, or `None`
-    /// if that is not the case.
-    pub(crate) lingers: Option<Duration>,
+    /// The situation of the name's only container, if its linger time is running.
+    pub(crate) lingers: Option<Linger>,
     /// The Kubernetes objects that have lost the addresses in the answer, each with the time for
     /// which those addresses are still served.
     pub(crate) held: Vec<(RecordProvenance, Duration)>,

@@ -15,6 +15,7 @@ use crate::facts::variables::NginxProxyVariables;
 use crate::facts::{HealthStatus, Labels, ProcessState};
 
 mod agreement;
+mod linger;
 mod networks;
 mod outages;
 mod patterns;

@@ -44,7 +44,7 @@ pub(super) fn decide(
     if hold.until > now {
         return Some(hold);
     }
-    if !config.settings.is_linger_explicit && may_return(health, config) && has_replacement() {
+    if waits_for_replacement(health, config) && has_replacement() {
         return Some(Hold {
             reason: HoldReason::Replacement,
             until,
@@ -64,6 +64,11 @@ pub(super) fn mark(hold: Option<Hold>, context: &VerdictContext<'_>) -> Option<H
         true => Some(HoldReason::EngineAway),
         false => hold.filter(is_marked).map(|hold| hold.reason),
     }
+}
+
+/// Returns whether a hold goes on while a replacement is about to start.
+pub(crate) fn waits_for_replacement(health: HealthStatus, config: &DockerConfig) -> bool {
+    !config.settings.is_linger_explicit && may_return(health, config)
 }
 
 /// Returns whether names stay while their container is restarted or replaced. They do not if

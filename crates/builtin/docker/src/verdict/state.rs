@@ -35,8 +35,8 @@ pub(crate) enum RowState {
 }
 
 /// What a container's present facts entitle it to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Entitlement {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Entitlement {
     /// It asks for no valid name.
     Unnamed,
     /// It runs, is healthy enough and has an address.
@@ -46,6 +46,7 @@ pub(super) enum Entitlement {
     /// It is restarting, or has stopped under `linger until-removed`.
     MayReturn,
     /// It has stopped, fails its check or is removed.
+    #[default]
     Lost,
 }
 

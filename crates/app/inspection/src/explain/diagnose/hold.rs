@@ -1,7 +1,36 @@
 //! Explains why a name is held.
 
 use portolan_cluster::HOLD_LIMIT;
+use portolan_docker::Linger;
 use portolan_table::HoldReason;
+
+use super::QueryDiagnosis;
+use crate::items::RecordProvenance;
+use crate::text::capitalize;
+
+/// Diagnoses a name whose only container or service is in its linger time.
+pub(super) fn diagnose_linger(
+    linger: Linger,
+    title: String,
+    owner: &RecordProvenance,
+) -> QueryDiagnosis {
+    let title = match linger {
+        Linger::Stopped(left) | Linger::Unhealthy(left) => {
+            let seconds = left.as_secs().max(1);
+            format!("{} for another {seconds} s.", title.trim_end_matches('.'))
+        }
+        Linger::Restarting | Linger::Replaced | Linger::UntilRemoved => title,
+    };
+    let situation = match linger {
+        Linger::Stopped(_) => "has stopped",
+        Linger::Unhealthy(_) => "is not healthy",
+        Linger::Restarting => "is restarting, and keeps its names meanwhile",
+        Linger::Replaced => "keeps its names until its replacement starts",
+        Linger::UntilRemoved => "has stopped, and keeps its names until it is removed",
+    };
+    let text = format!("{} {situation}.", capitalize(&owner.phrase()));
+    QueryDiagnosis::new("lingers", title, text)
+}
 
 /// Returns the sentences that say why the names from `host` are held, and for how long.
 pub(super) fn describe(reason: HoldReason, host: &str) -> String {

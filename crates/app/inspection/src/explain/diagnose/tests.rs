@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use portolan_docker::Linger;
+
 use super::*;
 use crate::explain::facts::{CacheEntryFacts, UpstreamFacts};
 
@@ -112,11 +114,19 @@ fn local_answers_name_their_sources() {
         ),
         (
             QueryFacts {
-                lingers: Some(Duration::from_secs(3)),
+                lingers: Some(Linger::Stopped(Duration::from_secs(3))),
                 ..known(&["192.0.2.10"], vec![web()])
             },
             "lingers",
             "@ is 192.0.2.10 for another 3 s. Container web on this host has stopped.",
+        ),
+        (
+            QueryFacts {
+                lingers: Some(Linger::Restarting),
+                ..known(&["192.0.2.10"], vec![web()])
+            },
+            "lingers",
+            "@ is 192.0.2.10. Container web on this host is restarting, and keeps its names meanwhile.",
         ),
         (
             QueryFacts {
