@@ -115,11 +115,11 @@ impl EngineClient {
         version.ok()?.version
     }
 
-    /// Subscribes to events, starting at the time `since` if given. The
+    /// Subscribes to events, starting at the Unix time `since` if given. The
     /// subscription is established once [`EngineClient::subscribed`] is notified.
     pub(crate) fn events(
         &self,
-        since: Option<String>,
+        since: Option<Duration>,
         with_swarm: bool,
     ) -> impl Stream<Item = Result<ContainerEvent, EngineError>> + use<> {
         // To bollard, a stream that fails just ends. The cause is kept here, and follows the events.
@@ -136,7 +136,7 @@ impl EngineClient {
             }
         });
         let messages = docker.events(Some(EventsOptions {
-            since,
+            since: since.map(|time| format!("{}.{:09}", time.as_secs(), time.subsec_nanos())),
             until: None,
             filters: Some(event_filters(with_swarm)),
         }));

@@ -94,6 +94,11 @@ impl EngineWatcher {
                 biased;
                 () = self.tasks.cancelled() => return Err(EngineDisconnectReason::Stopped),
                 () = sleep_until(wake) => {
+                    // Podman drops new events too if they are older than `since`. So a clock that was
+                    // set back calls for a new subscription.
+                    if since.is_some_and(|since| unix_time() < since) {
+                        return Err(EngineError::EndOfEvents.into());
+                    }
                     if requests.lists.due().is_some_and(|due| due <= now()) {
                         requests.lists.begin(&client);
                         self.inventory.mirror.begin_list(now());
@@ -343,10 +348,8 @@ impl EngineWatcher {
     }
 }
 
-/// Returns the `since` parameter for `/events`, needed because an engine starts its response just
-/// before the subscription is active. `None` for a remote engine, whose clock may differ.
-fn events_since(endpoint: &EngineEndpoint) -> Option<String> {
-    let time = unix_time();
-    let is_local = endpoint.socket_path().is_some();
-    is_local.then(|| format!("{}.{:09}", time.as_secs(), time.subsec_nanos()))
+/// Returns the Unix time from which to request events, needed because an engine starts its response
+/// just before the subscription is active. `None` for a remote engine, whose clock may differ.
+fn events_since(endpoint: &EngineEndpoint) -> Option<Duration> {
+    endpoint.socket_path().map(|_| unix_time())
 }
