@@ -64,7 +64,7 @@ const SCENARIOS: [Scenario; 10] = {
         Scenario::new("memory", memory::parts, InTurn(memory::run)),
         Scenario::new("cluster", cluster::parts, InTurn(cluster::run)),
         Scenario::new("console", console::parts, InTurn(console::run)),
-        Scenario::new("containers", Vec::new, InTurn(containers::run)),
+        Scenario::new("containers", containers::parts, Together(containers::run)),
         Scenario::new("dnssec", Vec::new, InTurn(dnssec::run)),
         Scenario::new("kubernetes", Vec::new, InTurn(kubernetes::run)),
         Scenario::new("pools", Vec::new, InTurn(pools::run)),

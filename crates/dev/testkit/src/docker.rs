@@ -244,6 +244,50 @@ impl FakeContainer {
         }
     }
 
+    /// Creates what `docker compose run` leaves behind without `--rm`. A higher number is a newer one.
+    pub fn exited_job(number: u32) -> Self {
+        let id = format!("e{number:063x}");
+        let mut job = Self::new(&id, "com.docker.compose.oneoff", "True");
+        job.name = format!("archive-job-run-{number:012x}");
+        "exited".clone_into(&mut job.state);
+        job.created = number.into();
+        for (key, value) in [
+            ("com.docker.compose.config-hash", id.as_str()),
+            ("com.docker.compose.container-number", "1"),
+            ("com.docker.compose.depends_on", "db:service_healthy:false"),
+            ("com.docker.compose.image", &format!("sha256:{id}")),
+            ("com.docker.compose.project", "archive"),
+            (
+                "com.docker.compose.project.config_files",
+                "/srv/archive/compose.yaml",
+            ),
+            ("com.docker.compose.project.working_dir", "/srv/archive"),
+            ("com.docker.compose.service", "job"),
+            ("com.docker.compose.slug", &id),
+            ("com.docker.compose.version", "2.39.1"),
+            ("org.opencontainers.image.created", "2026-03-01T08:00:00Z"),
+            (
+                "org.opencontainers.image.description",
+                "Copies the photos of each phone to a second disk every night",
+            ),
+            ("org.opencontainers.image.licenses", "MIT"),
+            ("org.opencontainers.image.revision", &id),
+            (
+                "org.opencontainers.image.source",
+                "https://git.example.org/home/archive",
+            ),
+            ("org.opencontainers.image.title", "archive"),
+            (
+                "org.opencontainers.image.url",
+                "https://example.org/archive",
+            ),
+            ("org.opencontainers.image.version", "1.4.2"),
+        ] {
+            job = job.with(key, value);
+        }
+        job
+    }
+
     /// Adds a label.
     #[must_use]
     pub fn with(mut self, label: &str, value: &str) -> Self {
