@@ -63,6 +63,7 @@ declare -A tool_files=(
     [pebble]="pebble"
     [perl]="perl"
     [playwright]="python3 target/tools/python/playwright target/tools/python/axe_playwright_python /etc/fonts/fonts.conf"
+    [podman]="podman conmon runc /usr/lib/podman/netavark"
     [powerdns]="pdns_server pdnsutil sqlite3 /usr/share/pdns-backend-sqlite3"
     [procps]="kill ps"
     [promtool]="promtool"

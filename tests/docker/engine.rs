@@ -72,25 +72,9 @@ impl DockerEngine {
         if self.docker(&["image", "inspect", name]).is_ok() {
             return Ok(());
         }
-        let root = TempDir::new()?;
-        let bin = root.path().join("bin");
-        std::fs::create_dir(&bin)?;
-        std::fs::copy(program::find("busybox")?, bin.join("busybox"))?;
-        fill(root.path())?;
         let directory = TempDir::new()?;
         let archive = directory.path().join("image.tar");
-        let packed = program::command("tar")
-            .arg("-cf")
-            .arg(&archive)
-            .arg("-C")
-            .arg(root.path())
-            .args(
-                std::fs::read_dir(root.path())?
-                    .flatten()
-                    .map(|entry| entry.file_name()),
-            )
-            .status()?;
-        ensure!(packed.success(), "tar: {packed}");
+        pack_image(&archive, fill)?;
         let archive = archive.to_str().context("a path that is no text")?;
         self.docker(&["import", archive, name]).map(drop)
     }
@@ -246,6 +230,31 @@ impl Drop for TestContainer {
         // The test may have removed it.
         drop(self.remove());
     }
+}
+
+/// Writes the archive of an image with the machine's static busybox and the files that `fill` adds.
+pub(super) fn pack_image(
+    archive: &Path,
+    fill: impl FnOnce(&Path) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let root = TempDir::new()?;
+    let bin = root.path().join("bin");
+    std::fs::create_dir(&bin)?;
+    std::fs::copy(program::find("busybox")?, bin.join("busybox"))?;
+    fill(root.path())?;
+    let packed = program::command("tar")
+        .arg("-cf")
+        .arg(archive)
+        .arg("-C")
+        .arg(root.path())
+        .args(
+            std::fs::read_dir(root.path())?
+                .flatten()
+                .map(|entry| entry.file_name()),
+        )
+        .status()?;
+    ensure!(packed.success(), "tar: {packed}");
+    Ok(())
 }
 
 /// Returns a name label that is unique to this test process, so that other tests' containers do not

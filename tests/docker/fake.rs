@@ -57,6 +57,10 @@ impl FakeEngine {
         format!("unix://{}", self.engine.path().display())
     }
 
+    pub(super) fn socket(&self) -> &Path {
+        self.engine.path()
+    }
+
     /// Returns the `docker_socket` line for a Corefile.
     pub(crate) fn property(&self) -> String {
         format!("docker_socket {}", self.host())

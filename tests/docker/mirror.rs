@@ -118,7 +118,11 @@ fn start(engine: &FakeEngine, properties: &str, names_of: &str) -> anyhow::Resul
 }
 
 /// Waits until these `fields` of the listed containers have the `expected` values.
-fn await_rows(server: &TestServer, fields: &[&str], expected: &Value) -> anyhow::Result<()> {
+pub(super) fn await_rows(
+    server: &TestServer,
+    fields: &[&str],
+    expected: &Value,
+) -> anyhow::Result<()> {
     eventually(|| {
         let list: Value = serde_json::from_str(&command(server, &["containers", "--json"])?)?;
         let items = list["items"].as_array().into_iter().flatten();
@@ -129,7 +133,7 @@ fn await_rows(server: &TestServer, fields: &[&str], expected: &Value) -> anyhow:
     })
 }
 
-fn command(server: &TestServer, arguments: &[&str]) -> anyhow::Result<String> {
+pub(super) fn command(server: &TestServer, arguments: &[&str]) -> anyhow::Result<String> {
     let at = format!("portolan/{}", server.ports.dns);
     Ok(run(&[arguments, &["--at", &at]].concat(), &[])?.stdout)
 }

@@ -1,10 +1,18 @@
-//! Tests with Podman's events and responses, which differ from Docker's.
+//! Tests with Podman, whose events and responses differ from Docker's. Those in this file use the
+//! fake engine.
+
+mod fidelity;
+mod life_cycle;
+mod service;
 
 use anyhow::Context as _;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::wait::eventually;
 
+use super::server::launch_server;
 use crate::console::fixture::EngineFixture;
+use crate::faults::clock::ShiftedClock;
+use crate::support::portolan;
 
 const APP: &str = "app.example.org";
 
@@ -51,6 +59,7 @@ fn names_follow_a_container_into_another_network() -> anyhow::Result<()> {
 fn a_state_that_only_podman_has_removes_no_name() -> anyhow::Result<()> {
     let engine = EngineFixture::start()?;
     let control = engine.0.control();
+    control.imitate_podman();
     control.put(FakeContainer {
         state: "stopped".to_owned(),
         ..FakeContainer::new("c2", "coredns.host.name", "stopped.example.org")
@@ -65,4 +74,22 @@ fn a_state_that_only_podman_has_removes_no_name() -> anyhow::Result<()> {
         site.ports.await_address(name, [192, 0, 2, 10])?;
     }
     Ok(())
+}
+
+#[test]
+#[ignore = "needs faketime"]
+fn a_clock_that_is_set_back_leads_to_a_new_subscription() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
+    let clock = ShiftedClock::new()?;
+    let corefile = format!(
+        ".:@dns {{\ndocker-cluster {{\n{}\nhost_ip 192.0.2.10\n}}\n}}",
+        engine.0.property()
+    );
+    let site = launch_server(clock.apply(portolan())?, &corefile)?;
+    site.await_count("connected to Docker daemon", 1)?;
+    clock.shift(-3_600)?;
+    // A start sets a timer, which otherwise only the list of each minute does.
+    engine.0.control().run(app());
+    site.await_count("connected to Docker daemon", 2)?;
+    site.ports.await_address(APP, [192, 0, 2, 10])
 }

@@ -1,0 +1,113 @@
+//! Tests that names follow the containers of a real Podman.
+
+use anyhow::ensure;
+use serde_json::json;
+
+use super::service::PodmanService;
+use crate::docker::mirror::{await_rows, command};
+use crate::docker::server::start_server;
+use crate::problems::{await_cleared, await_raised};
+use crate::server::TestServer;
+
+const WEB: &str = "web.example.org";
+
+#[test]
+#[ignore = "needs podman, namespaces, mounts, cgroups, busybox, iptables"]
+fn a_name_follows_start_restart_stop_and_removal() -> anyhow::Result<()> {
+    let podman = PodmanService::start()?;
+    podman.run("paused", "")?;
+    podman.podman("pause paused")?;
+    let server = serve(&podman, "")?;
+    server.await_host("paused.example.org")?;
+    podman.podman("rm --force paused")?;
+
+    podman.run("web", "--publish 8080:80")?;
+    let fields = ["container", "state", "ports"];
+    let running = json!([["web", "running", ["8080:80"]]]);
+    await_rows(&server, &fields, &running)?;
+    server.await_host(WEB)?;
+    podman.podman("restart web")?;
+    await_rows(&server, &fields, &running)?;
+    ensure!(
+        server.count("container web stopped") == 0,
+        "{}",
+        server.output()
+    );
+
+    podman.podman("stop web")?;
+    server.await_addresses(WEB, &[])?;
+    await_rows(&server, &fields, &json!([["web", "stopped", []]]))?;
+    podman.podman("start web")?;
+    server.await_host(WEB)?;
+    podman.podman("rm --force web")?;
+    server.await_addresses(WEB, &[])?;
+    await_rows(&server, &fields, &json!([]))?;
+    ensure!(server.count("docker_away") == 0, "{}", server.output());
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs podman, namespaces, mounts, cgroups, busybox, iptables"]
+fn the_member_of_a_pod_has_its_address_and_its_ports() -> anyhow::Result<()> {
+    let podman = PodmanService::start()?;
+    let server = serve(&podman, "target container")?;
+    server.await_count("connected to Docker daemon", 1)?;
+    podman.podman("pod create --name shop --publish 8080:80")?;
+    podman.create("web", "--pod shop")?;
+    let fields = ["container", "state", "ports"];
+    for _ in 0..2 {
+        podman.podman("pod start shop")?;
+        let address = podman.podman("inspect --format {{.NetworkSettings.IPAddress}} web")?;
+        server.await_addresses(WEB, &[&address])?;
+        await_rows(&server, &fields, &json!([["web", "running", ["8080:80"]]]))?;
+        podman.podman("pod stop --time 0 shop")?;
+        server.await_addresses(WEB, &[])?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs podman, namespaces, mounts, cgroups, busybox, iptables"]
+fn a_container_that_the_storage_has_lost_harms_no_other() -> anyhow::Result<()> {
+    let podman = PodmanService::start()?;
+    podman.run("web", "")?;
+    podman.run("idle", "")?;
+    let exited = podman.run("exited", "")?;
+    podman.podman("stop exited idle")?;
+    let created = podman.create("created", "")?;
+    podman.damage(&exited)?;
+    podman.damage(&created)?;
+
+    let server = serve(&podman, "")?;
+    server.await_host(WEB)?;
+    let problem = await_raised(&server, "inspection_fails", "container not known")?;
+    ensure!(
+        problem.to_string().contains("cannot be listed"),
+        "{problem}"
+    );
+    podman.run("late", "")?;
+    server.await_host("late.example.org")?;
+    ensure!(server.count("docker_away") == 0, "{}", server.output());
+
+    // The remedy is to remove the containers that the errors name.
+    podman.podman(&format!("rm {exited} {created}"))?;
+    await_cleared(&server, "inspection_fails")?;
+    let explanation = command(&server, &["explain", "idle.example.org"])?;
+    ensure!(explanation.contains("is stopped"), "{explanation}");
+    Ok(())
+}
+
+fn serve(podman: &PodmanService, properties: &str) -> anyhow::Result<TestServer> {
+    start_server(&format!(
+        "example.org:@dns {{
+            health 127.0.0.1:@health
+            docker-cluster {{
+                docker_socket {}
+                host_ip 192.168.16.61
+                unknown_action nxdomain
+                {properties}
+            }}
+        }}",
+        podman.socket().display()
+    ))
+}
