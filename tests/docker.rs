@@ -49,6 +49,7 @@ mod services;
 mod ssh;
 mod sshd;
 mod start;
+mod stopped;
 mod swarm;
 mod traefik;
 mod tutorial;

@@ -22,6 +22,47 @@ fn members_of_a_release_resolve_service_names() -> anyhow::Result<()> {
     with_each_release(|release| follow_a_service(ProcessBuilder::new(&release.binary)))
 }
 
+#[test]
+#[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
+fn a_service_keeps_its_name_through_an_update_and_a_crash() -> anyhow::Result<()> {
+    let site = SimulatedLan::start(1)?;
+    let manager = &site.machines[0];
+    let address = manager.address();
+    docker(manager, &format!("swarm init --advertise-addr {address}"))?;
+    let corefile = format!(
+        ".:54 {{\ndocker-cluster {{\ndocker_socket {}\nhost_ip {address}\nswarm\nunknown_action nxdomain\n}}\n}}",
+        manager.engine().host()
+    );
+    let server = manager.enter(|| portolan().corefile(&corefile).start())?;
+    // A task ignores SIGTERM, so it takes longer than the linger time to stop, and as long to restart.
+    let image = share_image(&site)?;
+    let create = format!(
+        "service create -d --no-resolve-image --stop-grace-period 8s --restart-delay 8s --name web \
+         --label coredns.host.name=web.lan {image} /bin/busybox sleep 1000"
+    );
+    docker(manager, &create)?;
+    await_everywhere(&site, "web.lan", &[manager])?;
+
+    for command in [
+        "service update -d --no-resolve-image --force web",
+        "kill TASK",
+    ] {
+        let running = || docker(manager, "ps --quiet --filter status=running");
+        let task = running()?;
+        docker(manager, &command.replace("TASK", &task))?;
+        eventually(|| {
+            let next = running()?;
+            ensure!(!next.is_empty() && next != task, "no new task");
+            Ok(())
+        })?;
+        let log = server.lines().join("\n");
+        ensure!(!log.contains("service web stopped"), "{command}: {log}");
+    }
+    docker(manager, "service scale -d web=0")?;
+    await_everywhere(&site, "web.lan", &[])?;
+    server.wait_for_line("service web stopped").map(drop)
+}
+
 /// Creates, moves and removes services in a swarm of three nodes, the last of which runs `last`.
 fn follow_a_service(last: ProcessBuilder) -> anyhow::Result<()> {
     let site = SimulatedLan::start(3)?;
