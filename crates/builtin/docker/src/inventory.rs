@@ -18,7 +18,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use portolan_table::RecordSource;
+use portolan_table::{LoadState, RecordSource};
 
 use self::actions::ContainerInventoryActions;
 use self::clashes::NameClashDetector;
@@ -50,15 +50,14 @@ pub(crate) struct ContainerInventory {
     /// The kinds of which the engine has reported all that the names of running ones depend on.
     listed: BTreeSet<WorkloadKind>,
     /// The best outcome that a list of stopped containers has had.
-    stopped_list: StoppedListState,
+    best_stopped_list: StoppedListState,
     is_away: bool,
     deadlines: BTreeSet<(Instant, ContainerId)>,
     /// The containers that have a problem.
     faulty: BTreeSet<ContainerId>,
     /// The containers that have exited, and whose names still point to their own addresses.
     released: BTreeSet<ContainerId>,
-    /// The containers that have exited and have no rows.
-    described: BTreeSet<ContainerId>,
+    exited_without_rows: BTreeSet<ContainerId>,
     pub(crate) totals: InventoryTotals,
     clashes: NameClashDetector,
     unused_networks: UnusedNetworks,
@@ -92,12 +91,12 @@ impl ContainerInventory {
             host,
             verdicts: BTreeMap::new(),
             listed: BTreeSet::new(),
-            stopped_list: StoppedListState::default(),
+            best_stopped_list: StoppedListState::default(),
             is_away: false,
             deadlines: BTreeSet::new(),
             faulty: BTreeSet::new(),
             released: BTreeSet::new(),
-            described: BTreeSet::new(),
+            exited_without_rows: BTreeSet::new(),
             totals: InventoryTotals::default(),
             clashes: NameClashDetector::default(),
         }
@@ -233,7 +232,8 @@ impl ContainerInventory {
         self.apply(update, now)
     }
 
-    /// Ends the first sync of containers, and with it the wait of inherited rows.
+    /// Ends the first sync of containers, and with it the wait of inherited rows. Those of stopped
+    /// containers may still wait for their list.
     pub(crate) fn complete_first_sync(
         &mut self,
         now: Instant,
@@ -321,19 +321,25 @@ impl ContainerInventory {
             is_listed: self.listed.contains(&WorkloadKind::Container),
             is_away: self.is_away,
             is_missing: false,
-            has_all_ports: self.stopped_list != StoppedListState::Awaited
+            has_all_ports: self.best_stopped_list != StoppedListState::Awaited
                 && !self.mirror.awaits_bindings(),
             inspected: Vec::new(),
         }
     }
 
-    /// Returns whether the engine has reported all that names depend on.
-    pub(crate) fn is_complete(&self) -> bool {
+    /// Returns how much the engine has reported of all that names depend on.
+    pub(crate) fn load_state(&self) -> LoadState {
         let lacks_services =
             self.config.settings.swarm && !self.listed.contains(&WorkloadKind::Service);
-        self.listed.contains(&WorkloadKind::Container)
-            && !lacks_services
-            && !self.lacks_stopped_names()
+        if lacks_services || !self.listed.contains(&WorkloadKind::Container) {
+            return LoadState::Starting;
+        }
+        match self.best_stopped_list {
+            _ if !self.config.settings.keeps_stopped => LoadState::Complete,
+            StoppedListState::Awaited => LoadState::Starting,
+            StoppedListState::Failed => LoadState::Partial,
+            StoppedListState::Listed => LoadState::Complete,
+        }
     }
 
     pub(crate) fn has_rows(&self) -> bool {

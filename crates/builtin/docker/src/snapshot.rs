@@ -26,7 +26,7 @@ pub struct EngineSnapshot {
     /// Whether the ports of containers are known as far as the engine will tell, also those of stopped
     /// ones.
     pub has_all_ports: bool,
-    /// The containers that have no verdict or none with ports, and were inspected for this snapshot.
+    /// The containers that were inspected for this snapshot, because the mirror lacks their ports.
     pub(crate) inspected: Vec<ContainerFacts>,
 }
 

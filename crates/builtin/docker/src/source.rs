@@ -127,9 +127,10 @@ impl DockerHandle {
             };
             match client.inspect(name).await {
                 (ContainerInspectResult::Found(facts), _) => snapshot.inspected.push(facts),
+                (_, None) => {}
+                (_, Some(error)) if error.is_blocked() || error.is_from_engine() => {}
                 // An engine that does not respond has not denied that the container exists.
-                (_, Some(error)) if error.status().is_none() => snapshot.has_all_ports = false,
-                _ => {}
+                (_, Some(_)) => snapshot.has_all_ports = false,
             }
         }
         Some(snapshot)

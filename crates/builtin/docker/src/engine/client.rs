@@ -153,12 +153,13 @@ impl EngineClient {
     }
 
     /// Lists the containers that are running, paused, restarting or created.
-    pub(crate) async fn list(&self) -> Result<Vec<ContainerFacts>, EngineError> {
+    pub(crate) async fn list_live(&self) -> Result<Vec<ContainerFacts>, EngineError> {
         let mut list = self.list_where("status", &LIVE_STATES).await;
         for states in FALLBACK_STATES {
-            if list.as_ref().is_err_and(EngineError::is_rejection) {
-                list = self.list_where("status", states).await;
+            if !list.as_ref().is_err_and(EngineError::is_from_engine) {
+                break;
             }
+            list = self.list_where("status", states).await;
         }
         list
     }
@@ -363,7 +364,7 @@ mod tests {
             );
             let tasks = Tasks::default();
             let client = client_of(header, &format!("[{container}]"), &tasks).await;
-            let listed = client.list().await.unwrap().remove(0);
+            let listed = client.list_live().await.unwrap().remove(0);
             let client = client_of(header, &container, &tasks).await;
             let (ContainerInspectResult::Found(inspected), _) = client.inspect("c1").await else {
                 panic!("{container}")

@@ -22,6 +22,8 @@ pub(crate) enum EngineError {
     Timeout,
     #[error("the event stream ended")]
     EndOfEvents,
+    #[error("the clock was set back")]
+    ClockSetBack,
     /// The engine, or a proxy in front of it, returned an error status.
     #[error("HTTP status {status}: {message}")]
     Refused {
@@ -72,7 +74,7 @@ impl EngineError {
     }
 
     /// Returns whether the engine itself has failed the request, so that another one may succeed.
-    pub(crate) fn is_rejection(&self) -> bool {
+    pub(crate) fn is_from_engine(&self) -> bool {
         matches!(self.status(), Some(400 | 500))
     }
 

@@ -47,7 +47,7 @@ pub(crate) struct EngineMirror {
     /// The times of the first and the latest inspection that was deferred, while any is.
     deferred: Option<(Instant, Instant)>,
     refusals: RefusedInspectionBackoff,
-    /// The number of events so far.
+    /// The number of events so far, including missed ones that a list has revealed.
     generation: u64,
     pending_list: Option<ListRequest>,
     pending_stopped_list: Option<PendingStoppedList>,
@@ -139,7 +139,7 @@ impl EngineMirror {
     pub(crate) fn awaits_bindings(&self) -> bool {
         self.containers
             .values()
-            .any(|container| container.lacks_bindings(&container.facts))
+            .any(|container| container.lacks_bindings(&container.facts, self.needs))
     }
 
     pub(crate) fn retention_rank(&self, id: &str) -> Option<RetentionRank> {

@@ -43,7 +43,7 @@ pub(crate) struct NameChangeNotice {
     pub(crate) hostnames: PackedNames,
     /// Whether the names are served from now on, rather than no longer.
     pub(crate) has_started: bool,
-    /// Whether the container has exited, so that new names were only found.
+    /// Whether the container had already exited, so that its names are not logged as a start.
     pub(crate) has_exited: bool,
 }
 

@@ -44,7 +44,7 @@ impl ContainerInventory {
         for id in &update.changed {
             self.end_reassigned(id, now, &mut actions);
         }
-        self.limit_described();
+        self.forget_excess_exited();
         actions
     }
 
@@ -84,7 +84,7 @@ impl ContainerInventory {
             config,
             host: &self.host,
             engine: EngineState {
-                is_listed: self.is_listed(kind, id),
+                is_listed: self.has_reported(kind, id),
                 is_away: self.is_away,
                 responded_at: self.mirror.responded_at.get(&kind).copied(),
             },
@@ -143,11 +143,11 @@ impl ContainerInventory {
                 served.state.is_standby() && !served.location.own_addresses().is_empty()
             });
         let is_faulty = !faults::of_workload(next).is_empty();
-        let is_described = next.has_exited() && next.served.is_none();
+        let is_exited_without_rows = next.has_exited() && next.served.is_none();
         for (set, is_member) in [
             (&mut self.released, has_released),
             (&mut self.faulty, is_faulty),
-            (&mut self.described, is_described),
+            (&mut self.exited_without_rows, is_exited_without_rows),
         ] {
             set.remove(&next.id);
             set.extend(is_member.then(|| Arc::clone(&next.id)));

@@ -40,7 +40,7 @@ impl ContainerInventory {
     pub(crate) fn handle_stopped_list_end(&mut self, now: Instant) -> ContainerInventoryActions {
         let mut update = self.mirror.end_stopped_list(now);
         update.changed.extend(self.ids_where(Verdict::is_inherited));
-        self.stopped_list = StoppedListState::Listed;
+        self.best_stopped_list = StoppedListState::Listed;
         ContainerInventoryActions {
             has_changed: true,
             ..self.apply(update, now)
@@ -49,8 +49,8 @@ impl ContainerInventory {
 
     /// Records that a list of stopped containers has failed or is overdue. All rows stay as they are.
     pub(crate) fn handle_stopped_list_failure(&mut self) -> ContainerInventoryActions {
-        if self.stopped_list == StoppedListState::Awaited {
-            self.stopped_list = StoppedListState::Failed;
+        if self.best_stopped_list == StoppedListState::Awaited {
+            self.best_stopped_list = StoppedListState::Failed;
         }
         ContainerInventoryActions {
             has_changed: true,
@@ -60,11 +60,11 @@ impl ContainerInventory {
 
     /// Returns whether stopped containers have names, and the engine has not listed them yet.
     pub(crate) fn lacks_stopped_names(&self) -> bool {
-        self.config.settings.keeps_stopped && self.stopped_list != StoppedListState::Listed
+        self.config.settings.keeps_stopped && self.best_stopped_list != StoppedListState::Listed
     }
 
     /// Returns whether the engine has reported all that the names of one container or service depend on.
-    pub(super) fn is_listed(&self, kind: WorkloadKind, id: &str) -> bool {
+    pub(super) fn has_reported(&self, kind: WorkloadKind, id: &str) -> bool {
         if kind == WorkloadKind::Container && self.lacks_stopped_names() {
             return self.listed.contains(&kind) && self.mirror.has_reported(id);
         }
@@ -72,25 +72,25 @@ impl ContainerInventory {
     }
 
     /// Forgets the exited containers without rows that exceed the limit.
-    pub(super) fn limit_described(&mut self) {
-        let excess = self.described.len().saturating_sub(MAX_DESCRIBED);
+    pub(super) fn forget_excess_exited(&mut self) {
+        let excess = self.exited_without_rows.len().saturating_sub(MAX_DESCRIBED);
         if excess == 0 {
             return;
         }
         let mut ranked: Vec<_> = self
-            .described
+            .exited_without_rows
             .iter()
             .map(|id| (self.mirror.retention_rank(id), Arc::clone(id)))
             .collect();
         ranked.select_nth_unstable(excess);
         for (_, id) in ranked.into_iter().take(excess) {
             // An inspection may still show that it has a name.
-            if self.mirror.is_being_inspected(&id) {
+            if self.mirror.has_urgent_inspection(&id) {
                 continue;
             }
             self.mirror.forget(&id);
             self.verdicts.remove(&id);
-            self.described.remove(&id);
+            self.exited_without_rows.remove(&id);
         }
     }
 }

@@ -84,7 +84,7 @@ fn diagnose(error: &EngineError, endpoint: &EngineEndpoint) -> EngineOutageCause
     match error {
         EngineError::Certificate(_) => EngineOutageCause::CertificateFiles,
         EngineError::Timeout => EngineOutageCause::Unresponsive,
-        EngineError::EndOfEvents => EngineOutageCause::Interrupted,
+        EngineError::EndOfEvents | EngineError::ClockSetBack => EngineOutageCause::Interrupted,
         EngineError::Json(_) => EngineOutageCause::NotAnEngine,
         EngineError::Refused { status, message } => match status {
             400 if message.contains("HTTPS") => EngineOutageCause::NeedsTls,

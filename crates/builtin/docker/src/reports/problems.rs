@@ -81,8 +81,8 @@ pub(crate) fn stopped_list_fails(
         }
         false => "Running containers have their names.",
     };
-    let remedy = match error.is_rejection() {
-        true => "Remove the container that the error names, with `podman rm` or `docker rm`.",
+    let remedy = match error.is_from_engine() {
+        true => "If the error names a container, remove it with `podman rm` or `docker rm`.",
         false => {
             "Check that `docker ps -a` responds, and remove the containers that are not needed."
         }

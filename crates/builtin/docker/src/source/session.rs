@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use portolan_runtime::clock::{now, sleep_until, unix_time};
-use portolan_table::LoadState;
 use tokio::time::timeout;
 
 use crate::engine::client::EngineClient;
@@ -67,13 +66,14 @@ impl EngineWatcher {
         let first = self.subscribe(&client, &mut events).await?;
 
         // Over SSH, the event stream occupies the connection that is already logged in, so a slow
-        // login cannot delay the subscription. Lists and inspections get one more each.
+        // login cannot delay the subscription. Lists and inspections get one more each, and the list
+        // of all containers another while it lasts.
         let client = client.independent();
         self.inventory.mirror.forget_requests();
         self.awaits_inspections = false;
         let requests = &mut EngineRequests {
             lists: ContainerListScheduler::new(self.config.follows_lan_networks()),
-            stopped: StoppedListScheduler::default(),
+            stopped: StoppedListScheduler::new(client.clone()),
             inspections: ContainerInspectQueue::new(client.independent()),
             services: ServiceListScheduler::new(now()),
         };
@@ -89,6 +89,7 @@ impl EngineWatcher {
                 .into_iter()
                 .chain(requests.lists.due())
                 .min();
+            let reads_services = self.config.settings.swarm && self.was_synced;
             let reads_stopped = self.is_ready_for_stopped(&requests.stopped);
             tokio::select! {
                 biased;
@@ -97,7 +98,7 @@ impl EngineWatcher {
                     // Podman drops new events too if they are older than `since`. So a clock that was
                     // set back calls for a new subscription.
                     if since.is_some_and(|since| unix_time() < since) {
-                        return Err(EngineError::EndOfEvents.into());
+                        return Err(EngineError::ClockSetBack.into());
                     }
                     if requests.lists.due().is_some_and(|due| due <= now()) {
                         requests.lists.begin(&client);
@@ -117,17 +118,17 @@ impl EngineWatcher {
                 }
                 Some(request) = self.requests.recv() => self.answer(request).await?,
                 list = requests.lists.next() => {
-                    self.on_list(list, requests, &client).await?;
+                    self.on_list(list, requests).await?;
                     *watch = None;
                 }
-                list = requests.services.next(&client), if self.config.settings.swarm && self.was_synced => {
+                list = requests.services.next(&client), if reads_services => {
                     let actions = self.on_services(list, &mut requests.services);
                     self.apply_actions(actions, requests).await?;
                 }
                 event = events.next() => self.on_event(event.ok_or(EngineError::EndOfEvents)??, requests).await?,
                 done = requests.inspections.next() => self.on_inspected(done, requests).await?,
                 progress = requests.stopped.next(), if reads_stopped => {
-                    let actions = self.on_stopped(progress).await?;
+                    let actions = self.on_stopped(progress);
                     self.apply_actions(actions, requests).await?;
                 }
             }
@@ -236,7 +237,6 @@ impl EngineWatcher {
         &mut self,
         list: Result<EngineList, EngineError>,
         requests: &mut EngineRequests,
-        client: &EngineClient,
     ) -> Result<(), EngineDisconnectReason> {
         let lists = &mut requests.lists;
         let list = match list {
@@ -284,7 +284,6 @@ impl EngineWatcher {
                 self.reporter.raise(problem);
             }
         }
-        self.list_stopped(&mut requests.stopped, client);
         // The first sync is complete only after its inspections, such as for health, have finished.
         self.awaits_inspections = !self.was_synced && self.inventory.mirror.is_inspecting();
         if self.awaits_inspections {
@@ -306,6 +305,7 @@ impl EngineWatcher {
         let is_first = self.synced_at.is_none();
         self.synced_at.get_or_insert_with(now);
         self.apply_actions(actions, requests).await?;
+        self.list_stopped(&mut requests.stopped);
         self.sink.set_last_sync(unix_time().as_secs_f64());
         if is_first {
             self.on_synced();
@@ -332,9 +332,10 @@ impl EngineWatcher {
         mut actions: ContainerInventoryActions,
         requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
-        if !self.is_complete && self.inventory.is_complete() {
-            self.is_complete = true;
-            self.announce(LoadState::Complete, &mut actions).await?;
+        let progress = self.inventory.load_state();
+        if progress > self.announced {
+            self.announced = progress;
+            self.announce(progress, &mut actions).await?;
         }
         self.carry_out(&mut actions).await?;
         requests.inspections.add(actions.inspect);

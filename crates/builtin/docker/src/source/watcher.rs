@@ -79,8 +79,8 @@ pub(crate) struct EngineWatcher {
     pub(crate) was_synced: bool,
     /// Whether the first sync waits for inspections.
     pub(crate) awaits_inspections: bool,
-    /// Whether [`LoadState::Complete`] has been announced.
-    pub(crate) is_complete: bool,
+    /// The inventory's progress, as far as it has been announced.
+    pub(crate) announced: LoadState,
     /// The engine's version, if it reports one.
     pub(crate) version: Option<String>,
     backoff: Backoff,
@@ -125,7 +125,7 @@ impl EngineWatcher {
             requests,
             changes: watch::Sender::default(),
             remote_engine: is_misdirected.then(|| remote_engine(&config.endpoint)),
-            is_complete: false,
+            announced: LoadState::Starting,
             addresses: HostAddressWatch {
                 host_ips: config.host_ips.clone(),
                 second_ips: config.second_ips.clone(),

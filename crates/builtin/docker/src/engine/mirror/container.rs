@@ -87,7 +87,8 @@ impl MirroredContainer {
         }
     }
 
-    /// Returns whether the container does not run, and an event or an inspection has left a doubt.
+    /// Returns whether the container does not run, and only a list can tell if it exists or which
+    /// labels it has.
     pub(super) fn is_in_doubt(&self) -> bool {
         if self.facts.is_alive() || self.facts.process == ProcessState::Removed {
             return false;
@@ -96,11 +97,11 @@ impl MirroredContainer {
     }
 
     /// Returns whether the container does not run, and the ports that it would take are wanted.
-    pub(super) fn lacks_bindings(&self, facts: &ContainerFacts) -> bool {
+    pub(super) fn lacks_bindings(&self, facts: &ContainerFacts, needs: MirrorNeeds) -> bool {
         if facts.is_running() || facts.process == ProcessState::Removed {
             return false;
         }
-        facts.bindings.is_none() && !self.skips_bindings
+        needs.bindings && facts.bindings.is_none() && !self.skips_bindings
     }
 
     /// Stores `facts` if they are new. Returns the request for an inspection, if one is due.
@@ -145,7 +146,7 @@ impl MirroredContainer {
             ProcessState::Removed => (false, false),
             ProcessState::Created | ProcessState::Restarting | ProcessState::Stopped => (
                 needs.stopped_details && lacks_details,
-                needs.bindings && self.lacks_bindings(facts),
+                self.lacks_bindings(facts, needs),
             ),
         };
         let is_background = !(is_urgent || self.is_stale || facts.lacks_listed_facts());

@@ -87,7 +87,7 @@ impl MirroredContainer {
                 (self.exited_at, facts.is_paused) = (None, false);
                 if !facts.is_running() {
                     facts.start();
-                    // It gets its networks from their owner, but the ports of a pod only from an inspection.
+                    // The member of a pod learns the pod's ports only from an inspection.
                     self.is_stale |= facts.network_host.is_some();
                     (self.inspection, self.pending_check) = (InspectionState::Idle, None);
                 }

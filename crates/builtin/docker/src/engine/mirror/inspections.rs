@@ -180,8 +180,8 @@ impl EngineMirror {
             .any(|container| container.inspection.is_urgent())
     }
 
-    /// Returns whether such an inspection is in flight for the container `id`.
-    pub(crate) fn is_being_inspected(&self, id: &str) -> bool {
+    /// Returns whether a name may wait for an inspection of `id` that is in flight.
+    pub(crate) fn has_urgent_inspection(&self, id: &str) -> bool {
         self.containers
             .get(id)
             .is_some_and(|container| container.inspection.is_urgent())

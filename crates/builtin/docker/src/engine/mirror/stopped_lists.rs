@@ -43,7 +43,8 @@ impl EngineMirror {
         });
     }
 
-    /// Applies a part of the pending list. The other list has newer facts about running containers.
+    /// Applies a part of the pending list. Running containers are left to events and to the other list,
+    /// which are newer.
     pub(crate) fn handle_stopped_batch(
         &mut self,
         batch: Vec<ContainerFacts>,
@@ -57,10 +58,11 @@ impl EngineMirror {
         for listed in batch.into_iter().filter(|listed| !listed.name.is_empty()) {
             let id = Arc::clone(&listed.id);
             pending.unseen.remove(&id);
-            if self.get(&id).is_some_and(|facts| facts.is_alive()) {
+            let known = self.containers.get(&id);
+            let is_new = known.is_none();
+            if known.map_or(listed.is_alive(), |known| known.facts.is_alive()) {
                 continue;
             }
-            let is_new = !self.containers.contains_key(&id);
             self.edit(&id, now, &mut update, |container, facts| {
                 container.skips_bindings |= is_new && listed.has_exited();
                 container.merge_listed(facts, listed, pending.request, now);

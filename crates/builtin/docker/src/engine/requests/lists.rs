@@ -57,7 +57,7 @@ impl ContainerListScheduler {
     pub(crate) fn begin(&mut self, client: &EngineClient) {
         let (client, with_networks) = (client.clone(), self.with_networks);
         self.pending = Some(Box::pin(async move {
-            let containers = client.list().await?;
+            let containers = client.list_live().await?;
             let lan_networks = match with_networks {
                 true => client.lan_networks().await,
                 false => Ok(Vec::new()),

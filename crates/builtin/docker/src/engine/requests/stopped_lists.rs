@@ -14,13 +14,13 @@ use crate::facts::{ContainerFacts, ContainerId};
 
 /// The scheduler of the lists of stopped containers on one engine connection. All of them are read
 /// once. After that, a list has only the containers that names depend on.
-#[derive(Default)]
 pub(crate) struct StoppedListScheduler {
+    client: EngineClient,
     pending: Option<PendingList>,
-    state: StoppedListState,
+    last_outcome: StoppedListState,
 }
 
-/// The outcome of the lists of stopped containers so far.
+/// The outcome of a list of stopped containers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum StoppedListState {
     /// No list has ended or failed yet.
@@ -42,16 +42,16 @@ pub(crate) enum ListScope {
 pub(crate) enum ListProgress {
     Batch(Vec<ContainerFacts>),
     Ended,
-    /// The engine has not sent anything in time. The wait continues.
+    /// The engine has not sent the next part in time. The wait continues.
     Overdue,
     Failed(EngineError),
 }
 
 struct PendingList {
     batches: BoxStream<'static, Result<Vec<ContainerFacts>, EngineError>>,
-    /// The time at which the list is overdue, unless a part has arrived or that was reported.
+    /// The time at which the list is overdue, unless another part arrives or that was reported.
     overdue: Option<Instant>,
-    /// The time at which the list fails, unless another part has arrived.
+    /// The time at which the list fails, unless another part arrives.
     deadline: Instant,
 }
 
@@ -62,24 +62,34 @@ const MAX_REQUESTED_IDS: usize = 256;
 const BATCH_TIMEOUT: Duration = Duration::from_mins(5);
 
 impl StoppedListScheduler {
+    pub(crate) fn new(client: EngineClient) -> Self {
+        Self {
+            client,
+            pending: None,
+            last_outcome: StoppedListState::Awaited,
+        }
+    }
+
     /// Returns the scope of the list that is needed to confirm the containers `wanted`. Returns
     /// `None` if none is needed, or one is in flight.
     pub(crate) fn next_scope(&self, wanted: BTreeSet<ContainerId>) -> Option<ListScope> {
         if self.pending.is_some() {
             return None;
         }
-        if self.state != StoppedListState::Listed || wanted.len() > MAX_REQUESTED_IDS {
+        if self.last_outcome != StoppedListState::Listed || wanted.len() > MAX_REQUESTED_IDS {
             return Some(ListScope::All);
         }
         (!wanted.is_empty()).then_some(ListScope::Only(wanted))
     }
 
     /// Starts a list request.
-    pub(crate) fn begin(&mut self, scope: &ListScope, client: &EngineClient) {
+    pub(crate) fn begin(&mut self, scope: &ListScope) {
         let batches = match scope {
             // Over SSH, a slow response would hold up the other lists on their connection.
-            ListScope::All => client.independent().list_all().boxed(),
-            ListScope::Only(ids) => stream::once(client.clone().list_by_id(ids.clone())).boxed(),
+            ListScope::All => self.client.independent().list_all().boxed(),
+            ListScope::Only(ids) => {
+                stream::once(self.client.clone().list_by_id(ids.clone())).boxed()
+            }
         };
         self.pending = Some(PendingList {
             batches,
@@ -93,7 +103,7 @@ impl StoppedListScheduler {
     }
 
     pub(crate) fn has_failed(&self) -> bool {
-        self.state == StoppedListState::Failed
+        self.last_outcome == StoppedListState::Failed
     }
 
     /// Waits for the next step of the list in flight, or forever if there is none. Cancel safe.
@@ -112,7 +122,7 @@ impl StoppedListScheduler {
         };
         match batch {
             Ok(Some(batch)) => {
-                pending.overdue = None;
+                pending.overdue = Some(now() + LIST_OVERDUE_AFTER);
                 pending.deadline = now() + BATCH_TIMEOUT;
                 ListProgress::Batch(batch)
             }
@@ -127,8 +137,8 @@ impl StoppedListScheduler {
         }
     }
 
-    fn end(&mut self, state: StoppedListState) {
+    fn end(&mut self, outcome: StoppedListState) {
         self.pending = None;
-        self.state = state;
+        self.last_outcome = outcome;
     }
 }

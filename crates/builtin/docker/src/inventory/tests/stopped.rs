@@ -125,6 +125,7 @@ fn a_slow_list_does_not_undo_what_was_learned_meanwhile() {
         exited(0, "a.example"),
         exited(1, "b.example"),
         observed("silent", "silent.example"),
+        observed("forgotten", "forgotten.example"),
     ];
     let listed = world.inventory.handle_stopped_batch(batch, world.now);
     world.apply(&listed);
@@ -154,12 +155,13 @@ fn stored_names_of_stopped_containers_stay_until_the_engine_has_reported_them() 
     world.inventory.handle_stopped_list_failure();
     world.advance(3_600_000);
     assert_eq!(world.served().len(), 2);
-    assert!(!world.inventory.is_complete());
+    assert_eq!(world.inventory.load_state(), LoadState::Partial);
 
     world.event(event("e0", ContainerEventAction::Destroy));
     assert_eq!(world.served(), ["e1 b.example. (standby)"]);
     world.list_stopped(Vec::new());
-    assert!(world.served().is_empty() && world.inventory.is_complete());
+    assert!(world.served().is_empty());
+    assert_eq!(world.inventory.load_state(), LoadState::Complete);
 }
 
 #[test]

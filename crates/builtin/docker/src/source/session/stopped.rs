@@ -1,66 +1,54 @@
 //! Requests the lists of stopped containers, and handles their results.
 
 use portolan_runtime::clock::now;
-use portolan_table::LoadState;
 
-use crate::engine::client::EngineClient;
 use crate::engine::error::EngineError;
 use crate::engine::requests::stopped_lists::{ListProgress, StoppedListScheduler};
 use crate::inventory::actions::ContainerInventoryActions;
 use crate::reports::problems::{
     INSPECTION_FAILS, {self},
 };
-use crate::source::watcher::{EngineDisconnectReason, EngineWatcher};
+use crate::source::watcher::EngineWatcher;
 
 impl EngineWatcher {
     /// Starts a list of stopped containers, if one is needed.
-    pub(super) fn list_stopped(&mut self, lists: &mut StoppedListScheduler, client: &EngineClient) {
+    pub(super) fn list_stopped(&mut self, lists: &mut StoppedListScheduler) {
         if let Some(scope) = lists.next_scope(self.inventory.containers_to_confirm()) {
-            lists.begin(&scope, client);
+            lists.begin(&scope);
             self.inventory.mirror.begin_stopped_list(scope, now());
         }
     }
 
-    /// Returns whether to read the next part of a list. The first sync comes first. If the names of
-    /// stopped containers need inspections, only one batch at a time waits for them.
+    /// Returns whether to read the next part of a list. If the names of stopped containers need
+    /// inspections, only one batch at a time waits for them.
     pub(super) fn is_ready_for_stopped(&self, lists: &StoppedListScheduler) -> bool {
-        if !lists.is_pending() || !self.was_synced {
+        if !lists.is_pending() {
             return false;
         }
         !(self.config.mirror_needs().stopped_details && self.inventory.mirror.is_inspecting())
     }
 
     /// Applies one step of a list, and returns the remaining actions.
-    pub(super) async fn on_stopped(
-        &mut self,
-        progress: ListProgress,
-    ) -> Result<ContainerInventoryActions, EngineDisconnectReason> {
+    pub(super) fn on_stopped(&mut self, progress: ListProgress) -> ContainerInventoryActions {
         match progress {
-            ListProgress::Batch(batch) => Ok(self.inventory.handle_stopped_batch(batch, now())),
+            ListProgress::Batch(batch) => self.inventory.handle_stopped_batch(batch, now()),
             ListProgress::Ended => {
                 self.stopped_reporter.retain(INSPECTION_FAILS, |_| false);
-                Ok(self.inventory.handle_stopped_list_end(now()))
+                self.inventory.handle_stopped_list_end(now())
             }
-            ListProgress::Overdue => self.on_stopped_failure(&EngineError::Timeout).await,
+            ListProgress::Overdue => self.on_stopped_failure(&EngineError::Timeout),
             ListProgress::Failed(error) => {
                 self.inventory.mirror.cancel_stopped_list();
-                self.on_stopped_failure(&error).await
+                self.on_stopped_failure(&error)
             }
         }
     }
 
-    async fn on_stopped_failure(
-        &mut self,
-        error: &EngineError,
-    ) -> Result<ContainerInventoryActions, EngineDisconnectReason> {
+    fn on_stopped_failure(&mut self, error: &EngineError) -> ContainerInventoryActions {
         let lacks_names = self.inventory.lacks_stopped_names();
         let problem = problems::stopped_list_fails(&self.config.endpoint, error, lacks_names);
         self.stopped_reporter.raise(problem);
         self.sink.count_error();
-        let mut actions = self.inventory.handle_stopped_list_failure();
-        if lacks_names {
-            self.announce(LoadState::Partial, &mut actions).await?;
-        }
-        Ok(actions)
+        self.inventory.handle_stopped_list_failure()
     }
 }
