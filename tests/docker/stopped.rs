@@ -1,5 +1,6 @@
 //! Tests that stopped containers harm no other, however many or however broken they are.
 
+use std::fs;
 use std::net::TcpListener;
 use std::time::Duration;
 
@@ -56,10 +57,11 @@ fn a_failing_list_removes_no_name_that_a_stopped_container_had() -> anyhow::Resu
     control.put(container("job", "exited"));
     let server = start(&engine, "linger until-removed", &state, ports)?;
     server.await_host("idle.example.org")?;
-    ensure!(eventually(|| state
-        .path()
-        .join("recovery/containers")
-        .exists()));
+    eventually(|| {
+        let stored = fs::read_to_string(state.path().join("recovery/containers"))?;
+        ensure!(stored.contains("name-idle") && stored.contains("name-job"));
+        Ok(())
+    })?;
     drop(server);
 
     control.damage("job");

@@ -13,7 +13,7 @@ const WEB: &str = "web.example.org";
 
 #[test]
 #[ignore = "needs podman, namespaces, mounts, cgroups, busybox, iptables"]
-fn a_name_follows_start_restart_stop_and_removal() -> anyhow::Result<()> {
+fn a_name_follows_start_stop_and_removal() -> anyhow::Result<()> {
     let podman = PodmanService::start()?;
     podman.run("paused", "")?;
     podman.podman("pause paused")?;
@@ -26,13 +26,6 @@ fn a_name_follows_start_restart_stop_and_removal() -> anyhow::Result<()> {
     let running = json!([["web", "running", ["8080:80"]]]);
     await_rows(&server, &fields, &running)?;
     server.await_host(WEB)?;
-    podman.podman("restart web")?;
-    await_rows(&server, &fields, &running)?;
-    ensure!(
-        server.count("container web stopped") == 0,
-        "{}",
-        server.output()
-    );
 
     podman.podman("stop web")?;
     server.await_addresses(WEB, &[])?;
@@ -48,6 +41,28 @@ fn a_name_follows_start_restart_stop_and_removal() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "needs podman, namespaces, mounts, cgroups, busybox, iptables"]
+fn a_restart_withdraws_no_name() -> anyhow::Result<()> {
+    let podman = PodmanService::start()?;
+    podman.run("web", "")?;
+    let server = serve(&podman, "target container\nlinger 2m")?;
+    server.await_addresses(WEB, &[&address(&podman)?])?;
+    podman.podman("restart web")?;
+    // The events of the restart have arrived when those of a later container have.
+    podman.run("later", "--label portolan.target=host")?;
+    server.await_host("later.example.org")?;
+    server.await_addresses(WEB, &[&address(&podman)?])?;
+    let rows = json!([["later", "running"], ["web", "running"]]);
+    await_rows(&server, &["container", "state"], &rows)?;
+    ensure!(
+        server.count("container web stopped") == 0,
+        "{}",
+        server.output()
+    );
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs podman, namespaces, mounts, cgroups, busybox, iptables"]
 fn the_member_of_a_pod_has_its_address_and_its_ports() -> anyhow::Result<()> {
     let podman = PodmanService::start()?;
     let server = serve(&podman, "target container")?;
@@ -57,8 +72,7 @@ fn the_member_of_a_pod_has_its_address_and_its_ports() -> anyhow::Result<()> {
     let fields = ["container", "state", "ports"];
     for _ in 0..2 {
         podman.podman("pod start shop")?;
-        let address = podman.podman("inspect --format {{.NetworkSettings.IPAddress}} web")?;
-        server.await_addresses(WEB, &[&address])?;
+        server.await_addresses(WEB, &[&address(&podman)?])?;
         await_rows(&server, &fields, &json!([["web", "running", ["8080:80"]]]))?;
         podman.podman("pod stop --time 0 shop")?;
         server.await_addresses(WEB, &[])?;
@@ -85,16 +99,22 @@ fn a_container_that_the_storage_has_lost_harms_no_other() -> anyhow::Result<()> 
         problem.to_string().contains("cannot be listed"),
         "{problem}"
     );
+    // The remedy is to remove the containers that the errors name.
+    podman.podman(&format!("rm {created}"))?;
     podman.run("late", "")?;
     server.await_host("late.example.org")?;
     ensure!(server.count("docker_away") == 0, "{}", server.output());
 
-    // The remedy is to remove the containers that the errors name.
-    podman.podman(&format!("rm {exited} {created}"))?;
+    podman.podman(&format!("rm {exited}"))?;
     await_cleared(&server, "inspection_fails")?;
     let explanation = command(&server, &["explain", "idle.example.org"])?;
     ensure!(explanation.contains("is stopped"), "{explanation}");
     Ok(())
+}
+
+/// Returns the address of the container `web`.
+fn address(podman: &PodmanService) -> anyhow::Result<String> {
+    podman.podman("inspect --format {{.NetworkSettings.IPAddress}} web")
 }
 
 fn serve(podman: &PodmanService, properties: &str) -> anyhow::Result<TestServer> {

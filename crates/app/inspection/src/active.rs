@@ -111,7 +111,7 @@ impl ActiveConfigSnapshot {
     }
 
     /// Returns the situation of the container or service `id`, if its linger time is running.
-    pub(crate) async fn lingers(&self, id: &Arc<str>) -> Option<Linger> {
+    pub(crate) async fn linger(&self, id: &Arc<str>) -> Option<Linger> {
         for engine in self.engines() {
             if let Ok(Some(snapshot)) =
                 timeout(ENGINE_REPLY_TIMEOUT, engine.watcher.snapshot()).await

@@ -116,8 +116,9 @@ impl Verdict {
         context: &VerdictContext<'_>,
     ) -> Self {
         let next = self.decide(facts, context);
-        if self.keeps_last_names(facts) && next.hold().is_none() {
-            // The container may have been renamed during the hold.
+        let has_hold_ended = self.keeps_last_names(facts) && next.hold().is_none();
+        if has_hold_ended {
+            // That decision kept the old names. The container may have been renamed, so read them again.
             return next.decide(facts, context);
         }
         next
@@ -366,7 +367,9 @@ impl Verdict {
             Some(facts) => facts.health,
             None => last?.health,
         };
-        let known_location = location.as_ref().or(last.map(|last| &last.location))?;
+        let known_location = location
+            .as_ref()
+            .or_else(|| last.map(|last| &last.location))?;
         let has_replacement =
             || self.replaces(before, context.now) || (context.has_replacement)(before);
         let state = before.state().next(
@@ -379,22 +382,22 @@ impl Verdict {
         }
 
         // The hold of a container that runs again waits for its address, and not for a time.
-        let hold = match self.entitlement {
+        let timed_hold = match self.entitlement {
             Entitlement::Unconfirmed => None,
             _ => state.hold(),
         };
         let served = Served {
             state,
             health,
-            is_inherited: hold.is_some() && last.is_some_and(|last| last.is_inherited),
+            is_inherited: timed_hold.is_some() && last.is_some_and(|last| last.is_inherited),
             ..self.build_rows(before, location, context)?
         };
-        self.is_overdue = hold.is_some_and(|hold| hold.until <= context.now);
+        self.is_overdue = timed_hold.is_some_and(|hold| hold.until <= context.now);
         self.deadline = served
             .former_names
             .iter()
             .map(|(_, until)| *until)
-            .chain(hold.map(|hold| hold.until))
+            .chain(timed_hold.map(|hold| hold.until))
             .filter(|at| *at > context.now)
             .min();
         Some(served)

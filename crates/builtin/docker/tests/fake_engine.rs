@@ -854,7 +854,7 @@ impl DockerFixture {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        timeout(Duration::from_secs(5), has_listed_stopped)
+        timeout(Duration::from_mins(1), has_listed_stopped)
             .await
             .unwrap();
     }

@@ -26,7 +26,7 @@ pub struct RecordRow {
 pub enum HoldReason {
     /// The container has just stopped, or has just failed its health check.
     Stopped = 1,
-    /// The container's replacement has been created, but has not started.
+    /// The replacement of a container, or of a service's task, has not started yet.
     Replacement = 2,
     /// The container's engine does not respond.
     EngineAway = 3,

@@ -121,7 +121,7 @@ impl ReservedPorts {
             let is_booting = uptime().is_some_and(|time| time < ENGINE_BOOT_TIME);
             let (mut found, mut is_complete, mut is_known) = (Vec::new(), true, true);
             let time = now();
-            let expired = self.expired_containers(time);
+            let expired = self.containers_with_expired_ports(time);
             for engine in &engines {
                 let Some(snapshot) = engine.snapshot_with_ports_of(&expired).await else {
                     return;
@@ -151,7 +151,7 @@ impl ReservedPorts {
     }
 
     /// Returns the names of the containers whose reservations end unless they still have their ports.
-    fn expired_containers(&self, now: Instant) -> Vec<String> {
+    fn containers_with_expired_ports(&self, now: Instant) -> Vec<String> {
         self.ports
             .values()
             .filter(|port| port.expires <= now)

@@ -147,7 +147,7 @@ impl QueryFacts {
     /// Diagnoses a query that is answered with local records.
     fn diagnose_local_records(&self) -> QueryDiagnosis {
         let title = self.answer_title();
-        if let (Some(linger), [owner]) = (self.lingers, &self.owners[..]) {
+        if let (Some(linger), [owner]) = (self.linger, &self.owners[..]) {
             return hold::diagnose_linger(linger, title, owner);
         }
         if let Some((owner, before)) = &self.shadowed {

@@ -55,7 +55,7 @@ pub struct QueryFacts {
     /// The wildcard that answers for the name, if any.
     pub(crate) wildcard: Option<String>,
     /// The situation of the name's only container, if its linger time is running.
-    pub(crate) lingers: Option<Linger>,
+    pub(crate) linger: Option<Linger>,
     /// The Kubernetes objects that have lost the addresses in the answer, each with the time for
     /// which those addresses are still served.
     pub(crate) held: Vec<(RecordProvenance, Duration)>,

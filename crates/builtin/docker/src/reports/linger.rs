@@ -19,7 +19,7 @@ pub enum Linger {
     /// The engine is restarting it, so its names stay.
     Restarting,
     /// Its replacement is about to start, so its names stay.
-    Replaced,
+    AwaitsReplacement,
     /// It has stopped, and its names stay because of `linger until-removed`.
     UntilRemoved,
 }
@@ -39,14 +39,16 @@ impl EngineSnapshot {
                 Some(Linger::Restarting)
             }
             (Entitlement::MayReturn, _) => Some(Linger::UntilRemoved),
-            (Entitlement::Lost, _) if self.is_replaced(verdict, now) => Some(Linger::Replaced),
+            (Entitlement::Lost, _) if self.awaits_replacement(verdict, now) => {
+                Some(Linger::AwaitsReplacement)
+            }
             (Entitlement::Lost, Reason::Unhealthy) => Some(Linger::Unhealthy(left)),
             (Entitlement::Lost, Reason::NotRunning) => Some(Linger::Stopped(left)),
             _ => None,
         }
     }
 
-    fn is_replaced(&self, held: &Verdict, now: Instant) -> bool {
+    fn awaits_replacement(&self, held: &Verdict, now: Instant) -> bool {
         held.served
             .as_ref()
             .is_some_and(|served| hold::waits_for_replacement(served.health, &self.config))

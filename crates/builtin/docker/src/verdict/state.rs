@@ -12,7 +12,12 @@
 //!                                           it may return
 //! ```
 //!
-//! Rows on standby are held again when their container may no longer return.
+//! The diagram leaves out four transitions:
+//!
+//! - Rows on standby are held again when their container may no longer return.
+//! - If it may return, rows that already yield or may lose their address go to standby without a hold.
+//! - A container that has restarted keeps its state until its address is confirmed.
+//! - A container that asks for no name is absent, whatever it was before.
 
 use super::hold::Hold;
 
@@ -45,22 +50,22 @@ pub(crate) enum Entitlement {
     Unconfirmed,
     /// It is restarting, or has stopped under `linger until-removed`.
     MayReturn,
-    /// It has stopped, fails its check or is removed.
+    /// It does not run, fails its check, or has no known address.
     #[default]
     Lost,
 }
 
 impl RowState {
-    /// Returns the state that follows this one. `hold` begins or continues a hold, and returns `None`
-    /// once that is over. Rows yield at once if the container `may_lose_address` that they point to.
+    /// Returns the state that follows this one. `decide_hold` begins or continues a hold, and returns
+    /// `None` once that is over. Rows yield at once if their container may lose its address.
     pub(super) fn next(
         self,
         entitlement: Entitlement,
         may_lose_address: bool,
-        hold: impl FnOnce(Option<Hold>) -> Option<Hold>,
+        decide_hold: impl FnOnce(Option<Hold>) -> Option<Hold>,
     ) -> Self {
         let is_standby = self.is_standby() || may_lose_address;
-        let held = || hold(self.hold()).map(|hold| Self::Held { hold, is_standby });
+        let held = || decide_hold(self.hold()).map(|hold| Self::Held { hold, is_standby });
         match (self, entitlement) {
             (_, Entitlement::Unnamed) => Self::Absent,
             (_, Entitlement::Earned) => Self::Served,

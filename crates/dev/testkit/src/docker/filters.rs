@@ -18,8 +18,9 @@ pub(super) struct RequestFilters {
 impl RequestFilters {
     pub(super) fn parse(query: &str) -> Self {
         let value = |prefix| query.split('&').find_map(|pair| pair.strip_prefix(prefix));
-        let filters = value("filters=").and_then(|it| serde_json::from_slice(&decode(it)).ok());
-        let filters: Value = filters.unwrap_or_default();
+        let filters: Value = value("filters=")
+            .and_then(|it| serde_json::from_slice(&decode(it)).ok())
+            .unwrap_or_default();
         let set = |name| {
             values(&filters, name)
                 .into_iter()
@@ -57,9 +58,9 @@ impl RequestFilters {
         [("type", "Type"), ("event", "Action")]
             .into_iter()
             .all(|(filter, field)| {
-                let (wanted, value) = (values(&self.filters, filter), event[field].as_str());
+                let wanted = values(&self.filters, filter);
                 // The filter `health_status` selects `health_status: healthy`.
-                let value = value.and_then(|it| it.split(':').next());
+                let value = event[field].as_str().and_then(|it| it.split(':').next());
                 wanted.is_empty() || value.is_some_and(|it| wanted.contains(&it))
             })
     }

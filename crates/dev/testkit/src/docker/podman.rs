@@ -35,9 +35,9 @@ impl FakePodman {
         filters: &RequestFilters,
         selected: &[&FakeContainer],
     ) -> Option<String> {
-        let mut states = filters.states.iter();
+        let is_unknown = |state: &&String| !FILTER_STATES.contains(&state.as_str());
         if self.is_imitated
-            && let Some(state) = states.find(|state| !FILTER_STATES.contains(&state.as_str()))
+            && let Some(state) = filters.states.iter().find(is_unknown)
         {
             return Some(format!(
                 "unknown container state: {state}: invalid argument"

@@ -19,13 +19,13 @@ pub(super) fn diagnose_linger(
             let seconds = left.as_secs().max(1);
             format!("{} for another {seconds} s.", title.trim_end_matches('.'))
         }
-        Linger::Restarting | Linger::Replaced | Linger::UntilRemoved => title,
+        Linger::Restarting | Linger::AwaitsReplacement | Linger::UntilRemoved => title,
     };
     let situation = match linger {
         Linger::Stopped(_) => "has stopped",
         Linger::Unhealthy(_) => "is not healthy",
         Linger::Restarting => "is restarting, and keeps its names meanwhile",
-        Linger::Replaced => "keeps its names until its replacement starts",
+        Linger::AwaitsReplacement => "keeps its names until its replacement starts",
         Linger::UntilRemoved => "has stopped, and keeps its names until it is removed",
     };
     let text = format!("{} {situation}.", capitalize(&owner.phrase()));
@@ -40,7 +40,7 @@ pub(super) fn describe(reason: HoldReason, host: &str) -> String {
                 .to_owned()
         }
         HoldReason::Replacement => {
-            "Its replacement has been created, but has not started yet. Its names are held for a \
+            "A replacement has been created, but has not started yet. The names are held for a \
              few minutes."
                 .to_owned()
         }

@@ -114,7 +114,7 @@ fn local_answers_name_their_sources() {
         ),
         (
             QueryFacts {
-                lingers: Some(Linger::Stopped(Duration::from_secs(3))),
+                linger: Some(Linger::Stopped(Duration::from_secs(3))),
                 ..known(&["192.0.2.10"], vec![web()])
             },
             "lingers",
@@ -122,7 +122,7 @@ fn local_answers_name_their_sources() {
         ),
         (
             QueryFacts {
-                lingers: Some(Linger::Restarting),
+                linger: Some(Linger::Restarting),
                 ..known(&["192.0.2.10"], vec![web()])
             },
             "lingers",

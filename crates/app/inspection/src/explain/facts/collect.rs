@@ -128,9 +128,9 @@ impl CollectedQueryFacts {
                     owner.kind == "container"
                         && rows.iter().all(|entry| entry.row.rdata != (*own).into())
                 });
-            facts.lingers = match of_owner.map(|entry| &entry.row.source) {
+            facts.linger = match of_owner.map(|entry| &entry.row.source) {
                 Some(RecordSource::Container { id, .. } | RecordSource::Service { id, .. }) => {
-                    layout.lingers(id).await
+                    layout.linger(id).await
                 }
                 _ => None,
             };

@@ -19,7 +19,7 @@ fn an_end_is_announced_only_for_a_name_that_ends() {
         action: ContainerEventAction::Create,
         ..started("c2", "web.example")
     });
-    assert_outlook(replaced, Linger::Replaced, true);
+    assert_outlook(replaced, Linger::AwaitsReplacement, true);
 
     let mut crashed = running(|_| {});
     let request = crashed
