@@ -321,7 +321,7 @@ impl ContainerInventory {
             is_listed: self.listed.contains(&WorkloadKind::Container),
             is_away: self.is_away,
             is_missing: false,
-            has_all_ports: self.best_stopped_list != StoppedListState::Awaited
+            has_all_ports: self.best_stopped_list >= StoppedListState::Failed
                 && !self.mirror.awaits_bindings(),
             inspected: Vec::new(),
         }
@@ -337,7 +337,7 @@ impl ContainerInventory {
         match self.best_stopped_list {
             _ if !self.config.settings.keeps_stopped => LoadState::Complete,
             StoppedListState::Awaited => LoadState::Starting,
-            StoppedListState::Failed => LoadState::Partial,
+            StoppedListState::Overdue | StoppedListState::Failed => LoadState::Unlisted,
             StoppedListState::Listed => LoadState::Complete,
         }
     }

@@ -317,7 +317,7 @@ async fn periodic_list_corrects_missed_events() {
 
 #[tokio::test]
 async fn later_lists_ask_only_for_the_stopped_containers_that_have_names() {
-    let exited = |id, names| FakeContainer {
+    let exited = |id: &str, names| FakeContainer {
         state: "exited".to_owned(),
         ..container(id, names)
     };
@@ -328,15 +328,21 @@ async fn later_lists_ask_only_for_the_stopped_containers_that_have_names() {
             config.settings.keeps_stopped = true;
         },
         |control| {
-            control.put(exited("named", "a.example"));
+            // They take more than one request.
+            for number in 0..300 {
+                control.put(FakeContainer {
+                    name: format!("named{number}"),
+                    ..exited(&format!("n{number:03}"), "a.example")
+                });
+            }
             control.put(exited("job", ""));
         },
     )
     .await;
     fixture.synced().await;
-    assert_eq!(fixture.names(), ["a.example. named"]);
-    fixture.control.forget("named");
-    fixture.until(&[]).await;
+    assert_eq!(fixture.names().len(), 300);
+    fixture.control.forget("n299");
+    fixture.wait(|table| table.len() == 299).await;
     assert_eq!(fixture.control.times_listed("job"), 1);
 }
 

@@ -12,10 +12,9 @@ pub enum LoadState {
     /// The first attempt is in progress. Queries for unknown names wait.
     #[default]
     Starting,
-    /// The engine or API server has not listed anything. Answers that its names may replace have a short TTL.
+    /// The engine or API server has not listed all that has names. Answers that its names may replace have a short TTL.
     Unlisted,
-    /// Some names may be missing, because a file cannot be read or stopped containers cannot be listed.
-    /// Publishers and transfers wait.
+    /// Some names may be missing, because a file cannot be read. Publishers and transfers wait.
     Partial,
     /// Only what a working set-up may lack is missing: an optional path, or a forbidden kind of object.
     /// Publishers wait, because their provider may have such names from another program.

@@ -41,6 +41,9 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The path that lists all containers, whatever their state.
 const ALL_CONTAINERS: &str = "/containers/json?all=true";
 
+/// Maximum number of IDs in a request. They fit into the 8 KiB that nginx allows for a request line.
+const MAX_REQUESTED_IDS: usize = 256;
+
 /// The states in which a container has names, or is about to get them.
 const LIVE_STATES: [&str; 4] = ["running", "paused", "created", "restarting"];
 
@@ -164,16 +167,23 @@ impl EngineClient {
         list
     }
 
-    /// Lists those of the containers `ids` that exist.
-    pub(crate) async fn list_by_id(
+    /// Lists those of the containers `ids` that exist, in batches.
+    pub(crate) fn list_by_id(
         self,
-        ids: BTreeSet<ContainerId>,
-    ) -> Result<Vec<ContainerFacts>, EngineError> {
-        let short_ids: Vec<&str> = ids
-            .iter()
-            .map(|id| id.get(..SHORT_ID_LEN).unwrap_or(id))
-            .collect();
-        self.list_where("id", &short_ids).await
+        ids: &BTreeSet<ContainerId>,
+    ) -> impl Stream<Item = Result<Vec<ContainerFacts>, EngineError>> + use<> {
+        stream::iter(ids.clone())
+            .chunks(MAX_REQUESTED_IDS)
+            .then(move |ids| {
+                let client = self.clone();
+                async move {
+                    let short_ids: Vec<&str> = ids
+                        .iter()
+                        .map(|id| id.get(..SHORT_ID_LEN).unwrap_or(id))
+                        .collect();
+                    client.list_where("id", &short_ids).await
+                }
+            })
     }
 
     /// Lists all containers, in batches.

@@ -48,10 +48,11 @@ impl ContainerInventory {
     }
 
     /// Records that a list of stopped containers has failed or is overdue. All rows stay as they are.
-    pub(crate) fn handle_stopped_list_failure(&mut self) -> ContainerInventoryActions {
-        if self.best_stopped_list == StoppedListState::Awaited {
-            self.best_stopped_list = StoppedListState::Failed;
-        }
+    pub(crate) fn handle_stopped_list_failure(
+        &mut self,
+        outcome: StoppedListState,
+    ) -> ContainerInventoryActions {
+        self.best_stopped_list = self.best_stopped_list.max(outcome);
         ContainerInventoryActions {
             has_changed: true,
             ..ContainerInventoryActions::default()

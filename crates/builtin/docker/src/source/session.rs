@@ -177,8 +177,11 @@ impl EngineWatcher {
             self.reporter.retain(problems::EVENTS_MISSING, |_| false);
         }
         let action = event.action;
-        // The removed container may be the one that the engine could not list.
-        if action == ContainerEventAction::Destroy && requests.stopped.has_failed() {
+        // An unknown container that is removed may be the one that the engine could not list.
+        if action == ContainerEventAction::Destroy
+            && requests.stopped.has_failed()
+            && self.inventory.mirror.get(&event.id).is_none()
+        {
             requests.lists.schedule_soon(now());
         }
         requests.services.handle_event(&event, now());

@@ -1,6 +1,6 @@
 //! Applies the lists of stopped containers to the mirror, batch by batch.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -15,10 +15,11 @@ pub(super) struct PendingStoppedList {
     pub(super) request: ListRequest,
     /// The containers that the list should contain, and has not shown yet.
     unseen: BTreeSet<ContainerId>,
+    is_of_all: bool,
 }
 
-/// The highest number of exited containers for which it is worth an inspection of each to learn their
-/// ports. Docker's list shows only those of running containers.
+/// Maximum number of exited containers that are inspected for their ports after a list. Docker's list
+/// shows only the ports of running containers.
 pub(crate) const MAX_PORT_INSPECTIONS: usize = 100;
 
 impl EngineMirror {
@@ -33,6 +34,7 @@ impl EngineMirror {
 
     /// Records that a list of stopped containers is being requested.
     pub(crate) fn begin_stopped_list(&mut self, scope: ListScope, now: Instant) {
+        let is_of_all = scope == ListScope::All;
         let unseen = match scope {
             ListScope::All => self.containers.keys().cloned().collect(),
             ListScope::Only(ids) => ids,
@@ -40,6 +42,7 @@ impl EngineMirror {
         self.pending_stopped_list = Some(PendingStoppedList {
             request: self.list_request(now),
             unseen,
+            is_of_all,
         });
     }
 
@@ -76,12 +79,12 @@ impl EngineMirror {
     /// Ends the pending list, and removes the stopped containers that it lacks.
     pub(crate) fn end_stopped_list(&mut self, now: Instant) -> MirrorUpdate {
         let mut update = MirrorUpdate::default();
-        let Some(PendingStoppedList { request, unseen }) = self.pending_stopped_list.take() else {
+        let Some(pending) = self.pending_stopped_list.take() else {
             return update;
         };
-        for id in unseen {
+        for id in pending.unseen {
             if let Some(container) = self.containers.get(&id)
-                && request.is_current_for(container)
+                && pending.request.is_current_for(container)
                 && !container.facts.is_alive()
             {
                 self.edit(&id, now, &mut update, |_, facts| {
@@ -89,7 +92,9 @@ impl EngineMirror {
                 });
             }
         }
-        self.request_bindings(now, &mut update);
+        if pending.is_of_all {
+            self.request_bindings(now, &mut update);
+        }
         update
     }
 
@@ -98,23 +103,30 @@ impl EngineMirror {
         self.pending_stopped_list = None;
     }
 
-    /// Inspects the exited containers that may be started again, if they are few.
+    /// Inspects a few of the exited containers that may be started again. Those of the rarest images
+    /// come first, because a pile of leftovers has one image and a stopped service has its own.
     fn request_bindings(&mut self, now: Instant, update: &mut MirrorUpdate) {
-        let skipped: Vec<ContainerId> = self
-            .containers
-            .values()
-            .filter(|container| container.skips_bindings)
-            .map(|container| &container.facts)
-            .filter(|facts| facts.has_exited() && facts.bindings.is_none() && !facts.is_job())
-            .map(|facts| Arc::clone(&facts.id))
-            .collect();
-        if skipped.len() > MAX_PORT_INSPECTIONS {
-            return;
+        let mut by_image: BTreeMap<&str, Vec<ContainerId>> = BTreeMap::new();
+        for container in self.containers.values() {
+            let facts = &container.facts;
+            if container.skips_bindings && facts.bindings.is_none() && !facts.is_job() {
+                let ids = by_image.entry(&facts.image).or_default();
+                ids.push(Arc::clone(&facts.id));
+            }
         }
-        for id in skipped {
-            self.edit(&id, now, update, |container, _| {
-                container.skips_bindings = false;
-            });
+        let mut groups: Vec<Vec<ContainerId>> = by_image.into_values().collect();
+        groups.sort_by_key(Vec::len);
+        let mut count = 0;
+        for ids in groups {
+            count += ids.len();
+            if count > MAX_PORT_INSPECTIONS {
+                return;
+            }
+            for id in ids {
+                self.edit(&id, now, update, |container, _| {
+                    container.skips_bindings = false;
+                });
+            }
         }
     }
 }

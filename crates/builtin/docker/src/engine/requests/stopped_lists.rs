@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures_util::stream::BoxStream;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use portolan_runtime::clock::{now, sleep_until};
 
 use super::lists::LIST_OVERDUE_AFTER;
@@ -20,12 +20,14 @@ pub(crate) struct StoppedListScheduler {
     last_outcome: StoppedListState,
 }
 
-/// The outcome of a list of stopped containers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The outcome of a list of stopped containers. A later variant tells more.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum StoppedListState {
     /// No list has ended or failed yet.
     #[default]
     Awaited,
+    /// A list has not ended in time, and may still do so.
+    Overdue,
     Failed,
     /// The engine has listed all its containers.
     Listed,
@@ -55,9 +57,6 @@ struct PendingList {
     deadline: Instant,
 }
 
-/// Maximum number of IDs in a request. They fit into the 8 KiB that nginx allows for a request line.
-const MAX_REQUESTED_IDS: usize = 256;
-
 /// The longest wait for a part of a list. Podman inspects each container before it responds.
 const BATCH_TIMEOUT: Duration = Duration::from_mins(5);
 
@@ -76,7 +75,7 @@ impl StoppedListScheduler {
         if self.pending.is_some() {
             return None;
         }
-        if self.last_outcome != StoppedListState::Listed || wanted.len() > MAX_REQUESTED_IDS {
+        if self.last_outcome != StoppedListState::Listed {
             return Some(ListScope::All);
         }
         (!wanted.is_empty()).then_some(ListScope::Only(wanted))
@@ -87,9 +86,7 @@ impl StoppedListScheduler {
         let batches = match scope {
             // Over SSH, a slow response would hold up the other lists on their connection.
             ListScope::All => self.client.independent().list_all().boxed(),
-            ListScope::Only(ids) => {
-                stream::once(self.client.clone().list_by_id(ids.clone())).boxed()
-            }
+            ListScope::Only(ids) => self.client.clone().list_by_id(ids).boxed(),
         };
         self.pending = Some(PendingList {
             batches,

@@ -57,7 +57,7 @@ fn finished_jobs_neither_displace_a_stopped_service_nor_hide_its_ports() {
 }
 
 #[test]
-fn ports_are_inspected_only_if_few_containers_have_exited() {
+fn ports_are_inspected_only_if_few_containers_of_an_image_have_exited() {
     for (count, expected) in [
         (MAX_PORT_INSPECTIONS, MAX_PORT_INSPECTIONS),
         (MAX_PORT_INSPECTIONS + 1, 0),
@@ -65,6 +65,24 @@ fn ports_are_inspected_only_if_few_containers_have_exited() {
         let mut world = InventoryFixture::new(|_| {});
         assert_eq!(world.list_stopped(pile(count)).len(), expected);
     }
+}
+
+#[test]
+fn a_pile_of_one_image_does_not_hide_the_ports_of_another() {
+    let mut world = InventoryFixture::new(|_| {});
+    let mut list = pile(5 * MAX_PORT_INSPECTIONS);
+    list[0].image = "scanner".to_owned();
+    let requests = world.list_stopped(list);
+    assert!(requests.iter().map(|request| &*request.id).eq(["e0"]));
+}
+
+#[test]
+fn ports_are_awaited_while_the_list_is_slow_but_not_when_it_fails() {
+    let mut inventory = InventoryFixture::new(|_| {}).inventory;
+    inventory.handle_stopped_list_failure(StoppedListState::Overdue);
+    assert!(!inventory.snapshot().has_all_ports);
+    inventory.handle_stopped_list_failure(StoppedListState::Failed);
+    assert!(inventory.snapshot().has_all_ports);
 }
 
 #[test]
@@ -152,10 +170,12 @@ fn stored_names_of_stopped_containers_stay_until_the_engine_has_reported_them() 
     let mut actions = world.inventory.handle_list(Vec::new(), world.now);
     world.inventory.complete_first_sync(world.now, &mut actions);
     world.apply(&actions);
-    world.inventory.handle_stopped_list_failure();
+    world
+        .inventory
+        .handle_stopped_list_failure(StoppedListState::Failed);
     world.advance(3_600_000);
     assert_eq!(world.served().len(), 2);
-    assert_eq!(world.inventory.load_state(), LoadState::Partial);
+    assert_eq!(world.inventory.load_state(), LoadState::Unlisted);
 
     world.event(event("e0", ContainerEventAction::Destroy));
     assert_eq!(world.served(), ["e1 b.example. (standby)"]);

@@ -3,7 +3,9 @@
 use portolan_runtime::clock::now;
 
 use crate::engine::error::EngineError;
-use crate::engine::requests::stopped_lists::{ListProgress, StoppedListScheduler};
+use crate::engine::requests::stopped_lists::{
+    ListProgress, StoppedListScheduler, StoppedListState,
+};
 use crate::inventory::actions::ContainerInventoryActions;
 use crate::reports::problems::{
     INSPECTION_FAILS, {self},
@@ -36,19 +38,24 @@ impl EngineWatcher {
                 self.stopped_reporter.retain(INSPECTION_FAILS, |_| false);
                 self.inventory.handle_stopped_list_end(now())
             }
-            ListProgress::Overdue => self.on_stopped_failure(&EngineError::Timeout),
+            ListProgress::Overdue => {
+                self.report_stopped_failure(&EngineError::Timeout);
+                self.inventory
+                    .handle_stopped_list_failure(StoppedListState::Overdue)
+            }
             ListProgress::Failed(error) => {
                 self.inventory.mirror.cancel_stopped_list();
-                self.on_stopped_failure(&error)
+                self.report_stopped_failure(&error);
+                self.inventory
+                    .handle_stopped_list_failure(StoppedListState::Failed)
             }
         }
     }
 
-    fn on_stopped_failure(&mut self, error: &EngineError) -> ContainerInventoryActions {
+    fn report_stopped_failure(&self, error: &EngineError) {
         let lacks_names = self.inventory.lacks_stopped_names();
         let problem = problems::stopped_list_fails(&self.config.endpoint, error, lacks_names);
         self.stopped_reporter.raise(problem);
         self.sink.count_error();
-        self.inventory.handle_stopped_list_failure()
     }
 }
