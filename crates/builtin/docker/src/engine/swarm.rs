@@ -59,7 +59,7 @@ struct NetworkSpecJson {
 }
 
 /// Joins the services and nodes with the response to `/tasks`. They are not one atomic snapshot, so
-/// tasks of unknown services are skipped, and those on unknown nodes do not count as running.
+/// tasks of unknown services or nodes are skipped.
 ///
 /// # Errors
 ///
@@ -87,13 +87,12 @@ pub(crate) fn join(
         let Some(service) = found.get_mut(&task.service) else {
             continue;
         };
-        if task.status.state == "running"
-            && let Some(node) = addresses.get(&task.node)
-        {
-            add_task(service, task, *node);
-        } else if !service.is_running() {
+        match addresses.get(&task.node) {
+            Some(node) if task.status.state == "running" => add_task(service, task, *node),
+            None if !task.node.is_empty() => {}
             // Swarm still wants this task, so it will start it or replace it.
-            service.process = ProcessState::Created;
+            _ if !service.is_running() => service.process = ProcessState::Created,
+            _ => {}
         }
     }
     Ok(found.into_values().collect())
@@ -187,6 +186,22 @@ mod tests {
             .map(|(node, _)| node.unwrap().to_string())
             .collect();
         assert_eq!(nodes, ["192.0.2.1", "2001:db8::2"]);
+    }
+
+    #[test]
+    fn a_task_is_about_to_start_unless_its_node_is_down() {
+        let nodes = r#"[{"ID":"up"}, {"ID":"down","Status":{"State":"down"}}]"#;
+        for (node, state, expected) in [
+            ("", "pending", ProcessState::Created),
+            ("up", "starting", ProcessState::Created),
+            ("down", "running", ProcessState::Stopped),
+        ] {
+            let tasks = format!(
+                r#"[{{"ServiceID":"s","NodeID":"{node}","Status":{{"State":"{state}"}}}}]"#
+            );
+            let services = parse_services(r#"[{"ID":"s"}]"#, tasks.as_bytes(), nodes).unwrap();
+            assert_eq!(services[0].process, expected, "{tasks}");
+        }
     }
 
     #[test]

@@ -59,9 +59,10 @@ pub(super) fn describe(reason: HoldReason, host: &str) -> String {
 /// Returns the advice for a hold that lasts too long.
 pub(super) fn remedy(reason: HoldReason, host: &str) -> String {
     match reason {
-        HoldReason::Stopped | HoldReason::Replacement => {
-            format!("If it should be running, check docker ps -a on {host}.")
-        }
+        HoldReason::Stopped => format!("If it should be running, check docker ps -a on {host}."),
+        HoldReason::Replacement => format!(
+            "If it should be running, check docker ps -a on {host}, or docker service ps for a service."
+        ),
         HoldReason::EngineAway => format!("Check that Docker is running on {host}."),
         HoldReason::MemberDown => {
             format!("Check that Portolan is running on {host}, and that it reaches Docker.")
