@@ -151,11 +151,6 @@ impl EngineMirror {
         })
     }
 
-    /// Forgets an exited container. Its next event or a list makes it known again.
-    pub(crate) fn forget(&mut self, id: &str) {
-        self.containers.remove(id);
-    }
-
     /// Forgets pending requests, because a new connection will repeat them. Events may have been
     /// missed in the meantime.
     pub(crate) fn forget_requests(&mut self) {

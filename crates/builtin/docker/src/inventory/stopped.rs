@@ -85,13 +85,10 @@ impl ContainerInventory {
             .collect();
         ranked.select_nth_unstable(excess);
         for (_, id) in ranked.into_iter().take(excess) {
-            // An inspection may still show that it has a name.
-            if self.mirror.has_urgent_inspection(&id) {
-                continue;
+            if self.mirror.try_forget(&id) {
+                self.verdicts.remove(&id);
+                self.exited_without_rows.remove(&id);
             }
-            self.mirror.forget(&id);
-            self.verdicts.remove(&id);
-            self.exited_without_rows.remove(&id);
         }
     }
 }

@@ -180,13 +180,6 @@ impl EngineMirror {
             .any(|container| container.inspection.is_urgent())
     }
 
-    /// Returns whether a name may wait for an inspection of `id` that is in flight.
-    pub(crate) fn has_urgent_inspection(&self, id: &str) -> bool {
-        self.containers
-            .get(id)
-            .is_some_and(|container| container.inspection.is_urgent())
-    }
-
     /// Returns whether the inspection of some container is still being refused.
     pub(crate) fn has_refusals(&self) -> bool {
         self.refusals.due().is_some()

@@ -46,8 +46,8 @@ impl EngineMirror {
         });
     }
 
-    /// Applies a part of the pending list. Running containers are left to events and to the other list,
-    /// which are newer.
+    /// Applies a part of the pending list. Containers that are known to run are left to events and to
+    /// the other list, which are newer.
     pub(crate) fn handle_stopped_batch(
         &mut self,
         batch: Vec<ContainerFacts>,
@@ -61,11 +61,10 @@ impl EngineMirror {
         for listed in batch.into_iter().filter(|listed| !listed.name.is_empty()) {
             let id = Arc::clone(&listed.id);
             pending.unseen.remove(&id);
-            let known = self.containers.get(&id);
-            let is_new = known.is_none();
-            if known.map_or(listed.is_alive(), |known| known.facts.is_alive()) {
+            if self.get(&id).is_some_and(|facts| facts.is_alive()) {
                 continue;
             }
+            let is_new = !self.containers.contains_key(&id);
             self.edit(&id, now, &mut update, |container, facts| {
                 container.skips_bindings |= is_new && listed.has_exited();
                 container.merge_listed(facts, listed, pending.request, now);
@@ -101,6 +100,26 @@ impl EngineMirror {
     /// Forgets the pending list, which has failed and so shows nothing to be missing.
     pub(crate) fn cancel_stopped_list(&mut self) {
         self.pending_stopped_list = None;
+    }
+
+    /// Forgets an exited container, unless a pending request still concerns it. Returns whether it did.
+    /// Its next event or a list makes it known again.
+    pub(crate) fn try_forget(&mut self, id: &str) -> bool {
+        let Some(container) = self.containers.get(id) else {
+            return true;
+        };
+        // An inspection may still show that it has a name.
+        if container.inspection.is_urgent() {
+            return false;
+        }
+        // An older list may still show it as running.
+        if let Some(pending) = &self.pending_stopped_list
+            && !pending.request.is_current_for(container)
+        {
+            return false;
+        }
+        self.containers.remove(id);
+        true
     }
 
     /// Inspects a few of the exited containers that may be started again. Those of the rarest images

@@ -143,7 +143,6 @@ fn a_slow_list_does_not_undo_what_was_learned_meanwhile() {
         exited(0, "a.example"),
         exited(1, "b.example"),
         observed("silent", "silent.example"),
-        observed("forgotten", "forgotten.example"),
     ];
     let listed = world.inventory.handle_stopped_batch(batch, world.now);
     world.apply(&listed);
@@ -158,6 +157,24 @@ fn a_slow_list_does_not_undo_what_was_learned_meanwhile() {
             "silent silent.example. (standby)"
         ]
     );
+}
+
+#[test]
+fn a_slow_list_does_not_revive_a_job_that_exceeds_the_limit() {
+    let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
+    world.list_stopped(pile(MAX_DESCRIBED));
+    let mut job = started("job", "job.example");
+    job.labels
+        .insert("com.docker.compose.oneoff".to_owned(), "True".to_owned());
+    world.event(job);
+    world
+        .inventory
+        .mirror
+        .begin_stopped_list(ListScope::All, world.now);
+    world.event(event("job", ContainerEventAction::Stop));
+    let batch = vec![observed("job", "job.example")];
+    let actions = world.inventory.handle_stopped_batch(batch, world.now);
+    assert!(actions.changes.is_empty());
 }
 
 #[test]
@@ -197,6 +214,11 @@ fn a_container_that_podman_is_stopping_keeps_its_name_although_no_status_selects
     let actions = world.inventory.handle_stopped_batch(batch, world.now);
     assert_eq!(holds(&actions), [None]);
     assert!(!actions.has_missed_start);
+
+    // A server that starts meanwhile finds it among all containers.
+    let mut world = InventoryFixture::new(|_| {});
+    world.list_stopped(vec![observed("c1", "c1.example")]);
+    assert_eq!(world.served(), ["c1 c1.example."]);
 }
 
 #[test]
