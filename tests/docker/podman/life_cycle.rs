@@ -85,6 +85,9 @@ fn the_member_of_a_pod_has_its_address_and_its_ports() -> anyhow::Result<()> {
 fn a_container_that_the_storage_has_lost_harms_no_other() -> anyhow::Result<()> {
     let podman = PodmanService::start()?;
     podman.run("web", "")?;
+    podman
+        .podman("network create --driver macvlan --opt parent=podman0 --subnet 192.0.2.0/24 lan")?;
+    podman.run("camera", "--network lan --ip 192.0.2.7")?;
     podman.run("idle", "")?;
     let exited = podman.run("exited", "")?;
     podman.podman("stop exited idle")?;
@@ -92,8 +95,9 @@ fn a_container_that_the_storage_has_lost_harms_no_other() -> anyhow::Result<()> 
     podman.damage(&exited)?;
     podman.damage(&created)?;
 
-    let server = serve(&podman, "")?;
+    let server = serve(&podman, "names {container}.lan.example.org")?;
     server.await_host(WEB)?;
+    server.await_addresses("camera.lan.example.org", &["192.0.2.7"])?;
     let problem = await_raised(&server, "inspection_fails", "container not known")?;
     ensure!(
         problem.to_string().contains("cannot be listed"),

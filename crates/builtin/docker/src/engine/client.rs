@@ -2,7 +2,7 @@
 //!
 //! All are `GET` requests that a read-only socket proxy allows: `/_ping`, `/version`, `/events`,
 //! `/containers/json`, `/containers/{id}/json`, `/networks`, and with `swarm` also `/services`,
-//! `/tasks` and `/nodes`.
+//! `/tasks` and `/nodes`. Podman's own list of networks is requested only if `/networks` fails.
 
 use std::collections::{BTreeSet, HashMap};
 use std::future::ready;
@@ -16,6 +16,7 @@ use bollard::query_parameters::{EventsOptions, ListContainersOptions};
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 use portolan_runtime::Tasks;
+use serde::Deserialize;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -40,6 +41,9 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The path that lists all containers, whatever their state.
 const ALL_CONTAINERS: &str = "/containers/json?all=true";
+
+/// The path that lists the networks in Podman's own API.
+const PODMAN_NETWORKS: &str = "/v4.0.0/libpod/networks/json";
 
 /// Maximum number of IDs in a request. They fit into the 8 KiB that nginx allows for a request line.
 const MAX_REQUESTED_IDS: usize = 256;
@@ -232,6 +236,35 @@ impl EngineClient {
     /// Returns the IDs of the macvlan and ipvlan networks, and their names, which Podman before 2025
     /// reports as IDs.
     pub(crate) async fn lan_networks(&self) -> Result<Vec<String>, EngineError> {
+        match self.docker_lan_networks().await {
+            // Podman 4 reads all containers for this list, and fails if its storage has lost one.
+            Err(error) if error.is_from_engine() && self.connection.is_podman() => {
+                self.podman_lan_networks().await
+            }
+            networks => networks,
+        }
+    }
+
+    async fn podman_lan_networks(&self) -> Result<Vec<String>, EngineError> {
+        #[derive(Deserialize)]
+        struct Network {
+            id: String,
+            name: String,
+            driver: String,
+        }
+        let response = self.connection.fetch_versioned(PODMAN_NETWORKS);
+        let body = timeout(NETWORKS_TIMEOUT, response)
+            .await
+            .map_err(|_| EngineError::Timeout)??;
+        let networks: Vec<Network> = serde_json::from_slice(&body)?;
+        Ok(networks
+            .into_iter()
+            .filter(|network| LanNetworks::is_driver(&network.driver))
+            .flat_map(|network| [network.id, network.name])
+            .collect())
+    }
+
+    async fn docker_lan_networks(&self) -> Result<Vec<String>, EngineError> {
         let docker = self.docker_on(self.connection.with_own_prefix(), Ok);
         let mut networks =
             complete(NETWORKS_TIMEOUT, docker.list_networks(None), lenient::list).await?;

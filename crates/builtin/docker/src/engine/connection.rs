@@ -106,6 +106,15 @@ impl EngineConnection {
         Ok(read_body(answer.into_body(), MAX_RESPONSE_SIZE).await?)
     }
 
+    /// Returns the body of the response to a request for `target`, a path with its own version.
+    pub(crate) async fn fetch_versioned(&self, target: &str) -> Result<Vec<u8>, EngineError> {
+        let answer = self.transport.get(target).await?;
+        if !answer.status().is_success() {
+            return Err(error_from_response(answer).await);
+        }
+        Ok(read_body(answer.into_body(), MAX_RESPONSE_SIZE).await?)
+    }
+
     /// Sends a request, and retries with another API version prefix or none if the engine or a
     /// proxy requires that.
     pub(crate) async fn get(&self, target: &str) -> Result<Response<Incoming>, EngineError> {
