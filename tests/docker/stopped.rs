@@ -12,7 +12,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
-use super::mirror::{await_rows, command};
+use super::mirror::await_rows;
 use super::server::launch_server;
 use crate::problems::{await_cleared, await_raised};
 use crate::server::{ServerPorts, TestServer};
@@ -105,12 +105,7 @@ fn ten_thousand_exited_jobs_cost_little_and_displace_no_service() -> anyhow::Res
     control.stop("web");
     server.await_addresses("web.example.org", &[])?;
     let rows = json!([["name-idle", "stopped"], ["name-web", "stopped"]]);
-    await_rows(&server, &["container", "state"], &rows)?;
-    for name in ["idle.example.org", "web.example.org"] {
-        let explanation = command(&server, &["explain", name])?;
-        ensure!(explanation.contains("is stopped"), "{explanation}");
-    }
-    Ok(())
+    await_rows(&server, &["container", "state"], &rows)
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests of the lists of stopped containers, and of the limit on those without rows.
 
 use super::*;
+use crate::ContainerMatchReason;
 use crate::engine::mirror::stopped_lists::MAX_PORT_INSPECTIONS;
 use crate::inventory::stopped::MAX_DESCRIBED;
 
@@ -27,7 +28,9 @@ fn a_container_that_has_just_stopped_displaces_an_earlier_one() {
     world.list_stopped(pile(MAX_DESCRIBED));
     world.event(event("old", ContainerEventAction::Stop));
     assert_eq!(world.inventory.verdicts.len(), MAX_DESCRIBED);
-    assert!(world.inventory.verdicts.contains_key("old"));
+    let name = "old.example".parse().unwrap();
+    let matches = world.inventory.snapshot().find_matches(&name);
+    assert_eq!(matches[0].reason, ContainerMatchReason::Stopped);
     assert!(!world.inventory.verdicts.contains_key("e0"));
 }
 
