@@ -112,15 +112,7 @@ impl Scenario {
         println!("{}\n{}", machine::describe(), machine::load("before"));
         match self.runner {
             ScenarioRunner::Together(run) => run(options),
-            ScenarioRunner::InTurn(run) => {
-                let mut result = Ok(());
-                for build in &options.builds {
-                    println!("\n# {}", build.origin);
-                    let next = run(build, options);
-                    result = result.and(next);
-                }
-                result
-            }
+            ScenarioRunner::InTurn(run) => options.run_builds(run),
         }
     }
 }

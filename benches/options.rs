@@ -97,6 +97,21 @@ impl Options {
         (self.parts.is_empty() || is_in(&self.parts)) && !is_in(&self.skipped)
     }
 
+    /// Calls `run` for each binary. One that fails does not stop the others, but the result is then an
+    /// error.
+    pub(crate) fn run_builds(
+        &self,
+        run: fn(&PortolanBuild, &Self) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let mut result = Ok(());
+        for build in &self.builds {
+            println!("\n# {}", build.origin);
+            let next = run(build, self);
+            result = result.and(next);
+        }
+        result
+    }
+
     /// Calls `run` for each selected part. A part that fails is reported and does not stop the
     /// others, but the result is then an error.
     pub(crate) fn run_parts<P>(

@@ -71,13 +71,7 @@ const TIMED_START_PAUSE: Duration = Duration::from_millis(25);
 
 /// Measures each binary in turn.
 pub(super) fn run(options: &Options) -> anyhow::Result<()> {
-    let mut result = Ok(());
-    for build in &options.builds {
-        println!("\n# {}", build.origin);
-        let next = measure(build, options);
-        result = result.and(next);
-    }
-    result
+    options.run_builds(measure)
 }
 
 /// Prints the measurements, and fails if a target is missed.
