@@ -344,6 +344,11 @@ pub(crate) fn bounded_labels(mut labels: Labels) -> Arc<Labels> {
     Arc::new(labels)
 }
 
+/// Returns the short form of a container's ID.
+pub(crate) fn short_id(id: &str) -> &str {
+    id.get(..SHORT_ID_LEN).unwrap_or(id)
+}
+
 /// Strips the leading slash that engines put before a container's name.
 pub(crate) fn strip_leading_slash(name: &str) -> String {
     name.strip_prefix('/').unwrap_or(name).to_owned()

@@ -7,7 +7,7 @@ use portolan_host_network::host_addresses;
 
 use crate::config::DockerConfig;
 use crate::facts::network::LanNetworks;
-use crate::facts::{ContainerFacts, ports};
+use crate::facts::{ContainerFacts, SHORT_ID_LEN, ports};
 use crate::verdict::Verdict;
 use crate::verdict::rows::RowsBySource;
 
@@ -123,7 +123,10 @@ impl EngineSnapshot {
                 .addresses()
                 .iter()
                 .any(|own| local.iter().any(|local| local.address == *own))
-                || facts.id.get(..12).is_some_and(|id| host_name == id)
+                || facts
+                    .id
+                    .get(..SHORT_ID_LEN)
+                    .is_some_and(|id| host_name == id)
         })
     }
 }

@@ -403,8 +403,8 @@ impl Verdict {
         Some(served)
     }
 
-    /// Returns what the container is entitled to. `location` is `None` while it is unknown where its
-    /// names point.
+    /// Returns whether the container may have rows, and why. `location` is `None` while it is unknown
+    /// where its names point.
     fn entitlement(&self, location: Option<&Location>, config: &DockerConfig) -> Entitlement {
         match location {
             _ if self.reason == Reason::Unnamed => Entitlement::Unnamed,

@@ -27,7 +27,7 @@ use crate::engine::list_reader::ContainerListReader;
 use crate::engine::{events, inspection, lenient, list, relay, swarm};
 use crate::facts::event::ContainerEvent;
 use crate::facts::network::LanNetworks;
-use crate::facts::{ContainerFacts, ContainerId, ContainerInspectResult, SHORT_ID_LEN, variables};
+use crate::facts::{ContainerFacts, ContainerId, ContainerInspectResult, short_id, variables};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -181,10 +181,7 @@ impl EngineClient {
             .then(move |ids| {
                 let client = self.clone();
                 async move {
-                    let short_ids: Vec<&str> = ids
-                        .iter()
-                        .map(|id| id.get(..SHORT_ID_LEN).unwrap_or(id))
-                        .collect();
+                    let short_ids: Vec<&str> = ids.iter().map(|id| short_id(id)).collect();
                     client.list_where("id", &short_ids).await
                 }
             })

@@ -108,10 +108,7 @@ impl EngineConnection {
 
     /// Returns the body of the response to a request for `target`, a path with its own version.
     pub(crate) async fn fetch_versioned(&self, target: &str) -> Result<Vec<u8>, EngineError> {
-        let answer = self.transport.get(target).await?;
-        if !answer.status().is_success() {
-            return Err(error_from_response(answer).await);
-        }
+        let answer = self.get_versioned(target).await?;
         Ok(read_body(answer.into_body(), MAX_RESPONSE_SIZE).await?)
     }
 
@@ -136,13 +133,19 @@ impl EngineConnection {
         prefix: ApiVersionPrefix,
         target: &str,
     ) -> Result<Response<Incoming>, EngineError> {
-        let answer = self.transport.get(&format!("{prefix}{target}")).await?;
-        if !answer.status().is_success() {
-            return Err(error_from_response(answer).await);
-        }
+        let answer = self.get_versioned(&format!("{prefix}{target}")).await?;
         self.set_prefix(prefix.proven());
         let is_podman = answer.headers().contains_key("libpod-api-version");
         self.is_podman.store(is_podman, Ordering::Relaxed);
+        Ok(answer)
+    }
+
+    /// Sends a request for a path that has its version. An unsuccessful response is an error.
+    async fn get_versioned(&self, target: &str) -> Result<Response<Incoming>, EngineError> {
+        let answer = self.transport.get(target).await?;
+        if !answer.status().is_success() {
+            return Err(error_from_response(answer).await);
+        }
         Ok(answer)
     }
 

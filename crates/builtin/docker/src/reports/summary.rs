@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::missing_name::{LabelReport, MissingName};
 use crate::escape::escape_for_log;
 use crate::facts::ports::PortMapping;
-use crate::facts::{ContainerId, HealthStatus, ProcessState, WorkloadKind};
+use crate::facts::{ContainerId, HealthStatus, ProcessState, WorkloadKind, short_id};
 use crate::naming::labels::web;
 use crate::naming::pattern::{self, is_infra, is_one_off, is_task, project};
 use crate::snapshot::EngineSnapshot;
@@ -138,7 +138,8 @@ impl EngineSnapshot {
                 if replaced.facts.is_some() {
                     return None;
                 }
-                (summary.id, summary.name) = (short_id(replaced), replaced.name.to_string());
+                short_id(&replaced.id).clone_into(&mut summary.id);
+                summary.name = replaced.name.to_string();
             }
             // The names of a task are usually those of its service.
             let has_service = has_services && is_task(verdict.facts.as_ref()?.labels.as_ref()?);
@@ -196,7 +197,7 @@ impl EngineSnapshot {
             ))
         };
         Some(WorkloadSummary {
-            id: short_id(verdict),
+            id: short_id(&verdict.id).to_owned(),
             name: verdict.name.to_string(),
             project: project.map(escape_for_log),
             state,
@@ -219,10 +220,6 @@ fn own_name(verdict: &Verdict) -> &str {
         .as_ref()
         .and_then(|facts| facts.naming_inputs());
     inputs.map_or(&verdict.name, |inputs| pattern::container(&inputs))
-}
-
-fn short_id(verdict: &Verdict) -> String {
-    verdict.id.chars().take(12).collect()
 }
 
 /// Chooses the port for a link. With `is_direct`, the names point to the container instead of its host.

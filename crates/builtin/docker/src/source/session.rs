@@ -27,6 +27,7 @@ use crate::engine::requests::service_lists::ServiceListScheduler;
 use crate::engine::requests::stopped_lists::StoppedListScheduler;
 use crate::engine::socket_watch::SocketWatch;
 use crate::facts::event::{ContainerEvent, ContainerEventAction};
+use crate::facts::short_id;
 use crate::inventory::actions::ContainerInventoryActions;
 use crate::reports::problems::{
     PLUGIN, {self},
@@ -222,7 +223,7 @@ impl EngineWatcher {
                     );
                 });
             }
-            let id = ticket.id.get(..12).unwrap_or(&ticket.id);
+            let id = short_id(&ticket.id);
             tracing::debug!(
                 plugin = "docker-cluster", endpoint = %self.config.endpoint, id, %error,
                 "cannot inspect container, retrying"

@@ -39,7 +39,7 @@ pub(crate) enum RowState {
     Standby,
 }
 
-/// What a container's present facts entitle it to.
+/// The condition of a container that decides whether it may have rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Entitlement {
     /// It asks for no valid name.
