@@ -9,11 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_docker::{EngineSnapshot, WorkloadSummary};
-use portolan_proto::{Name, Rtype};
+use portolan_proto::{Name, Rtype, is_reverse};
 use portolan_runtime::clock::now;
 use portolan_table::{
     HiddenRecordReason, LayerLookupResult, RecordSource, TableRecordListing, TableSnapshot,
-    is_reverse,
 };
 use serde::{Deserialize, Serialize};
 

@@ -5,9 +5,8 @@ pub mod shell;
 
 use std::time::{Duration, SystemTime};
 
-use portolan_proto::Name;
+use portolan_proto::{Name, is_reverse};
 use portolan_runtime::clock::wall_time;
-use portolan_table::is_reverse;
 
 /// Joins items into an English list such as `a, b and c`.
 pub(crate) fn join_list(parts: &[String]) -> String {

@@ -43,7 +43,7 @@ pub use edns::{
 pub use flags::Flags;
 pub use host_name::HostNameError;
 pub use message::{Message, MessageError, Record, Section};
-pub use name::{MAX_LABEL, MAX_NAME, Name, NameError};
+pub use name::{MAX_LABEL, MAX_NAME, Name, NameError, is_reverse};
 pub use octets::are_equal;
 pub use padding::{OPTION_PADDING, pad};
 pub use qname::{NameText, Qname};

@@ -398,6 +398,11 @@ const MAX_INLINE_LEN: usize = 38;
 /// Digits of IPv6 reverse names.
 const HEX: &[u8; 16] = b"0123456789abcdef";
 
+/// Returns whether a name in lower-case wire form is below `in-addr.arpa` or `ip6.arpa`.
+pub fn is_reverse(name: &[u8]) -> bool {
+    name.ends_with(b"\x07in-addr\x04arpa\0") || name.ends_with(b"\x03ip6\x04arpa\0")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

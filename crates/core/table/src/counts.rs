@@ -63,8 +63,3 @@ impl RecordSourceGroup {
         }
     }
 }
-
-/// Returns whether a name in wire form is below `in-addr.arpa` or `ip6.arpa`.
-pub fn is_reverse(name: &[u8]) -> bool {
-    name.ends_with(b"\x07in-addr\x04arpa\0") || name.ends_with(b"\x03ip6\x04arpa\0")
-}

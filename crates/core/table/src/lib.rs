@@ -41,7 +41,7 @@ pub mod writer;
 pub use builder::TableBuilder;
 pub use change_log::{MAX_NAME_CHANGES, NameChange};
 pub use claim::RecordPriority;
-pub use counts::{NameCounts, RecordSourceGroup, is_reverse};
+pub use counts::{NameCounts, RecordSourceGroup};
 pub use desired::{
     DesiredRecord, DesiredRecordStore, DesiredRecordsBySource, MAX_PROPERTIES, MAX_PROPERTY_LENGTH,
     ProviderProperties, PublishPrecedence, PublishedRecordSource,

@@ -1,7 +1,7 @@
 //! Suggestions of known names that are similar to a queried one.
 
-use portolan_proto::Name;
-use portolan_table::{TableRecordListing, is_reverse};
+use portolan_proto::{Name, is_reverse};
+use portolan_table::TableRecordListing;
 
 use crate::records::search::dotted;
 use crate::text::display_name;

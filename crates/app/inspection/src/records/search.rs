@@ -3,8 +3,8 @@
 
 use std::fmt::Write as _;
 
-use portolan_proto::{Name, Rdata};
-use portolan_table::{ListedNameRecords, TableRecordListing, is_reverse};
+use portolan_proto::{Name, Rdata, is_reverse};
+use portolan_table::{ListedNameRecords, TableRecordListing};
 
 use super::filter::RecordFilter;
 use super::owner::owner;

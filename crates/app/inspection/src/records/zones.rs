@@ -4,8 +4,7 @@ use std::cell::LazyCell;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use portolan_proto::{Name, RrsetRef, Rtype};
-use portolan_table::is_reverse;
+use portolan_proto::{Name, RrsetRef, Rtype, is_reverse};
 use portolan_zone::{Zone, value_text};
 
 use super::filter::RecordPageBuilder;

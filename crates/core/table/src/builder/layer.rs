@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use foldhash::quality::RandomState;
-use portolan_proto::Name;
+use portolan_proto::{Name, is_reverse};
 
-use crate::counts::is_reverse;
 use crate::snapshot::LayerLookupParams;
 use crate::{NameHistory, TableLayerId, TableLayerOptions, TableLayerStats, wire};
 

@@ -1,6 +1,6 @@
 //! Writing of pending changes into the shards of the draft.
 
-use portolan_proto::{Name, RrsetRef};
+use portolan_proto::{Name, RrsetRef, is_reverse};
 
 use super::TableBuilder;
 use super::layer::TableLayerState;
@@ -8,7 +8,6 @@ use crate::change_log::ChangeLog;
 use crate::claim::{
     RecordPriority, SourcedRecord, SourcedRecords, claims_at, claims_of, encode_provenance,
 };
-use crate::counts::is_reverse;
 use crate::merge::{hidden_reasons, merge};
 use crate::packed::{PackedRow, PackedRows};
 use crate::shard::{ShardEdit, ShardEntryKind, ShardEntrySlice, ShardView, write_entry};

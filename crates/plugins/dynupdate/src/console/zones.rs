@@ -12,8 +12,7 @@ use portolan_inspection::records::hidden::{EARLIER_STAGE, of_zone_record};
 use portolan_inspection::sources::zones::{ZoneState, state_at};
 use portolan_inspection::text::display_name;
 use portolan_inspection::{ActiveConfigSnapshot, ActiveServerBlock, RecordItem, RecordProvenance};
-use portolan_proto::{Name, Rtype};
-use portolan_table::is_reverse;
+use portolan_proto::{Name, Rtype, is_reverse};
 use portolan_zone::type_name;
 
 use crate::{DynamicRrset, DynamicZone, PLUGIN};

@@ -5,7 +5,7 @@ use std::cell::LazyCell;
 use portolan_inspection::records::filter::{RecordFilter, RecordPageBuilder};
 use portolan_inspection::records::hidden::{EARLIER_STAGE, combined, for_any_query};
 use portolan_inspection::{ActiveConfigSnapshot, ActiveServerBlock, RecordItem, RecordProvenance};
-use portolan_table::is_reverse;
+use portolan_proto::is_reverse;
 use portolan_zone::value_text;
 
 use crate::directive::PLUGIN;
