@@ -97,15 +97,17 @@ impl BlockStartup {
 
 #[cfg(test)]
 mod tests {
+    use portolan_table::SourceKind;
+
     use super::*;
 
     fn awaiting(state: watch::Receiver<LoadState>) -> AwaitedRecordSources {
-        let (subject, zones) = ("an engine".into(), Vec::new());
         AwaitedRecordSources {
             began: Some(Instant::now()),
             loads: vec![SourceLoad {
-                subject,
-                zones,
+                subject: "a cluster".into(),
+                kind: SourceKind::Kubernetes,
+                zones: Vec::new(),
                 state,
             }],
             flags: Vec::new(),

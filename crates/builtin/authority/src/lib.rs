@@ -26,6 +26,7 @@ mod services;
 pub mod transfer;
 pub mod zone;
 
+pub use assembly::waiting::SourceInput;
 pub use file::auto;
 pub use secondary::ZoneStore;
 pub use services::{LocalNameSources, ServerBlockZones, ZoneDirectives, ZoneServices};

@@ -18,8 +18,8 @@ use portolan_server::{
     bind,
 };
 use portolan_state::StateDirectory;
+use portolan_table::RecordTable;
 use portolan_table::writer::TableBuilderHandle;
-use portolan_table::{RecordTable, SourceLoad};
 use portolan_tsig::TsigKeyring;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
@@ -28,7 +28,7 @@ use crate::active_zones::ActiveZones;
 use crate::assembly::metrics::ZoneMetrics;
 use crate::assembly::names::LocalNameTracker;
 use crate::assembly::serials::ZoneSerialRegistry;
-use crate::assembly::waiting::{AwaitedSources, ZoneWaits};
+use crate::assembly::waiting::{AwaitedSources, SourceInput, ZoneWaits};
 use crate::assembly::{ZoneAssembler, updater};
 use crate::clock::ClockReading;
 use crate::directive_zones::DirectiveZones;
@@ -101,7 +101,7 @@ pub struct LocalNameSources<'a> {
     /// The loading progress of the sources.
     pub startup: SourceStartupProgress,
     /// The inputs of the sources.
-    pub loads: Vec<SourceLoad>,
+    pub inputs: Vec<SourceInput>,
     /// The exchange of zone versions with the other cluster members, if the block is clustered.
     pub versions: Option<ZoneVersionExchange>,
 }
@@ -254,7 +254,7 @@ impl ZoneServices {
             names,
             (
                 local.startup,
-                AwaitedSources::new(local.loads, waits),
+                AwaitedSources::new(local.inputs, waits),
                 local.versions,
             ),
             serials,

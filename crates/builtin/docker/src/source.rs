@@ -40,6 +40,8 @@ pub struct DockerHandle {
     pub ready: watch::Receiver<LoadState>,
     /// Whether the engine is connected and the served records are in sync with it.
     pub connected: watch::Receiver<bool>,
+    /// Whether the store has supplied the names that the engine had before the start.
+    has_stored_names: watch::Sender<bool>,
     /// The signal that a snapshot may differ from the last one. It comes at least once a minute.
     changes: watch::Receiver<()>,
     requests: mpsc::Sender<WatcherRequest>,
@@ -76,10 +78,17 @@ impl DockerHandle {
             config,
             ready,
             connected,
+            has_stored_names: watch::Sender::default(),
             changes,
             requests,
             tasks: tasks.clone(),
         }
+    }
+
+    /// Returns a flag that is set once the names that the engine had before the start are served from
+    /// the state directory, or are known to be none.
+    pub fn has_stored_names(&self) -> watch::Receiver<bool> {
+        self.has_stored_names.subscribe()
     }
 
     /// Returns what is known about the engine's containers, or `None` if the task has ended.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use portolan_proto::{Name, Qname};
-use portolan_table::{LoadState, RecordSource, SourceLoad};
+use portolan_table::{LoadState, RecordSource, SourceKind, SourceLoad};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -87,6 +87,7 @@ impl KubernetesHandle {
     pub fn load(&self) -> SourceLoad {
         SourceLoad {
             subject: format!("the Kubernetes cluster {}", self.cluster).into(),
+            kind: SourceKind::Kubernetes,
             zones: match self.config.publish_only {
                 true => Vec::new(),
                 false => self.config.zones.clone(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
-use portolan_table::SourceLoad;
+use portolan_table::{SourceKind, SourceLoad};
 use portolan_target::PoolDefinition;
 use tokio::sync::watch;
 
@@ -48,6 +48,9 @@ impl ServerBlockPools {
     pub fn loads(&self) -> Vec<SourceLoad> {
         let load = |running: &ActivePool| SourceLoad {
             subject: format!("the pool {}", running.name).into(),
+            kind: SourceKind::Pool {
+                is_public: running.pool.is_public(),
+            },
             zones: running.pool.names.clone(),
             state: running.state.subscribe(),
         };

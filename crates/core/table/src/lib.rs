@@ -51,7 +51,7 @@ pub use explain::{HiddenRecordReason, RecordServingStatus};
 pub use feed::{RecordChangeFeed, RecordFeedSubscription};
 pub use history::{EarlierNames, NameHistory};
 pub use listing::{ListedNameRecords, TableRecordListing};
-pub use load::{LoadState, SourceLoad, all_named};
+pub use load::{LoadState, SourceKind, SourceLoad, all_named};
 pub use lookup::{LayerLookupResult, MAX_CHAIN};
 pub use merge::MAX_VALUES;
 pub use origin::{OriginWorkload, SourceOrigin};

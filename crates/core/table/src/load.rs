@@ -1,8 +1,9 @@
 //! The progress of a source's first load, on which queries, readiness, transfers and publishers wait.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use portolan_proto::Name;
+use portolan_proto::{Name, is_reverse};
 use tokio::sync::watch;
 
 /// How much of a source the table has. It only ever advances, because a source that goes away later
@@ -14,10 +15,10 @@ pub enum LoadState {
     Starting,
     /// The engine or API server has not listed all that has names. Answers that its names may replace have a short TTL.
     Unlisted,
-    /// Some names may be missing, because a file cannot be read. Publishers and transfers wait.
+    /// Some names may be missing, because a file cannot be read. Publishers only create names, and transfers wait.
     Partial,
     /// Only what a working set-up may lack is missing: an optional path, or a forbidden kind of object.
-    /// Publishers wait, because their provider may have such names from another program.
+    /// Publishers only create names, because their provider may have such names from another program.
     Reduced,
     /// All names are known, but not all of their addresses. Publishers leave those names alone, and transfers wait.
     Named,
@@ -30,10 +31,68 @@ pub enum LoadState {
 pub struct SourceLoad {
     /// A noun phrase for messages, such as "the pool www.example.org".
     pub subject: Arc<str>,
+    /// Its kind, which decides how long it is waited for.
+    pub kind: SourceKind,
     /// The domains in which it may have names. Empty if its names are only published.
     pub zones: Vec<Name>,
     /// Its progress, which changes after queries see the rows.
     pub state: watch::Receiver<LoadState>,
+}
+
+/// The kinds of input that secondaries wait for.
+#[derive(Clone, Debug)]
+pub enum SourceKind {
+    /// A container engine.
+    Engine {
+        /// Whether the state directory has supplied the names that the engine had before the start.
+        has_stored_names: watch::Receiver<bool>,
+    },
+    /// The files of a directive.
+    File,
+    /// A pool.
+    Pool {
+        /// Whether one of its targets is the public address.
+        is_public: bool,
+    },
+    /// An address that a local name still lacks, which is usually the public one.
+    Address,
+    /// A Kubernetes API server.
+    Kubernetes,
+    /// The store of the custom records.
+    Store,
+}
+
+impl SourceKind {
+    /// Returns how long the secondaries of the zone `apex` wait for an incomplete input of this kind.
+    pub fn transfer_wait(&self, apex: &Name) -> Duration {
+        match self {
+            // The zone lacks nothing. Reverse records are not stored.
+            Self::Engine { has_stored_names }
+                if *has_stored_names.borrow() && !is_reverse(apex.as_wire()) =>
+            {
+                Duration::ZERO
+            }
+            // An engine usually starts with this server.
+            Self::Engine { .. } => Duration::from_mins(2),
+            // After that it is broken, and not late.
+            Self::File | Self::Pool { is_public: false } => Duration::from_mins(1),
+            // A modem needs that long after a power cut.
+            Self::Address | Self::Pool { is_public: true } => Duration::from_mins(5),
+            // These can be the whole zone.
+            Self::Kubernetes | Self::Store => Duration::from_hours(1),
+        }
+    }
+
+    /// Returns whether the input's names change only when someone edits them.
+    pub fn is_edited(&self) -> bool {
+        matches!(self, Self::File | Self::Store)
+    }
+
+    /// Returns whether the input's [`LoadState`] covers the addresses of its names. A pool whose targets
+    /// are switched off has none, and is complete all the same.
+    pub fn awaits_own_addresses(&self) -> bool {
+        matches!(self, Self::Pool { .. })
+    }
 }
 
 impl LoadState {
@@ -75,5 +134,23 @@ pub async fn all_named(loads: &[SourceLoad], is_collected: Option<watch::Receive
     match is_collected {
         Some(mut flag) => flag.wait_for(|is_collected| *is_collected).await.is_ok(),
         None => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_names_end_the_wait_for_an_engine_except_in_a_reverse_zone() {
+        let has_stored_names = watch::Sender::new(false);
+        let engine = SourceKind::Engine {
+            has_stored_names: has_stored_names.subscribe(),
+        };
+        let seconds = |apex: &str| engine.transfer_wait(&apex.parse().unwrap()).as_secs();
+        assert_eq!(seconds("example.org"), 120);
+        has_stored_names.send_replace(true);
+        assert_eq!(seconds("example.org"), 0);
+        assert_eq!(seconds("2.0.192.in-addr.arpa"), 120);
     }
 }

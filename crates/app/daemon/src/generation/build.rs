@@ -155,10 +155,9 @@ impl<'a> ConfigGenerationBuilder<'a> {
             feeds: for_plugins.additions.feeds.clone(),
             layers: &local.layers,
             startup: local.startup.clone(),
-            loads: sources
+            inputs: sources
                 .iter()
-                .flat_map(|source| source.answering_loads())
-                .cloned()
+                .flat_map(|source| source.zone_inputs())
                 .collect(),
             versions: member.map(|member| member.versions()),
         };

@@ -7,7 +7,7 @@ use portolan_forward::ForwardConfig;
 use portolan_inspection::RecordSourceInspector;
 use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
-use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
+use portolan_table::{PublishedRecordSource, SourceKind, TableLayerId, WildcardDepth};
 
 use super::context::RecordSourceContext;
 use super::directive::{
@@ -76,6 +76,7 @@ impl RecordSourceConfig for CustomRecordsConfig {
                 publish_input,
                 ..RecordSourceHandles::local(
                     "the custom records",
+                    SourceKind::Store,
                     vec![Name::root()],
                     state,
                     RecordSourceInspector::Custom(source),

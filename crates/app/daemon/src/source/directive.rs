@@ -10,8 +10,8 @@ use portolan_inspection::RecordSourceInspector;
 use portolan_proto::Name;
 use portolan_server::{LocalRecordLayer, LookupLog};
 use portolan_table::{
-    DesiredRecordStore, LoadState, PublishedRecordSource, PublisherElection, SourceLoad,
-    TableLayerId,
+    DesiredRecordStore, LoadState, PublishedRecordSource, PublisherElection, SourceKind,
+    SourceLoad, TableLayerId,
 };
 use tokio::sync::watch;
 
@@ -133,6 +133,7 @@ impl RecordSourceHandles {
     /// Creates the handles of a source that needs no network, and has one input.
     pub(crate) fn local(
         subject: &str,
+        kind: SourceKind,
         zones: Vec<Name>,
         state: watch::Receiver<LoadState>,
         inspector: RecordSourceInspector,
@@ -141,6 +142,7 @@ impl RecordSourceHandles {
         Self {
             loads: vec![SourceLoad {
                 subject,
+                kind,
                 zones,
                 state,
             }],

@@ -6,7 +6,7 @@ use portolan_config::{Located, ServerBlock, SourcePosition};
 use portolan_files as files;
 use portolan_inspection::RecordSourceInspector;
 use portolan_server::LocalRecordLayer;
-use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
+use portolan_table::{PublishedRecordSource, SourceKind, TableLayerId, WildcardDepth};
 use prometheus::Registry;
 
 use super::context::RecordSourceContext;
@@ -108,7 +108,13 @@ impl RecordSourceConfig for HostsSourceConfig {
             Ok(RecordSourceHandles {
                 publish_input,
                 oversized_files: Some(handle.broken),
-                ..RecordSourceHandles::local("the hosts files", zones, handle.state, inspector)
+                ..RecordSourceHandles::local(
+                    "the hosts files",
+                    SourceKind::File,
+                    zones,
+                    handle.state,
+                    inspector,
+                )
             })
         })
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_authority::SourceInput;
 use portolan_inspection::{RecordSourceInfo, derived};
 use portolan_kubernetes::KubernetesHandle;
 use portolan_runtime::Tasks;
@@ -125,6 +126,15 @@ impl RunningRecordSource {
     /// Returns the inputs that queries depend on.
     pub(crate) fn answering_loads(&self) -> impl Iterator<Item = &SourceLoad> {
         self.loads().iter().filter(|load| !load.zones.is_empty())
+    }
+
+    /// Returns the inputs for which the secondaries of a zone may wait.
+    pub(crate) fn zone_inputs(&self) -> impl Iterator<Item = SourceInput> {
+        self.answering_loads().map(|load| SourceInput {
+            load: load.clone(),
+            layer: self.layer,
+            began: self.began,
+        })
     }
 
     /// Waits until the source's initial records are served, or loading them has failed.

@@ -11,7 +11,7 @@ use portolan_host_network::HostAddressConsumer;
 use portolan_inspection::RecordSourceInspector;
 use portolan_proto::{Name, Rtype};
 use portolan_server::{LocalRecordLayer, LookupLog};
-use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth};
+use portolan_table::{PublishedRecordSource, SourceKind, TableLayerId, WildcardDepth};
 use prometheus::Registry;
 
 use super::context::RecordSourceContext;
@@ -118,6 +118,7 @@ impl RecordSourceConfig for TraefikSourceConfig {
                 publish_input,
                 ..RecordSourceHandles::local(
                     "Traefik's files",
+                    SourceKind::File,
                     vec![Name::root()],
                     handle.state,
                     inspector,

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
-use portolan_table::{SourceLoad, TableSnapshot};
+use portolan_table::{SourceKind, SourceLoad, TableLayerId, TableSnapshot};
 use tokio::time::Instant;
 
 use super::ZoneAssembler;
@@ -20,7 +20,7 @@ use crate::problems::subject;
 
 /// The sources that the zones of one server block may have to wait for.
 pub(crate) struct AwaitedSources {
-    loads: Vec<SourceLoad>,
+    inputs: Vec<SourceInput>,
     waits: Arc<ZoneWaits>,
     since: Instant,
     /// The local names that have no address yet.
@@ -32,6 +32,25 @@ pub(crate) struct AwaitedSources {
     reporter: ProblemReporter,
 }
 
+/// One input of a source that puts names into a block's zones.
+pub struct SourceInput {
+    /// Its kind and progress.
+    pub load: SourceLoad,
+    /// The layer that it fills.
+    pub layer: TableLayerId,
+    /// The time at which the source was started, which may have been before a reload.
+    pub began: Instant,
+}
+
+/// A source that a zone lacks.
+struct LateSource {
+    /// A noun phrase for messages.
+    subject: String,
+    began: Instant,
+    /// The time for which it is worth waiting.
+    wait: Duration,
+}
+
 /// The waits of a server block by apex. They survive a reload, which must not prolong them.
 pub(crate) type ZoneWaits = Mutex<BTreeMap<Name, ZoneWait>>;
 
@@ -39,7 +58,7 @@ pub(crate) type ZoneWaits = Mutex<BTreeMap<Name, ZoneWait>>;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ZoneWait {
     since: Instant,
-    /// The end, or `None` once the zone is transferred although the source is missing.
+    /// The latest end, or `None` once the zone is transferred although one is missing.
     until: Option<Instant>,
     digests: ZoneDigests,
 }
@@ -54,7 +73,7 @@ struct ZoneDigests {
 
 const TRANSFER_WAITS: ProblemKind = ProblemKind::warning("transfer_waits");
 
-/// The longest wait. It also delays what was edited while the server was down, which cannot be detected.
+/// The longest wait, however often reloads start a source again.
 const MAX_WAIT: Duration = Duration::from_hours(1);
 
 /// The time within which a dynamic update or an edit reaches the secondaries.
@@ -66,27 +85,39 @@ const REPORT_DELAY: Duration = Duration::from_secs(10);
 impl ZoneAssembler {
     /// Returns the zones that must not be transferred now. `is_updated` tells whether a feed has just changed.
     pub(super) fn withheld_zones(&mut self, is_updated: bool, now: Instant) -> BTreeSet<Name> {
-        let (awaited, mut withheld, mut problems) =
-            (&mut self.awaited, BTreeSet::new(), Vec::new());
+        let awaited = &mut self.awaited;
+        let mut withheld = BTreeSet::new();
         let Some(snapshot) = self.names.snapshot.as_ref().filter(|_| !awaited.is_over) else {
             return withheld;
         };
         let has_file_changed = awaited.examine(snapshot, &self.names.layers);
+        let mut problems = Vec::new();
         let mut waits = awaited.waits.lock();
         for (apex, zone) in self
             .zones
             .iter_mut()
             .filter(|(apex, _)| self.serials.is_transferred(apex))
         {
+            // An address is only waited for before the first version, because this server knows what it
+            // has sent since.
             let is_first = !self.serials.has_version(apex);
-            let Some(source) = self
+            let awaits_addresses_since = is_first.then(|| self.serials.started());
+            let slowest = self
                 .names
                 .mirrored_by(apex)
-                .find_map(|zone| awaited.source_of(zone, is_first))
-            else {
+                .flat_map(|zone| awaited.late_sources(zone, awaits_addresses_since))
+                .filter(|source| !source.wait.is_zero())
+                .max_by_key(LateSource::deadline);
+            let Some(source) = slowest else {
                 waits.remove(apex);
                 continue;
             };
+            if source.deadline() <= now {
+                if waits.remove(apex).is_some_and(|wait| wait.until.is_some()) {
+                    source.log_left_out(apex);
+                }
+                continue;
+            }
             let digests = ZoneDigests {
                 base: zone.base.digest(),
                 whole: zone.draft().content(),
@@ -105,7 +136,7 @@ impl ZoneAssembler {
                 wait.until = None;
             }
             if wait.until.take_if(|until| *until <= now).is_some() {
-                tracing::warn!(plugin = "transfer", zone = %apex, source, "zone is transferred without a late source");
+                source.log_left_out(apex);
             }
             if wait.until.is_some() {
                 zone.has_changed = true;
@@ -118,18 +149,15 @@ impl ZoneAssembler {
         awaited.reporter.replace(TRANSFER_WAITS, problems);
         awaited.is_over = withheld.is_empty()
             && !self.zones.values().any(|zone| zone.has_changed)
-            && awaited
-                .loads
-                .iter()
-                .all(|load| !load.state.borrow().holds_transfers());
+            && awaited.inputs.iter().all(|input| !input.holds_transfers());
         withheld
     }
 }
 
 impl AwaitedSources {
-    pub(crate) fn new(loads: Vec<SourceLoad>, waits: Arc<ZoneWaits>) -> Self {
+    pub(crate) fn new(inputs: Vec<SourceInput>, waits: Arc<ZoneWaits>) -> Self {
         Self {
-            loads,
+            inputs,
             waits,
             since: Instant::now(),
             placeholders: BTreeSet::new(),
@@ -141,21 +169,28 @@ impl AwaitedSources {
 
     /// Notes the placeholders of a new table, and returns whether a file or a custom record has changed.
     fn examine(&mut self, now: &Arc<TableSnapshot>, layers: &[LocalRecordLayer]) -> bool {
-        let (before, mut is_edit) = (self.snapshot.replace(Arc::clone(now)), false);
+        let before = self.snapshot.replace(Arc::clone(now));
+        let kinds: BTreeMap<TableLayerId, &SourceKind> = self
+            .inputs
+            .iter()
+            .map(|input| (input.layer, &input.load.kind))
+            .collect();
+        let mut is_edit = false;
         now.changes_since(before.as_deref(), |name| {
-            let (entries, earlier) = (
-                now.find(name),
-                before.as_ref().map(|table| table.find(name)),
-            );
+            let entries = now.find(name);
+            let earlier = before.as_ref().map(|table| table.find(name));
             let mut has_no_address = false;
-            for &LocalRecordLayer { layer, plugin, .. } in layers {
-                // A pool also lacks an address if its targets are switched off, and has its own state.
-                has_no_address |= plugin != "pool" && entries.is_placeholder(layer);
-                is_edit |= matches!(plugin, "hosts" | "custom-records" | "traefik-externals")
-                    && earlier.is_some_and(|earlier| {
-                        !earlier.is_placeholder(layer)
-                            && !earlier.rrsets(layer).eq(entries.rrsets(layer))
-                    });
+            for &LocalRecordLayer { layer, .. } in layers {
+                let kind = kinds.get(&layer).copied();
+                if !kind.is_some_and(SourceKind::awaits_own_addresses) {
+                    has_no_address |= entries.is_placeholder(layer);
+                }
+                if kind.is_some_and(SourceKind::is_edited)
+                    && let Some(earlier) = earlier
+                    && !earlier.is_placeholder(layer)
+                {
+                    is_edit |= !earlier.rrsets(layer).eq(entries.rrsets(layer));
+                }
             }
             if has_no_address {
                 self.placeholders.extend(Name::from_wire(name));
@@ -166,22 +201,51 @@ impl AwaitedSources {
         is_edit
     }
 
-    /// Describes a source of the zone `apex` that is incomplete. An address is only waited for before the
-    /// first version, because this server knows what it has sent since.
-    fn source_of(&self, apex: &Name, is_first: bool) -> Option<String> {
+    /// Returns the sources of the zone `apex` that are incomplete. A name without an address counts as
+    /// one if there is a time since which addresses are awaited.
+    fn late_sources(
+        &self,
+        apex: &Name,
+        awaits_addresses_since: Option<Instant>,
+    ) -> Vec<LateSource> {
         let overlaps = |zone: &Name| zone.is_within(apex) || apex.is_within(zone);
-        let mut incomplete = self
-            .loads
+        let mut late: Vec<LateSource> = self
+            .inputs
             .iter()
-            .filter(|load| load.state.borrow().holds_transfers());
-        let load = incomplete.find(|load| load.zones.iter().any(overlaps));
-        load.map(|load| load.subject.to_string()).or_else(|| {
-            let name = self
-                .placeholders
-                .iter()
-                .find(|name| is_first && name.is_within(apex))?;
-            Some(format!("the address of {}", subject(name)))
-        })
+            .filter(|input| input.holds_transfers() && input.load.zones.iter().any(overlaps))
+            .map(|input| LateSource {
+                subject: input.load.subject.to_string(),
+                began: input.began,
+                wait: input.load.kind.transfer_wait(apex),
+            })
+            .collect();
+        if let Some(began) = awaits_addresses_since
+            && let Some(name) = self.placeholders.iter().find(|name| name.is_within(apex))
+        {
+            late.push(LateSource {
+                subject: format!("the address of {}", subject(name)),
+                began,
+                wait: SourceKind::Address.transfer_wait(apex),
+            });
+        }
+        late
+    }
+}
+
+impl SourceInput {
+    fn holds_transfers(&self) -> bool {
+        self.load.state.borrow().holds_transfers()
+    }
+}
+
+impl LateSource {
+    fn deadline(&self) -> Instant {
+        self.began + self.wait
+    }
+
+    fn log_left_out(&self, apex: &Name) {
+        let source = self.subject.as_str();
+        tracing::warn!(plugin = "transfer", zone = %apex, source, "zone is transferred without a late source");
     }
 }
 
@@ -205,14 +269,24 @@ impl ZoneWait {
     }
 }
 
-fn transfer_waits(apex: &Name, source: &str) -> Problem {
+fn transfer_waits(apex: &Name, source: &LateSource) -> Problem {
     let zone = subject(apex);
-    let title = format!("Transfers of {zone} are waiting for {source}.");
+    let title = format!("Transfers of {zone} are waiting for {}.", source.subject);
+    let wait = match source.wait.as_secs() / 60 {
+        1 => "a minute".to_owned(),
+        minutes => format!("{minutes} minutes"),
+    };
+    let detail = format!(
+        "The secondaries keep their copy for up to {wait}, or less if the zone is edited or would \
+         expire. Then they get it without that source."
+    );
     Problem::new(TRANSFER_WAITS, zone, title)
         .with_plugin("transfer")
         .with_zone(apex)
-        .with_detail("The secondaries keep their copy for up to an hour, or less if the zone is edited or would expire. Then they get it without that source.")
-        .with_remedy("If that source is broken, make it work again or remove it from the configuration.")
+        .with_detail(detail)
+        .with_remedy(
+            "If that source is broken, make it work again or remove it from the configuration.",
+        )
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ pub(crate) fn stopped_list_fails(
     let effect = match lacks_names {
         true => {
             "Running containers have their names, and stopped ones keep those that they had. \
-             Publishers and zone transfers wait for the list."
+             Publishers update and delete nothing without the list."
         }
         false => "Running containers have their names.",
     };
@@ -126,7 +126,7 @@ pub(crate) fn swarm_fails(endpoint: &EngineEndpoint, error: &EngineError) -> Pro
     let title = format!("Cannot list the Swarm services at {endpoint}.");
     new(SWARM_FAILS, endpoint.to_string(), title)
         .with_detail(format!(
-            "Changes to services are not seen. Publishers and zone transfers wait until the \
+            "Changes to services are not seen. Publishers update and delete nothing until the \
              services have been listed once. {}",
             last_error(error)
         ))

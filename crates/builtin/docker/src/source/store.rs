@@ -52,6 +52,15 @@ pub struct NameStore {
     pub builder: TableBuilderHandle,
 }
 
+/// What the file has at a start.
+#[derive(Default)]
+enum NameFile {
+    Read(StoredNames),
+    #[default]
+    Missing,
+    Unreadable,
+}
+
 /// The time after the host's boot during which other hosts and containers may still be starting.
 const BOOT_TIME: Duration = Duration::from_mins(10);
 
@@ -87,8 +96,15 @@ impl NameStore {
 
     async fn restore(&self, tasks: &Tasks) {
         let deadline = Instant::now() + LIST_WAIT;
-        let (mut stored, is_complete) = self.read().await.unwrap_or_default();
-        let ([layer, _], builder) = (self.layers, self.builder.clone());
+        let (file, is_writable) = self.read().await.unwrap_or_default();
+        let is_complete = is_writable && !matches!(file, NameFile::Unreadable);
+        let has_history = is_writable && matches!(file, NameFile::Read(_));
+        let mut stored = match file {
+            NameFile::Read(stored) => stored,
+            NameFile::Missing | NameFile::Unreadable => StoredNames::default(),
+        };
+        let [layer, _] = self.layers;
+        let builder = self.builder.clone();
         let names = stored.names();
         if !names.is_empty() {
             builder.recall(layer, EarlierNames::Known(names)).await;
@@ -101,23 +117,29 @@ impl NameStore {
             });
         }
         let block = self.block.borrow().clone();
-        for engine in self.engines.iter().filter(|_| !self.is_reloaded) {
+        for engine in &self.engines {
             let url = &engine.config.member;
-            if let Some(stored) = stored.take_engine(&block, url, &self.node, time_of_day()) {
+            if self.is_reloaded || !stored.has_engine(url) {
+                engine.has_stored_names.send_replace(has_history);
+            } else if let Some(stored) = stored.take_engine(&block, url, &self.node, time_of_day())
+            {
                 restore_engine(engine.clone(), stored, deadline, tasks).await;
             }
         }
     }
 
-    /// Returns the content of the file, and whether the last run can have stored all its names there.
-    async fn read(&self) -> Option<(StoredNames, bool)> {
+    /// Returns the content of the file, and whether it can be written.
+    async fn read(&self) -> Option<(NameFile, bool)> {
         let file = self.file();
         let path = file.path()?;
         self.directory.wait_for_final_user().await;
         let read = move || {
-            let stored = file.read();
-            let is_complete = (stored.is_some() || !path.exists()) && file.is_writable();
-            (stored.unwrap_or_default(), is_complete)
+            let content = match file.read() {
+                Some(stored) => NameFile::Read(stored),
+                None if path.exists() => NameFile::Unreadable,
+                None => NameFile::Missing,
+            };
+            (content, file.is_writable())
         };
         spawn_blocking(read).await.ok()
     }
@@ -166,8 +188,11 @@ impl NameStore {
             let names = table.names_in(&layers).filter(|name| !is_reverse(name));
             let names = names.filter_map(|name| Name::from_wire(name).ok());
             let _updating = UPDATING.lock();
-            let mut stored = file.read().unwrap_or_default();
-            let has_changed = stored.update(block, names, engines, time);
+            let stored = file.read();
+            // Even a file without names tells the next start that there were none.
+            let is_new = stored.is_none();
+            let mut stored = stored.unwrap_or_default();
+            let has_changed = stored.update(block, names, engines, time) || is_new;
             if has_changed && let Err(error) = file.write(&stored) {
                 tracing::debug!(plugin = PLUGIN, %error, "cannot store the names of containers");
             }
@@ -214,8 +239,10 @@ async fn restore_engine(
 }
 
 async fn restore_rows(engine: &DockerHandle, stored: &StoredEngine) {
+    let is_this_host = stored.shares_address_with(&engine.config);
     let rows = stored.rows(&engine.config);
     engine
         .call(|done| WatcherRequest::Restore(rows, done))
         .await;
+    engine.has_stored_names.send_replace(is_this_host);
 }

@@ -4,7 +4,7 @@ use portolan_docker as docker;
 use portolan_host_network::HostAddressReporter;
 use portolan_inspection::ContainerEngineHandle;
 use portolan_proto::Name;
-use portolan_table::SourceLoad;
+use portolan_table::{SourceKind, SourceLoad};
 
 use super::super::context::RecordSourceContext;
 
@@ -36,6 +36,9 @@ pub(super) async fn start(
     }
     let load = SourceLoad {
         subject: format!("the container engine at {}", engine.config.endpoint).into(),
+        kind: SourceKind::Engine {
+            has_stored_names: engine.has_stored_names(),
+        },
         zones: vec![Name::root()],
         state: engine.ready.clone(),
     };
