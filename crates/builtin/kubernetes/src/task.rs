@@ -251,14 +251,14 @@ impl KubernetesTask {
         {
             // Replace all records at once, so that a name that moves to another object is never
             // missing.
-            let mut wanted = all.subscribe().borrow().clone();
-            for (source, desired) in changed_desired {
-                match desired.is_empty() {
-                    true => wanted.remove(&source),
-                    false => wanted.insert(source, desired.into()),
-                };
-            }
-            all.replace(wanted);
+            all.update(|wanted| {
+                for (source, desired) in changed_desired {
+                    match desired.is_empty() {
+                        true => wanted.by_source.remove(&source),
+                        false => wanted.by_source.insert(source, desired.into()),
+                    };
+                }
+            });
         }
         if let Some(records) = records.filter(|it| *it != **handle.records.borrow()) {
             handle.records.send_replace(Arc::new(records));

@@ -59,7 +59,17 @@ pub enum PublishPrecedence {
 /// A source reports these separately from its rows, because published records can differ from those
 /// that are served locally.
 #[derive(Clone, Debug, Default)]
-pub struct DesiredRecordStore(Arc<watch::Sender<DesiredRecordsBySource>>);
+pub struct DesiredRecordStore(Arc<watch::Sender<DesiredRecords>>);
+
+/// The content of a [`DesiredRecordStore`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DesiredRecords {
+    /// The records that are known.
+    pub by_source: DesiredRecordsBySource,
+    /// A noun phrase for a source that is incomplete, and that is no longer waited for. While there is
+    /// one, a record at a provider may be right although it is not among these.
+    pub missing_source: Option<Arc<str>>,
+}
 
 /// The desired records of each source that has any.
 pub type DesiredRecordsBySource = BTreeMap<RecordSource, Arc<[DesiredRecord]>>;
@@ -102,7 +112,8 @@ impl DesiredRecord {
 impl DesiredRecordStore {
     /// Replaces the desired records of `source`. An empty list withdraws the source.
     pub fn set(&self, source: &RecordSource, records: Vec<DesiredRecord>) {
-        self.0.send_if_modified(|wanted| {
+        self.0.send_if_modified(|desired| {
+            let wanted = &mut desired.by_source;
             if records.is_empty() {
                 return wanted.remove(source).is_some();
             }
@@ -114,14 +125,17 @@ impl DesiredRecordStore {
         });
     }
 
-    /// Replaces the desired records of all sources.
-    pub fn replace(&self, wanted: DesiredRecordsBySource) {
-        self.0
-            .send_if_modified(|known| std::mem::replace(known, wanted) != *known);
+    /// Applies a change to the whole content, which subscribers see at once.
+    pub fn update(&self, change: impl FnOnce(&mut DesiredRecords)) {
+        self.0.send_if_modified(|desired| {
+            let before = desired.clone();
+            change(desired);
+            *desired != before
+        });
     }
 
     /// Returns a receiver that observes the desired records of all sources.
-    pub fn subscribe(&self) -> watch::Receiver<DesiredRecordsBySource> {
+    pub fn subscribe(&self) -> watch::Receiver<DesiredRecords> {
         self.0.subscribe()
     }
 }
@@ -145,7 +159,7 @@ mod tests {
             precedence: PublishPrecedence::Labelled,
         };
         let source = |path: &str| RecordSource::HostsFile(path.into());
-        let has_changed = |listener: &mut watch::Receiver<DesiredRecordsBySource>| {
+        let has_changed = |listener: &mut watch::Receiver<DesiredRecords>| {
             let has_changed = listener.has_changed().unwrap();
             listener.mark_unchanged();
             has_changed
@@ -159,7 +173,7 @@ mod tests {
         assert!(!has_changed(&mut listener));
         desired.set(&source("a"), Vec::new());
         assert!(has_changed(&mut listener));
-        let wanted = listener.borrow().clone();
+        let wanted = listener.borrow().by_source.clone();
         assert_eq!(wanted.keys().collect::<Vec<_>>(), [&source("b")]);
     }
 }

@@ -43,8 +43,8 @@ pub use change_log::{MAX_NAME_CHANGES, NameChange};
 pub use claim::RecordPriority;
 pub use counts::{NameCounts, RecordSourceGroup};
 pub use desired::{
-    DesiredRecord, DesiredRecordStore, DesiredRecordsBySource, MAX_PROPERTIES, MAX_PROPERTY_LENGTH,
-    ProviderProperties, PublishPrecedence, PublishedRecordSource,
+    DesiredRecord, DesiredRecordStore, DesiredRecords, DesiredRecordsBySource, MAX_PROPERTIES,
+    MAX_PROPERTY_LENGTH, ProviderProperties, PublishPrecedence, PublishedRecordSource,
 };
 pub use election::{PeerPublishState, PublishJobLeader, PublishJobOffers, PublisherElection};
 pub use explain::{HiddenRecordReason, RecordServingStatus};

@@ -1,32 +1,36 @@
-//! `names all` and `publish_only`: collects the records that a block's sources serve or request
-//! into the block's desired state.
+//! Watches whether the sources of a block's publishers are complete. For `names all` and
+//! `publish_only`, also merges their records into the block's desired state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Rtype};
 use portolan_runtime::Tasks;
 use portolan_table::{
-    DesiredRecord, DesiredRecordsBySource, LoadState, PublishPrecedence, PublishedRecordSource,
-    RecordFeedSubscription, RecordPriority, RecordRow, RecordSource as Origin, SourceLoad,
+    DesiredRecord, DesiredRecordStore, DesiredRecords, DesiredRecordsBySource, LoadState,
+    PublishPrecedence, PublishedRecordSource, RecordFeedSubscription, RecordPriority, RecordRow,
+    RecordSource as Origin, SourceLoad, all_named,
 };
 use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::report::problems::{SOURCE_GRACE, WAITS, names_not_gathered};
+use crate::report::problems::{WAITS, WAITS_REMEDY};
 
-/// The task that merges the records of all sources in a server block into the set to publish to
-/// external DNS servers.
+/// The task that keeps the desired state of a server block's publishers current.
 pub struct DesiredRecordCollector {
-    /// The block's primary source, which receives the merged records.
-    pub lead: PublishedRecordSource,
-    /// The sources, in lookup order.
+    /// The desired state, which belongs to the block's primary source.
+    pub desired: DesiredRecordStore,
+    /// Whether `desired` has been filled for the active configuration.
+    pub is_collected: watch::Sender<bool>,
+    /// The sources to merge, in lookup order. Empty if the engines write to `desired` themselves.
     pub sources: Vec<PublishedRecordSource>,
-    /// The inputs of the sources.
+    /// The inputs whose names are published.
     pub loads: Vec<SourceLoad>,
+    /// The time for which the first result waits for all inputs.
+    pub grace: Duration,
     /// The zones of the block.
     pub zones: Vec<Name>,
     /// The name and configured zones of each publisher with `names all`.
@@ -39,23 +43,26 @@ pub struct DesiredRecordCollector {
 const DEBOUNCE: Duration = Duration::from_millis(100);
 
 impl DesiredRecordCollector {
-    /// Returns a receiver that becomes `true` once the sources' records have been merged for the
-    /// first time.
-    pub fn is_collected(&self) -> watch::Receiver<bool> {
-        self.lead.is_collected.subscribe()
-    }
-
     /// Spawns this collector once that of the previous configuration has been cancelled. The old
     /// result covers other zones and sources, so new publishers wait for this collector's.
     pub(crate) fn spawn(self, tasks: &Tasks) {
-        self.lead.is_collected.send_replace(false);
+        self.is_collected.send_replace(false);
         tasks.spawn(self.run(tasks.token().clone()));
     }
 
-    /// Waits until all sources have loaded, then merges their records after each change.
+    /// Gives the sources time to load, and then updates the desired state after each change.
     async fn run(self, stop: CancellationToken) {
-        if !self.await_sources().await {
-            return;
+        let is_late = timeout(self.grace, all_named(&self.loads, None))
+            .await
+            .is_err();
+        if is_late && !self.publishers.is_empty() {
+            tracing::warn!(
+                plugin = "publish",
+                problem = WAITS.code,
+                hint = WAITS_REMEDY,
+                "'names all' waits for an engine, or a file that is missing, cannot be read or has \
+                 names without an address, or for a kind of Kubernetes object"
+            );
         }
         let changed = Arc::new(Notify::new());
         let listen = |it: &PublishedRecordSource| {
@@ -67,52 +74,45 @@ impl DesiredRecordCollector {
         let mut feeds: Vec<_> = self.sources.iter().map(listen).collect();
         let mut own: Vec<_> = self.sources.iter().map(|it| it.own.subscribe()).collect();
         loop {
+            // An input becomes complete after its records have arrived, so this is read first.
+            let missing = first_incomplete(&self.loads);
             let layers = feeds.iter_mut().zip(&mut own).map(|((feed, rows), own)| {
                 update(rows, feed, self.traefik_is_wan);
-                let mut wanted = own.borrow_and_update().clone();
+                let mut wanted = own.borrow_and_update().by_source.clone();
                 wanted.extend(rows.clone());
                 wanted
             });
             let merged = self.merge(&layers.collect::<Vec<_>>());
-            // Check under the flag's lock, so that a cancelled collector cannot overwrite its
-            // successor's result.
-            self.lead.is_collected.send_modify(|is_collected| {
-                if !stop.is_cancelled() {
-                    self.lead.collected.replace(merged);
-                    *is_collected = true;
-                }
-            });
+            self.store(merged, missing, &stop);
             tokio::select! {
                 () = changed.notified() => {}
                 () = any_change(&mut own) => {}
+                true = completes(missing) => {}
             }
             tokio::time::sleep(DEBOUNCE).await;
         }
     }
 
-    /// Waits until all sources are complete. Returns `false` if one has ended before that.
-    async fn await_sources(&self) -> bool {
-        let reporter = ProblemReporter::new();
-        for load in &self.loads {
-            let soon = tokio::time::timeout(SOURCE_GRACE, load.reach(LoadState::Named));
-            if soon.await.is_err() {
-                reporter.raise_with(names_not_gathered(&load.subject), |problem| {
-                    tracing::warn!(
-                        plugin = "publish",
-                        problem = problem.kind.code,
-                        hint = problem.remedy,
-                        "'names all' waits for an engine, or a file that is missing, cannot be \
-                         read or has names without an address; it and 'publish_only' also wait \
-                         for every kind of Kubernetes"
-                    );
-                });
+    fn store(
+        &self,
+        merged: DesiredRecordsBySource,
+        missing: Option<&SourceLoad>,
+        stop: &CancellationToken,
+    ) {
+        // Check under the flag's lock, so that a cancelled collector cannot overwrite its
+        // successor's result.
+        self.is_collected.send_modify(|is_collected| {
+            if stop.is_cancelled() {
+                return;
             }
-            if !load.reach(LoadState::Named).await {
-                return false;
-            }
-        }
-        reporter.clear(WAITS, "");
-        true
+            self.desired.update(|desired| {
+                if !self.sources.is_empty() {
+                    desired.by_source = merged;
+                }
+                desired.missing_source = missing.map(|load| Arc::clone(&load.subject));
+            });
+            *is_collected = true;
+        });
     }
 
     /// Merges the records to publish from `layers`, one per directive in lookup order. Drops those
@@ -158,6 +158,21 @@ impl DesiredRecordCollector {
     }
 }
 
+/// Returns the first input whose names are not all known.
+pub(crate) fn first_incomplete(loads: &[SourceLoad]) -> Option<&SourceLoad> {
+    loads
+        .iter()
+        .find(|load| !load.has_reached(LoadState::Named))
+}
+
+/// Waits until all names of `load` are known. Returns `false` if there is none, or if its task has ended.
+async fn completes(load: Option<&SourceLoad>) -> bool {
+    match load {
+        Some(load) => load.reach(LoadState::Named).await,
+        None => false,
+    }
+}
+
 /// Converts the changed rows to desired records. TTLs and reverse records are left to the
 /// publishers.
 fn update(
@@ -193,7 +208,7 @@ fn update(
 }
 
 /// Waits until the desired records of any source change. Cancel safe.
-async fn any_change(sources: &mut [watch::Receiver<DesiredRecordsBySource>]) {
+async fn any_change(sources: &mut [watch::Receiver<DesiredRecords>]) {
     let mut changes: Vec<_> = sources
         .iter_mut()
         .map(|it| Box::pin(it.changed()))

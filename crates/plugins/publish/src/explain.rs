@@ -165,8 +165,8 @@ fn remedy(publisher: &str, state: &str) -> Option<String> {
         "held" => format!("To allow the deletion, run portolan publish confirm {publisher}"),
         "foreign" => "Choose another name, or take it over with adopt.".to_owned(),
         "waiting" => {
-            "For the public address, run portolan wan. Otherwise give the source of the name an \
-             address, or start the Portolan server that had the name."
+            "Run portolan status to see which source or host is missing, or portolan wan for the \
+             public address. Otherwise give the source of the name an address."
                 .to_owned()
         }
         "refused" | "unstable" => "See the log of the DNS server that hosts the zone.".to_owned(),

@@ -10,10 +10,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
-use portolan_table::{
-    DesiredRecordStore, DesiredRecordsBySource, PublisherElection, SourceLoad, TableLayerId,
-    all_named,
-};
+use portolan_table::{DesiredRecordStore, DesiredRecords, PublisherElection, TableLayerId};
 use portolan_wan::WanMonitor;
 use prometheus::Registry;
 use tokio::sync::watch;
@@ -60,12 +57,9 @@ pub struct PlannedPublisher {
     pub desired: DesiredRecordStore,
     /// The leader election among cluster members, if the block is clustered.
     pub election: Option<PublisherElection>,
-    /// The inputs whose names are published.
-    pub loads: Vec<SourceLoad>,
-    /// Whether the block's collector has merged their names, if it has one.
-    pub is_collected: Option<watch::Receiver<bool>>,
-    /// The task that merges the names of the server block's sources. `None` except for the block's
-    /// first publisher.
+    /// Whether the block's collector has filled `desired`.
+    pub is_collected: watch::Receiver<bool>,
+    /// That collector. `None` except for the block's first publisher.
     pub collector: Option<DesiredRecordCollector>,
 }
 
@@ -75,7 +69,7 @@ struct RunningPublisher {
     /// The record table layer of the source whose names are published.
     layer: TableLayerId,
     /// The records that the source requests to publish.
-    wanted: watch::Receiver<DesiredRecordsBySource>,
+    wanted: watch::Receiver<DesiredRecords>,
     /// Counts the operator's confirmations of deletions above `max_delete`.
     confirmed: watch::Sender<u64>,
     takeovers: RecordTakeoverHandle,
@@ -237,8 +231,7 @@ impl PublisherManager {
             layer,
             desired,
             election,
-            loads,
-            is_collected,
+            mut is_collected,
             ..
         } = planned;
         let mut publisher = self.publisher(provider, &directive, &desired)?;
@@ -251,15 +244,12 @@ impl PublisherManager {
         let tasks = self.0.tasks.child();
         let work = async move {
             drop(is_over.wait_for(|is_over| *is_over).await);
-            let complete = async move {
-                if !all_named(&loads, is_collected).await {
-                    // A source that has stopped will never be complete.
-                    std::future::pending::<()>().await;
-                }
-            };
             // Keep the sender of the desired records alive while the publisher runs.
             let _desired = desired;
-            publisher.run(complete, confirmations).await;
+            let collected = async move {
+                drop(is_collected.wait_for(|is_collected| *is_collected).await);
+            };
+            publisher.run(collected, confirmations).await;
         };
         let task = tasks.spawn(Box::pin(work));
         Some(RunningPublisher {
@@ -283,14 +273,15 @@ impl PublisherManager {
             .is_some()
     }
 
-    /// Returns whether every publisher has synchronized all its zones once, or is on standby
-    /// because another cluster member publishes.
+    /// Returns whether every publisher has all its sources, and has synchronized all its zones once or
+    /// is on standby because another cluster member publishes.
     fn are_ready(&self) -> bool {
         let reports = self.0.reports.all();
         let is_ready = |running: &RunningPublisher| {
             let name = running.directive.name.as_str();
             let mut own = reports.iter().filter(|((it, _), _)| **it == *name);
-            own.clone().count() >= running.directive.zones.len().max(1)
+            running.wanted.borrow().missing_source.is_none()
+                && own.clone().count() >= running.directive.zones.len().max(1)
                 && own.all(|(_, it)| it.success.is_some() || it.elsewhere.is_some())
         };
         self.0.running.lock().iter().all(is_ready)

@@ -167,7 +167,7 @@ pub enum NamePublishStatusKind {
     Outside,
     /// The name has only addresses that are not published, such as private ones.
     Private,
-    /// The name has no address yet, or a cluster member that may want it published is missing.
+    /// The name has no address yet, or a source or cluster member that may want it is missing.
     Waiting,
     /// The name's deletion is part of a mass deletion that needs confirmation.
     Held,
@@ -355,6 +355,25 @@ impl ZoneChangePlan {
             }
             None => true,
         });
+    }
+
+    /// Puts off all updates and deletions, because the incomplete `source` may want the records as they
+    /// are. Returns their names.
+    pub(crate) fn keep_only_creations(&mut self, source: &str) -> BTreeSet<Name> {
+        let mut put_off = BTreeSet::new();
+        self.skip_changes(|change| {
+            let verb = match change.op() {
+                NameChangeKind::Create => return None,
+                NameChangeKind::Update => "updated",
+                NameChangeKind::Delete => "deleted",
+            };
+            put_off.insert(change.name.clone());
+            Some(NameSkipReason {
+                state: NamePublishStatusKind::Waiting,
+                why: format!("no name is {verb} while the publisher waits for {source}"),
+            })
+        });
+        put_off
     }
 
     /// Holds back all deletions for confirmation if they exceed `max`. Deletions of `confirmed`

@@ -1,6 +1,7 @@
 //! The life cycle of `publish`, which connects the directives of a server block to its sources.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use portolan_config::{Located, ServerBlock};
 use portolan_console::ConsolePlugin;
@@ -11,6 +12,9 @@ use portolan_target::AddressTarget;
 
 use crate::validate::publishers;
 use crate::{DesiredRecordCollector, PlannedPublisher, PublisherConfig, PublisherManager};
+
+/// The time that the publishers wait for all sources, before they go on without a late one.
+const SOURCE_GRACE: Duration = Duration::from_secs(10);
 
 impl Plugin for PublisherManager {
     type Directive = PublisherConfig;
@@ -54,41 +58,47 @@ impl Plugin for PublisherManager {
 /// Prepares the publishers for a server block's `publish` directives, which write the names from
 /// `sources` to external DNS servers.
 fn plan(block: &ServerBlock, sources: &[&RunningRecordSource]) -> Vec<PlannedPublisher> {
-    let mut collector = collector(block, sources);
-    let is_collected = collector.as_ref().map(DesiredRecordCollector::is_collected);
-    let wanting = primary_source(sources)
-        .and_then(|source| Some((source.layer, source.desired()?, source.election())));
-    let Some((layer, desired, election)) = wanting else {
+    let Some((primary, collector)) = primary_source(sources).zip(collector(block, sources)) else {
         return Vec::new();
     };
-    let publishers = publishers(block)
+    let mut planned: Vec<PlannedPublisher> = publishers(block)
         .iter()
-        .map(|publish: &Located<_>| PlannedPublisher {
+        .map(|publish| PlannedPublisher {
             directive: publish.value.clone(),
-            layer,
-            desired: desired.clone(),
-            election: election.cloned(),
-            loads: published_loads(block, sources),
-            is_collected: is_collected.clone(),
-            collector: collector.take(),
-        });
-    publishers.collect()
+            layer: primary.layer,
+            desired: collector.desired.clone(),
+            election: primary.election().cloned(),
+            is_collected: collector.is_collected.subscribe(),
+            collector: None,
+        })
+        .collect();
+    if let Some(first) = planned.first_mut() {
+        first.collector = Some(collector);
+    }
+    planned
 }
 
-/// Creates the collector that merges the records of a server block's `sources` for publishing to
-/// external DNS servers. Returns `None` if no source provides such records.
+/// Creates the collector for a server block's `sources`. Returns `None` if none of them provides
+/// records to publish.
 pub(crate) fn collector(
     block: &ServerBlock,
     sources: &[&RunningRecordSource],
 ) -> Option<DesiredRecordCollector> {
+    let primary = primary_source(sources)?;
+    let (merged_sources, is_collected) = match primary.publish_input() {
+        Some(input) => {
+            let inputs = sources.iter().filter_map(|it| it.publish_input().cloned());
+            (inputs.collect(), input.is_collected.clone())
+        }
+        None => Default::default(),
+    };
     let publishers = publishers(block).iter().filter(|it| it.all_names);
     Some(DesiredRecordCollector {
-        lead: primary_source(sources)?.publish_input()?.clone(),
-        sources: sources
-            .iter()
-            .filter_map(|it| it.publish_input().cloned())
-            .collect(),
+        desired: primary.desired()?.clone(),
+        is_collected,
+        sources: merged_sources,
         loads: published_loads(block, sources),
+        grace: SOURCE_GRACE,
         zones: block.zones().cloned().collect(),
         traefik_is_wan: block
             .traefik_externals
@@ -116,9 +126,7 @@ fn published_loads(block: &ServerBlock, sources: &[&RunningRecordSource]) -> Vec
 
 /// Returns the source that holds the records that the server block wants published: the one shared
 /// with a cluster, otherwise the first that has such records.
-pub(crate) fn primary_source<'a>(
-    sources: &[&'a RunningRecordSource],
-) -> Option<&'a RunningRecordSource> {
+fn primary_source<'a>(sources: &[&'a RunningRecordSource]) -> Option<&'a RunningRecordSource> {
     sources
         .iter()
         .copied()

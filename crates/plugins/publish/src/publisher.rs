@@ -17,7 +17,9 @@ pub use once::PublishRunResult;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_runtime::clock::wall_time;
-use portolan_table::{DesiredRecord, DesiredRecordsBySource, PeerPublishState, RecordPriority};
+use portolan_table::{
+    DesiredRecord, DesiredRecords, DesiredRecordsBySource, PeerPublishState, RecordPriority,
+};
 use public::PublicAddressTracker;
 pub use takeover::RecordTakeoverHandle;
 use takeover::RecordTakeoverQueue;
@@ -38,7 +40,7 @@ pub struct Publisher<P> {
     config: PublisherConfig,
     provider: P,
     /// The desired records of this server's sources.
-    wanted: watch::Receiver<DesiredRecordsBySource>,
+    wanted: watch::Receiver<DesiredRecords>,
     zones: Vec<ManagedZone>,
     /// The state of zone discovery, if the provider supplies the zones. It is reported as the root
     /// zone.
@@ -95,6 +97,8 @@ struct ZoneSyncResult {
     skipped: BTreeMap<Name, NameSkipReason>,
     /// The skipped names that the user could publish by taking over their existing records.
     claimable: BTreeSet<Name>,
+    /// The skipped names whose change waits for an incomplete source.
+    put_off: BTreeSet<Name>,
     /// The time at which the next delayed deletion or retry is due, or `None` if none is pending.
     next: Option<Instant>,
 }
@@ -104,7 +108,7 @@ impl<P: DnsProvider> Publisher<P> {
     pub fn new(
         mut config: PublisherConfig,
         provider: P,
-        wanted: watch::Receiver<DesiredRecordsBySource>,
+        wanted: watch::Receiver<DesiredRecords>,
         reports: PublishReports,
         families: PublishMetrics,
         on_change: Box<ZoneChangeCallback>,
@@ -130,18 +134,21 @@ impl<P: DnsProvider> Publisher<P> {
         }
     }
 
-    /// Runs the publisher once `complete` signals that all sources have been read. `confirmed`
+    /// Runs the publisher once the desired records have been `collected`. `confirmed`
     /// changes whenever the user confirms a mass deletion.
     pub async fn run(
         mut self,
-        complete: impl Future<Output = ()>,
+        collected: impl Future<Output = ()>,
         mut confirmed: watch::Receiver<u64>,
     ) {
-        self.await_sources(complete).await;
+        self.gauge();
+        collected.await;
+        let reporter = ProblemReporter::new();
         loop {
+            self.report_missing_source(&reporter);
             self.offer();
             if self.candidacy.is_some() {
-                self.provider.expect_others(&self.all_wanted());
+                self.provider.expect_others(&self.all_wanted().by_source);
             }
             let due = self
                 .all_zones()
@@ -174,26 +181,20 @@ impl<P: DnsProvider> Publisher<P> {
         }
     }
 
-    /// Waits until all sources have been read, and reports a problem if that takes long.
-    async fn await_sources(&mut self, complete: impl Future<Output = ()>) {
-        self.gauge();
-        let mut complete = std::pin::pin!(complete);
-        let soon = tokio::time::timeout(problems::SOURCE_GRACE, &mut complete);
-        if soon.await.is_ok() {
-            return;
-        }
-        let (reporter, publisher) = (ProblemReporter::new(), &*self.config.name);
-        reporter.raise_with(problems::waits(publisher), |problem| {
+    /// Raises or clears the problem about a source that is incomplete.
+    fn report_missing_source(&self, reporter: &ProblemReporter) {
+        let publisher = &*self.config.name;
+        let missing = self.wanted.borrow().missing_source.clone();
+        let problem = missing.map(|source| problems::waits(publisher, &source));
+        reporter.replace_with(problems::WAITS, problem, |problem| {
             tracing::warn!(
                 plugin = "publish",
                 publisher,
                 problem = problem.kind.code,
                 hint = problem.remedy,
-                "nothing is published until all sources have been read"
+                "nothing is published until all sources have been read, except new names"
             );
         });
-        complete.await;
-        reporter.clear(problems::WAITS, publisher);
     }
 
     /// Returns the state of every zone, and that of zone discovery.
@@ -223,10 +224,15 @@ impl<P: DnsProvider> Publisher<P> {
     async fn cycle(&mut self, zone: &mut ManagedZone, is_first: bool) {
         let begin = Instant::now();
         zone.schedule.begin();
-        let wanted = self.all_wanted();
+        let DesiredRecords {
+            by_source: wanted,
+            missing_source,
+        } = self.all_wanted();
         let desired = self.desired_records(&wanted, &zone.apex, is_first);
         let waiting = waiting_names(&wanted, &self.config.name);
-        let result = self.reconcile(zone, &desired, &waiting).await;
+        let result = self
+            .reconcile(zone, &desired, &waiting, missing_source.as_deref())
+            .await;
         self.provider.end_cycle();
         if result.is_err() || !self.config.dry_run {
             let skipped = result.as_ref().ok().map(|cycle| &cycle.skipped);
@@ -288,18 +294,19 @@ impl<P: DnsProvider> Publisher<P> {
     }
 
     /// Returns the records that this server and the other cluster members want published.
-    fn all_wanted(&self) -> DesiredRecordsBySource {
-        let mut wanted = self.wanted.borrow().clone();
+    fn all_wanted(&self) -> DesiredRecords {
+        let mut all = self.wanted.borrow().clone();
+        let wanted = &mut all.by_source;
         wanted.extend(
             self.others
                 .wanted
                 .iter()
                 .flat_map(|it| DesiredRecordsBySource::clone(it)),
         );
-        add_held(&mut wanted, &self.others.held);
-        keep_best(&mut wanted, &self.config.name);
-        add_pointers(&mut wanted, &self.config.zones, &self.config.plan);
-        wanted
+        add_held(wanted, &self.others.held);
+        keep_best(wanted, &self.config.name);
+        add_pointers(wanted, &self.config.zones, &self.config.plan);
+        all
     }
 
     /// Returns the desired records whose closest zone is `apex`. Records outside all zones go to

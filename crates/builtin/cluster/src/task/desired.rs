@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use portolan_replication::{MISSING_GRACE, MemberId};
+use portolan_replication::{MISSING_GRACE, MemberId, OwnDesiredRecords};
 use portolan_table::{
-    DesiredRecordStore, DesiredRecordsBySource, RecordSource, RemoteSourceDescription, SourceOrigin,
+    DesiredRecordStore, DesiredRecords, DesiredRecordsBySource, RecordSource,
+    RemoteSourceDescription, SourceOrigin,
 };
 use tokio::sync::watch;
 
@@ -15,15 +16,19 @@ use crate::attachment::TableAttachmentStage;
 /// form for other members.
 pub(super) struct LocalDesiredRecords {
     /// The records as the sources report them.
-    wanted: watch::Receiver<DesiredRecordsBySource>,
+    wanted: watch::Receiver<DesiredRecords>,
+    /// The records when all sources were last complete. A reload must not withdraw those of a source that
+    /// has yet to load again.
+    last_complete: DesiredRecordsBySource,
     /// The cached form that is sent to other members, or `None` after a change.
-    announced: Option<Arc<DesiredRecordsBySource>>,
+    announced: Option<OwnDesiredRecords>,
 }
 
 impl LocalDesiredRecords {
     pub(super) fn new() -> Self {
         Self {
             wanted: DesiredRecordStore::default().subscribe(),
+            last_complete: DesiredRecordsBySource::new(),
             announced: None,
         }
     }
@@ -42,37 +47,53 @@ impl LocalDesiredRecords {
         self.announced = None;
     }
 
-    /// Returns the records that we currently want published, with each source described as other
-    /// members display it.
-    fn for_peers(&mut self, me: &MemberId) -> Arc<DesiredRecordsBySource> {
-        let wanted = self.wanted.borrow_and_update();
-        self.announced.take_if(|_| wanted.has_changed());
-        Arc::clone(self.announced.get_or_insert_with(|| {
-            let sources = (0..).zip(wanted.iter()).map(|(key, (source, desired))| {
-                let caption = RemoteSourceDescription(SourceOrigin::of(source).on_host(me.name()));
-                (
-                    RecordSource::Remote {
-                        member: me.shared(),
-                        key,
-                        caption,
-                    },
-                    Arc::clone(desired),
-                )
-            });
-            Arc::new(sources.collect())
-        }))
+    /// Returns the records that we currently want published. `has_listed` tells whether all engines have
+    /// listed their containers.
+    fn for_peers(&mut self, me: &MemberId, has_listed: bool) -> OwnDesiredRecords {
+        let current = self.wanted.borrow_and_update();
+        let is_complete = has_listed && current.missing_source.is_none();
+        if let Some(announced) = &self.announced
+            && announced.is_complete == is_complete
+            && !current.has_changed()
+        {
+            return announced.clone();
+        }
+        let mut wanted = current.by_source.clone();
+        if is_complete {
+            self.last_complete.clone_from(&wanted);
+        } else {
+            wanted.extend(self.last_complete.clone());
+        }
+        let announced = OwnDesiredRecords {
+            wanted: Arc::new(as_remote(wanted, me)),
+            is_complete,
+        };
+        self.announced.insert(announced).clone()
     }
+}
+
+/// Describes each source as other members display it.
+fn as_remote(wanted: DesiredRecordsBySource, me: &MemberId) -> DesiredRecordsBySource {
+    let sources = (0..).zip(wanted).map(|(key, (source, desired))| {
+        let remote = RecordSource::Remote {
+            member: me.shared(),
+            key,
+            caption: RemoteSourceDescription(SourceOrigin::of(&source).on_host(me.name())),
+        };
+        (remote, desired)
+    });
+    sources.collect()
 }
 
 impl ClusterTask {
     /// Sends our records to publish and our offers to run `publish` jobs to other members, and
     /// passes theirs to our publishers.
     pub(super) async fn share_desired(&mut self) {
-        let is_complete = self
+        let has_listed = self
             .published
             .as_ref()
             .is_some_and(|it| it.layer.stage() == TableAttachmentStage::Complete);
-        let wanted = is_complete.then(|| self.local_desired.for_peers(&self.discovery.me));
+        let wanted = self.local_desired.for_peers(&self.discovery.me, has_listed);
         let mut offers = self.shared.election.offers.borrow().clone();
         // Make no offers during start-up, when this member may only seem to be alone.
         offers.retain(|_, _| self.start.is_over);

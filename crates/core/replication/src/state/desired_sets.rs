@@ -6,7 +6,7 @@
 //! publishers sends nothing, and members without the feature are skipped.
 //!
 //! Of the live members that offer a job, the one with the lowest ID runs it, unless it cannot reach
-//! the provider and another one can.
+//! the provider or lacks a source, and another one is able.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -46,6 +46,15 @@ pub(super) struct DesiredRecordsExchange {
     offering: Option<Instant>,
     /// The time at which the other members' sets of records to publish were last requested.
     requested_at: Option<Instant>,
+}
+
+/// The records that this member wants published.
+#[derive(Clone, Debug, Default)]
+pub struct OwnDesiredRecords {
+    /// The records that are known.
+    pub wanted: Arc<DesiredRecordsBySource>,
+    /// Whether all sources have been read. Otherwise the member that publishes deletes nothing.
+    pub is_complete: bool,
 }
 
 /// The time for which a missing member blocks the deletion of published names.
@@ -101,11 +110,13 @@ impl DesiredRecordsExchange {
 
 impl ReplicationState {
     /// Updates the records that this member wants published to external DNS servers, and the
-    /// `publish` jobs that it offers to run. Must be called at least once per second. `wanted` is
-    /// `None` while sources are still being read, and the previous records then stay.
+    /// `publish` jobs that it offers to run. Must be called at least once per second.
     pub fn set_desired(
         &mut self,
-        wanted: Option<Arc<DesiredRecordsBySource>>,
+        OwnDesiredRecords {
+            wanted,
+            is_complete,
+        }: OwnDesiredRecords,
         offers: PublishJobOffers,
         now: Instant,
     ) -> ReplicationActions {
@@ -124,10 +135,10 @@ impl ReplicationState {
         let own = DesiredRecordsMessage {
             from: self.me.clone(),
             version: all.own.version,
-            is_complete: wanted.is_some(),
+            is_complete,
             missing: missing.map(|(id, _)| id.clone()),
             offers,
-            wanted: wanted.unwrap_or_else(|| Arc::clone(&all.own.wanted)),
+            wanted,
         };
         let is_new = own != all.own;
         all.own = own;

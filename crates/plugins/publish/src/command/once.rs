@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use portolan_config::{ServerBlock, ValidatedConfig};
 use portolan_daemon::{Plugin, RunningRecordSource, StandaloneServices};
 use portolan_proto::Name;
-use portolan_table::{DesiredRecordStore, LoadState};
+use portolan_table::{DesiredRecordStore, LoadState, SourceKind, SourceLoad};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::plugin::{collector, primary_source};
+use crate::collect::first_incomplete;
+use crate::plugin::collector;
 use crate::validate::publishers;
 use crate::{PublishRunResult, PublisherConfig, PublisherManager};
 
@@ -60,11 +61,16 @@ pub(super) async fn run_cycles(
         );
     }
     let requested = names_to_take_over(args.take_over)?;
-    let (mut worst, mut unwanted) = (None, requested.clone());
+    let mut worst = None;
+    let mut unwanted = requested.clone();
+    let mut incomplete = None;
     for block in config.blocks.iter().filter(|it| it.publishes()) {
-        let desired = match args.withdraw {
-            true => None,
-            false => Some(load_desired_state(block, &manager, host).await?),
+        let desired = if args.withdraw {
+            None
+        } else {
+            let (desired, missing) = load_desired_state(block, &manager, host).await?;
+            incomplete = incomplete.or(missing);
+            Some(desired)
         };
         for directive in publishers(block) {
             let mut directive = directive.value.clone();
@@ -81,6 +87,9 @@ pub(super) async fn run_cycles(
     }
     let worst =
         worst.context("the configuration has no 'publish': name the right file with --conf")?;
+    if let Some(load) = incomplete {
+        return Err(incomplete_error(&load));
+    }
     if let Some(name) = unwanted.first() {
         bail!("no publisher is configured to publish {name}: check --take-over and --publisher");
     }
@@ -105,69 +114,75 @@ fn wanted_among(
     desired: &DesiredRecordStore,
     publisher: &PublisherConfig,
 ) -> BTreeSet<Name> {
-    let wanted = desired.subscribe().borrow().clone();
+    let wanted = desired.subscribe().borrow().by_source.clone();
     let all = wanted.values().flat_map(|desired| desired.iter());
     all.filter(|record| record.is_for(&publisher.name) && names.contains(&record.name))
         .map(|record| record.name.clone())
         .collect()
 }
 
-/// Starts the record sources of a server block, and returns the records that they want published
-/// once all of them have loaded.
+/// Starts the record sources of a server block. Returns the records that they want published, and an
+/// input that has remained incomplete.
 async fn load_desired_state(
     block: &ServerBlock,
     manager: &PublisherManager,
     host: &mut StandaloneServices,
-) -> anyhow::Result<DesiredRecordStore> {
+) -> anyhow::Result<(DesiredRecordStore, Option<SourceLoad>)> {
     ensure!(
         block.docker_cluster.iter().all(|it| !it.cluster.enabled),
         "--once would delete the names of the other members of the cluster: let the servers \
          publish, and use 'dry_run' to preview the changes"
     );
-    let mut sources = Vec::new();
-    for source in host.start_sources(block).await? {
-        if source.desired().is_none() {
-            continue;
-        }
-        for load in source.loads() {
-            if source.kubernetes().is_some() {
-                drop(timeout(LOAD_TIMEOUT, load.reach(LoadState::Partial)).await);
-                ensure!(
-                    load.has_reached(LoadState::Named),
-                    "Kubernetes has not listed every kind of object that 'resources' names: see the \
-                 log for the cause"
-                );
-            }
-            drop(timeout(LOAD_TIMEOUT, load.reach(LoadState::Unlisted)).await);
-            ensure!(
-                timeout(RETRY_TIMEOUT, load.reach(LoadState::Partial)).await == Ok(true),
-                "the container engine has not listed its containers: check 'docker_socket'; with \
-                 'swarm', the engine has to list services, tasks and nodes too"
-            );
-        }
-        sources.push(source);
-    }
+    let sources = host.start_sources(block).await?;
     let sources: Vec<&RunningRecordSource> = sources.iter().collect();
+    let mut collector = collector(block, &sources)
+        .context("there is nothing to publish: the block has no 'docker-cluster'")?;
+    let loads = collector.loads.clone();
+    await_first_attempts(&loads).await;
+    let desired = collector.desired.clone();
+    let mut is_collected = collector.is_collected.subscribe();
+    collector.grace = RETRY_TIMEOUT;
+    manager.replace_collectors([collector]);
+    is_collected.wait_for(|is_collected| *is_collected).await?;
+    Ok((desired, first_incomplete(&loads).cloned()))
+}
+
+/// Waits until each input has loaded or failed, and each pool has probed its targets.
+async fn await_first_attempts(loads: &[SourceLoad]) {
+    let deadline = Instant::now() + LOAD_TIMEOUT;
+    for load in loads {
+        let state = match load.kind {
+            // One kind of object may fail while the others are still being listed.
+            SourceKind::Kubernetes => LoadState::Partial,
+            _ => LoadState::Unlisted,
+        };
+        drop(timeout_at(deadline, load.reach(state)).await);
+    }
     // A pool that has no result by then is left unchanged.
     let deadline = Instant::now() + PROBE_TIMEOUT;
-    for load in sources
+    for load in loads
         .iter()
-        .flat_map(|source| source.loads())
         .filter(|load| load.has_reached(LoadState::Named))
     {
         drop(timeout_at(deadline, load.reach(LoadState::Complete)).await);
     }
-    if let Some(collector) = collector(block, &sources) {
-        let mut is_gathered = collector.is_collected();
-        manager.replace_collectors([collector]);
-        let gathered = timeout(RETRY_TIMEOUT, is_gathered.wait_for(|is| *is)).await;
-        gathered.context(
-            "a file is missing or cannot be read, or its names have no address: stopping, because \
-             the records published from that file would be deleted",
-        )??;
-    }
-    let desired = primary_source(&sources)
-        .and_then(RunningRecordSource::desired)
-        .cloned();
-    desired.context("there is nothing to publish: the block has no 'docker-cluster'")
+}
+
+/// Builds the error of a run during which an input was incomplete.
+fn incomplete_error(load: &SourceLoad) -> anyhow::Error {
+    let cause = match load.kind {
+        SourceKind::Engine { .. } => {
+            "the container engine has not listed its containers: check 'docker_socket'; with \
+             'swarm', the engine has to list services, tasks and nodes too"
+        }
+        SourceKind::Kubernetes => {
+            "Kubernetes has not listed every kind of object that 'resources' names: see the log \
+             for the cause"
+        }
+        _ => "a file is missing or cannot be read, or its names have no address",
+    };
+    anyhow!(
+        "all updates and deletions were put off for lack of {}: {cause}",
+        load.subject
+    )
 }

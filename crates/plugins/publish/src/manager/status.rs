@@ -140,6 +140,7 @@ impl PublisherManager {
         let is_wanted = running
             .wanted
             .borrow()
+            .by_source
             .values()
             .flat_map(|records| records.iter())
             .any(|record| record.name == *name && record.is_for(publisher));

@@ -84,11 +84,13 @@ impl<P: DnsProvider> Publisher<P> {
         self.is_active() || zone.schedule.failures() > 0
     }
 
-    /// Announces to the cluster whether this member is able to publish.
+    /// Announces to the cluster whether this member is able to make all changes.
     pub(super) fn offer(&self) {
-        let is_able = self
-            .all_zones()
-            .all(|zone| zone.schedule.failures() < STEP_DOWN_FAILURES);
+        let has_all_sources = self.wanted.borrow().missing_source.is_none();
+        let is_able = has_all_sources
+            && self
+                .all_zones()
+                .all(|zone| zone.schedule.failures() < STEP_DOWN_FAILURES);
         if let Some(PublisherCandidacy { election, job, .. }) = &self.candidacy {
             election
                 .offers

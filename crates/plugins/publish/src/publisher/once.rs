@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use portolan_proto::Name;
-use portolan_table::DesiredRecordsBySource;
+use portolan_table::DesiredRecords;
 use tokio::sync::watch;
 
 use super::{ManagedZone, Publisher};
@@ -61,7 +61,7 @@ impl<P: DnsProvider> Publisher<P> {
     /// deletion limit.
     pub async fn withdraw(mut self) -> PublishRunResult {
         self.is_withdrawing = true;
-        self.wanted = watch::channel(DesiredRecordsBySource::new()).1;
+        self.wanted = watch::channel(DesiredRecords::default()).1;
         let settings = &mut self.config.plan;
         settings.policy = SyncPolicy::Sync;
         settings.max_delete = RrsetDeletionLimit::Count(usize::MAX);

@@ -24,12 +24,13 @@ const MAX_LOGGED: usize = 100;
 
 impl<P: DnsProvider> Publisher<P> {
     /// Brings a zone in line with the `desired` records. `waiting` lists the names, in any zone,
-    /// that have no address yet.
+    /// that have no address yet. While there is a `missing_source`, names are only created.
     pub(super) async fn reconcile(
         &mut self,
         zone: &mut ManagedZone,
         desired: &[&DesiredRecord],
         waiting: &BTreeSet<&Name>,
+        missing_source: Option<&str>,
     ) -> Result<ZoneSyncResult, PublishError> {
         let mut cycle = ZoneSyncResult::default();
         for _ in 0..MAX_ROUNDS {
@@ -49,6 +50,9 @@ impl<P: DnsProvider> Publisher<P> {
             let planning = begin.elapsed();
             drop(content);
             self.provider.adjust(&zone.apex, &mut planned).await?;
+            if let Some(source) = missing_source {
+                cycle.put_off = planned.keep_only_creations(source);
+            }
             self.skip_unsafe_deletions(&mut planned);
             self.report_public_records(&zone.apex, desired, &|name| before_changes(&planned, name));
             keep_pointers(&mut planned, waiting);

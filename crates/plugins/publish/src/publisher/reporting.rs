@@ -70,7 +70,10 @@ impl<P: DnsProvider> Publisher<P> {
         wanted: &DesiredRecordsBySource,
         desired: &[&DesiredRecord],
         ZoneSyncResult {
-            skipped, claimable, ..
+            skipped,
+            claimable,
+            put_off,
+            ..
         }: &ZoneSyncResult,
     ) -> NamePublishStatusList {
         let mut names: Vec<&Name> = desired
@@ -99,6 +102,8 @@ impl<P: DnsProvider> Publisher<P> {
             let is_claimable = claimable.contains(name);
             let remedy = match is_claimable {
                 true => Some(problems::takeover_remedy(name, state).into()),
+                // The incomplete source has a problem of its own.
+                false if put_off.contains(name) => None,
                 false => problems::remedy(name, (state, &why), demand, scope).map(Cow::from),
             };
             if before.is_none() && state != NamePublishStatusKind::Published {

@@ -113,7 +113,7 @@ fn start(server: &FakeProvider) -> (Publisher<FakeProvider>, ManagedZone) {
     let mut publisher = Publisher::new(
         config,
         server.clone(),
-        watch::channel(DesiredRecordsBySource::new()).1,
+        watch::channel(DesiredRecords::default()).1,
         PublishReports::default(),
         PublishMetrics::register(&Registry::new()).unwrap(),
         Box::new(|_, _| {}),
@@ -125,6 +125,15 @@ fn start(server: &FakeProvider) -> (Publisher<FakeProvider>, ManagedZone) {
 fn names(prefix: &str, count: usize) -> Vec<Name> {
     let name = |n| format!("{prefix}{n}.example.org").parse().unwrap();
     (0..count).map(name).collect()
+}
+
+/// Builds the desired state of this server.
+fn own(desired: Vec<DesiredRecord>) -> watch::Receiver<DesiredRecords> {
+    let records = DesiredRecords {
+        by_source: wanted("here", desired),
+        missing_source: None,
+    };
+    watch::channel(records).1
 }
 
 /// Builds the desired state of one source.
@@ -143,7 +152,9 @@ async fn reconcile(
         .flat_map(|name| desired(name, "A 1"))
         .collect();
     let wanted: Vec<&DesiredRecord> = wanted.iter().collect();
-    publisher.reconcile(zone, &wanted, &BTreeSet::new()).await
+    publisher
+        .reconcile(zone, &wanted, &BTreeSet::new(), None)
+        .await
 }
 
 #[tokio::test]
@@ -266,7 +277,7 @@ async fn a_name_that_waits_for_an_address_keeps_its_pointer() {
     unknown[0].data.clear();
     let pointer = (Name::reverse([192, 0, 2, 1].into()), Rtype::PTR);
     for (desired, is_there) in [(known, true), (unknown, true), (Vec::new(), false)] {
-        publisher.wanted = watch::channel(wanted("here", desired)).1;
+        publisher.wanted = own(desired);
         publisher.cycle(&mut zone, false).await;
         assert_eq!(server.model.lock().0.contains_key(&pointer), is_there);
     }
@@ -281,7 +292,7 @@ async fn a_label_at_another_member_wins_if_it_is_for_this_publisher() {
         let (mut here, mut there) = (desired(name, "A 1"), desired(name, "A 2"));
         here[0].precedence = PublishPrecedence::Explicit;
         there[0].publishers.push(publisher_name.into());
-        publisher.wanted = watch::channel(wanted("here", here)).1;
+        publisher.wanted = own(here);
         publisher.others.wanted = vec![Arc::new(wanted("there", there))];
         publisher.cycle(&mut zone, true).await;
         let found = server.model.lock().0[&(name.clone(), Rtype::A)].1.clone();

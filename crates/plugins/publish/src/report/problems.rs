@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use portolan_problems::{MAX_PER_KIND, Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
@@ -19,8 +18,8 @@ pub(crate) const OWNERSHIP_DROPPED: ProblemKind = ProblemKind::warning("publish_
 pub(crate) const NOT_PUBLISHED: ProblemKind = ProblemKind::notice("name_not_published");
 pub(crate) const NO_TRANSFER: ProblemKind = ProblemKind::info("publish_no_transfer");
 
-/// The time that sources may take to load before the delay is reported as a problem.
-pub(crate) const SOURCE_GRACE: Duration = Duration::from_secs(10);
+pub(crate) const WAITS_REMEDY: &str =
+    "Make that source work again, or remove it from the configuration.";
 
 pub(crate) const CONTESTED_REMEDY: &str =
     "Give each server that publishes in the zone its own 'owner'.";
@@ -46,17 +45,16 @@ pub(crate) enum PublishRequestLevel {
     Explicit,
 }
 
-/// Builds the problem that is reported when a server block's names cannot be collected for its
-/// publishers.
-pub(crate) fn names_not_gathered(source: &str) -> Problem {
-    let title =
-        format!("The names of a server block cannot be collected for publishing without {source}.");
-    waiting(String::new(), title)
-}
-
-pub(crate) fn waits(publisher: &str) -> Problem {
-    let title = format!("The publisher {publisher} is waiting for its sources.");
-    waiting(publisher.to_owned(), title)
+/// Builds the problem of a publisher whose `source` is incomplete.
+pub(crate) fn waits(publisher: &str, source: &str) -> Problem {
+    let title = format!("The publisher {publisher} is waiting for {source}.");
+    Problem::new(WAITS, publisher, title)
+        .with_plugin(PLUGIN)
+        .with_detail(
+            "Some names cannot be collected. Until they can, new names are published, but none is \
+             updated or deleted.",
+        )
+        .with_remedy(WAITS_REMEDY)
 }
 
 pub(crate) fn no_transfer(zone: &Name, failure: &PublishError) -> Problem {
@@ -258,16 +256,6 @@ fn not_published(publisher: &str, name: &Name, entry: &NamePublishStatus, remedy
         .with_zone(name)
         .with_detail(detail + &source.unwrap_or_default())
         .with_remedy(remedy)
-}
-
-fn waiting(subject: String, title: String) -> Problem {
-    Problem::new(WAITS, subject, title)
-        .with_plugin(PLUGIN)
-        .with_detail("Nothing is published or deleted until every source has been read in full.")
-        .with_remedy(
-            "Fix the source that is not loaded: an engine, a Kubernetes kind that cannot be \
-             listed, or a file that is missing, is unreadable or has names without an address.",
-        )
 }
 
 fn in_zone(kind: ProblemKind, (publisher, zone): &PublishReportKey, title: String) -> Problem {

@@ -1,11 +1,12 @@
 //! Tests of the desired sets that publishers get from other members.
 
 use portolan_table::{
-    DesiredRecord, PeerPublishState, PublishJobLeader, PublishJobOffers, PublishPrecedence,
-    RecordPriority, RecordSource, RemoteSourceDescription,
+    DesiredRecord, DesiredRecordsBySource, PeerPublishState, PublishJobLeader, PublishJobOffers,
+    PublishPrecedence, RecordPriority, RecordSource, RemoteSourceDescription,
 };
 
 use super::*;
+use crate::OwnDesiredRecords;
 use crate::wire::{DesiredRecordsMessage, DesiredRecordsRequest};
 
 /// The job that all offer.
@@ -120,8 +121,9 @@ fn first_release_member_is_excluded_from_the_exchange() {
     let mut fixture = ReplicationFixture::new();
     let from = id("a", 1);
     fixture.joined_with(&from, 2, ProtocolFeatures::default());
-    let requests =
-        fixture.act(|replication, now| replication.set_desired(None, [(JOB, true)].into(), now));
+    let requests = fixture.act(|replication, now| {
+        replication.set_desired(OwnDesiredRecords::default(), [(JOB, true)].into(), now)
+    });
     let responses = fixture.receive(&ClusterMessage::DesiredSetRequest(DesiredRecordsRequest {
         from,
         have: 0,
@@ -141,7 +143,7 @@ fn properties_and_priorities_go_only_to_members_that_understand_them() {
         panic!("it is a statement");
     };
     fixture.act(|replication, now| {
-        replication.set_desired(Some(own.wanted), PublishJobOffers::new(), now)
+        replication.set_desired(complete(own.wanted), PublishJobOffers::new(), now)
     });
     for (address, properties, priorities, kind) in [
         (2, false, false, 9),
@@ -197,7 +199,7 @@ fn oversized_desired_set_is_reported_at_both_ends() {
 /// Offers the job and returns the cluster state for this member's publishers.
 fn others(fixture: &mut ReplicationFixture) -> PeerPublishState {
     fixture.act(|replication, now| {
-        replication.set_desired(Some(Arc::default()), [(JOB, true)].into(), now)
+        replication.set_desired(complete(Arc::default()), [(JOB, true)].into(), now)
     });
     fixture.replication.others(fixture.now)
 }
@@ -228,4 +230,11 @@ fn desired_set(from: &MemberId, version: u64, is_able: bool) -> ClusterMessage {
         offers: [(JOB, is_able)].into(),
         wanted: Arc::new([(source, [record].into())].into()),
     })
+}
+
+fn complete(wanted: Arc<DesiredRecordsBySource>) -> OwnDesiredRecords {
+    OwnDesiredRecords {
+        wanted,
+        is_complete: true,
+    }
 }
