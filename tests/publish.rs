@@ -10,6 +10,7 @@ mod environment;
 mod explain;
 mod faults;
 pub(crate) mod fixture;
+mod incomplete;
 mod latency;
 pub(crate) mod mock;
 mod once;

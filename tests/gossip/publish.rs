@@ -79,6 +79,30 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
 
 #[test]
 #[ignore = "needs python"]
+fn a_member_that_lacks_an_engine_lets_another_publish_and_sends_it_the_names_that_it_has()
+-> anyhow::Result<()> {
+    let mock = MockProviders::start()?;
+    let mut cluster = on_loopback(2)?;
+    prepare(&mut cluster, &mock.directive(ACCOUNT, ""));
+    let absent = "docker-cluster {\ndocker_socket unix:///absent.sock\nhost_ip 192.0.2.6\n}";
+    cluster
+        .node_mut(0)
+        .settings
+        .directives
+        .push(absent.to_owned());
+    cluster.start()?;
+    mock.await_values(ACCOUNT, "n1", "A 10.0.0.1")?;
+    await_active(&cluster, &[false, true])?;
+    mock.await_values(ACCOUNT, "all", "A 10.0.0.1 A 10.0.0.2")?;
+
+    cluster.node(0).control().destroy("app");
+    mock.await_values(ACCOUNT, "all", "A 10.0.0.2")?;
+    ensure!(mock.values(ACCOUNT, "n1")? == "A 10.0.0.1");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs python"]
 fn held_names_stay_published_unless_a_live_member_has_them() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let mut cluster = on_loopback(2)?;

@@ -1,8 +1,8 @@
-//! A restart during which one source is late, as a secondary and a provider see it.
+//! A restart during which one source is late or broken for good, as a secondary and a provider see it.
 
 use std::net::SocketAddr;
 use std::panic::resume_unwind;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use anyhow::{Context as _, ensure};
@@ -12,7 +12,7 @@ use portolan_testkit::kubernetes::{ApiFault, FakeKubernetes};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
 use portolan_testkit::servers::free_address;
-use portolan_testkit::wait::{eventually, eventually_within};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually, eventually_within};
 use tempfile::TempDir;
 
 use crate::dns::transfers::peer::{SECRET, TransferPeer, transfer};
@@ -33,6 +33,9 @@ const OLD: &str = "192.0.2.2";
 /// Its address when the source is back.
 const NEW: &str = "192.0.2.3";
 
+/// The longest wait whose end a test sees.
+const LONGEST_TESTED_WAIT: Duration = Duration::from_mins(5);
+
 /// The directive of an engine that does not exist.
 const ABSENT_ENGINE: &str =
     "docker-cluster {; docker_socket unix:///absent.sock; host_ip 192.0.2.1; }";
@@ -49,33 +52,91 @@ enum Source {
 type SourceControl<'a> = &'a mut dyn FnMut(Source) -> anyhow::Result<String>;
 
 /// A row of the table: a kind of source, which it passes to [`restart_with`].
-type Row = fn() -> anyhow::Result<()>;
+type Row = fn(Column) -> anyhow::Result<()>;
+
+/// A column of the table: what becomes of a source that is missing at a start.
+#[derive(Clone, Copy)]
+enum Column {
+    Late,
+    Broken,
+}
+
+/// What a row expects of its source.
+#[derive(Clone, Copy)]
+struct Expected {
+    /// The words with which `status` names it.
+    subject: &'static str,
+    /// The time for which a secondary waits for it.
+    wait: Duration,
+    /// Whether a publisher waits for it too. Others only lack an address.
+    has_unknown_names: bool,
+}
 
 /// The servers that keep what they are told about `example.org`.
 struct Peers {
     ports: ServerPorts,
     secondary: TransferPeer,
     provider: UpdateServer,
+    /// The server's state directory, if it has one.
+    state: Option<TempDir>,
 }
 
 #[test]
 #[ignore = "needs namespaces, bind, dig, ip"]
 fn a_late_source_changes_nothing_elsewhere_and_an_empty_or_removed_one_does() -> anyhow::Result<()>
 {
-    let rows: [(&str, Row); 5] = [
-        ("engine", engine),
-        ("Kubernetes", kubernetes),
-        ("pool", pool),
-        ("public address", public_address),
-        ("file", hosts_file),
-    ];
+    run_rows(
+        Column::Late,
+        &[
+            ("engine", engine),
+            ("engine with a state directory", engine_with_state),
+            ("Kubernetes", kubernetes),
+            ("pool", pool),
+            ("public address", public_address),
+            ("file", hosts_file),
+        ],
+    )
+}
+
+#[test]
+#[ignore = "needs namespaces, bind, dig, ip"]
+fn a_broken_file_or_pool_holds_up_other_names_for_a_minute_and_a_known_engine_not_at_all()
+-> anyhow::Result<()> {
+    run_rows(
+        Column::Broken,
+        &[
+            ("engine with a state directory", engine_with_state),
+            ("pool", pool),
+            ("file", hosts_file),
+        ],
+    )
+}
+
+#[test]
+#[ignore = "takes six minutes: just test-long"]
+fn other_broken_sources_hold_up_other_names_only_for_their_stated_time() -> anyhow::Result<()> {
+    run_rows(
+        Column::Broken,
+        &[
+            ("engine", engine),
+            ("Kubernetes", kubernetes),
+            ("public address", public_address),
+        ],
+    )
+}
+
+/// Runs the rows of one column side by side.
+fn run_rows(column: Column, rows: &[(&'static str, Row)]) -> anyhow::Result<()> {
     // The targets of the pool must answer its probes, and no loopback address is ever published.
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     namespace.run(&["ip", "address", "add", "192.0.2.1/24", "dev", "lo"], "")?;
     namespace.enter(|| {
         thread::scope(|scope| {
-            let threads = rows.map(|(kind, row)| (kind, scope.spawn(row)));
+            let threads: Vec<_> = rows
+                .iter()
+                .map(|&(kind, row)| (kind, scope.spawn(move || row(column))))
+                .collect();
             threads.into_iter().try_for_each(|(kind, thread)| {
                 thread
                     .join()
@@ -132,17 +193,23 @@ fn a_zone_is_sent_at_once_if_it_has_nothing_to_lose() -> anyhow::Result<()> {
 #[test]
 #[ignore = "takes two minutes: just test-long"]
 fn an_update_or_an_edit_is_sent_although_a_source_stays_away() -> anyhow::Result<()> {
+    let api = FakeKubernetes::start()?;
+    api.fail("*", ApiFault::Disconnect);
     let directives = format!(
-        "file db; hosts hosts; dynupdate {{; allow admin * *; database updates; }}; tsig {{; secret admin {SECRET}; }}; {ABSENT_ENGINE}; transfer {{; to *; }}"
+        "file db; hosts hosts; dynupdate {{; allow admin * *; database updates; }}
+         tsig {{; secret admin {SECRET}; }}; k8s_gateway {{; kubeconfig kubeconfig; }}; transfer {{; to *; }}"
     );
     let start = || {
         TestServer::launch(
-            portolan().file("db", SEED).file("hosts", ""),
+            portolan()
+                .file("db", SEED)
+                .file("hosts", "")
+                .file("kubeconfig", &api.kubeconfig()),
             &block(&directives),
         )
     };
     let [untouched, zone_file, hosts, updated] = [start()?, start()?, start()?, start()?];
-    await_raised(&updated, "transfer_waits", "absent.sock")?;
+    await_raised(&updated, "transfer_waits", "Kubernetes")?;
     fs::write(
         zone_file.process.directory().join("db"),
         format!("{SEED}app A {NEW}\n"),
@@ -169,9 +236,22 @@ fn an_update_or_an_edit_is_sent_although_a_source_stays_away() -> anyhow::Result
     Ok(())
 }
 
-fn engine() -> anyhow::Result<()> {
+fn engine(column: Column) -> anyhow::Result<()> {
+    engine_that_is_awaited_for(column, Duration::from_mins(2))
+}
+
+fn engine_with_state(column: Column) -> anyhow::Result<()> {
+    engine_that_is_awaited_for(column, Duration::ZERO)
+}
+
+fn engine_that_is_awaited_for(column: Column, wait: Duration) -> anyhow::Result<()> {
     let mut engine = FakeEngine::in_temp_dir()?;
-    restart_with("the container engine", &mut |source| {
+    let expected = Expected {
+        subject: "the container engine",
+        wait,
+        has_unknown_names: true,
+    };
+    restart_with(column, expected, &mut |source| {
         engine.end();
         engine.control().forget("app");
         if let Source::At(address) = source {
@@ -184,11 +264,16 @@ fn engine() -> anyhow::Result<()> {
     })
 }
 
-fn kubernetes() -> anyhow::Result<()> {
+fn kubernetes(column: Column) -> anyhow::Result<()> {
     let (api, directory) = (FakeKubernetes::start()?, TempDir::new()?);
     let kubeconfig = directory.path().join("kubeconfig");
     fs::write(&kubeconfig, api.kubeconfig())?;
-    restart_with("the Kubernetes cluster", &mut |source| {
+    let expected = Expected {
+        subject: "the Kubernetes cluster",
+        wait: Duration::from_hours(1),
+        has_unknown_names: true,
+    };
+    restart_with(column, expected, &mut |source| {
         match source {
             Source::At(address) => api.put(&ingress("app", NAME, address)),
             Source::Empty => api.delete(&ingress("app", NAME, NEW)),
@@ -205,10 +290,15 @@ fn kubernetes() -> anyhow::Result<()> {
 }
 
 /// The pool has failed over to [`OLD`], and needs long to find out again that [`NEW`] is down.
-fn pool() -> anyhow::Result<()> {
+fn pool(column: Column) -> anyhow::Result<()> {
     let port = free_port();
     let mut services = vec![FakeHttpService::start(OLD, port)?];
-    restart_with("the pool app.example.org", &mut |source| {
+    let expected = Expected {
+        subject: "the pool app.example.org",
+        wait: Duration::from_mins(1),
+        has_unknown_names: false,
+    };
+    restart_with(column, expected, &mut |source| {
         let (name, fall) = match source {
             Source::At(OLD) => (NAME, 1),
             Source::At(_) | Source::Late => (NAME, 100),
@@ -223,12 +313,17 @@ fn pool() -> anyhow::Result<()> {
     })
 }
 
-fn public_address() -> anyhow::Result<()> {
+fn public_address(column: Column) -> anyhow::Result<()> {
     let (engine, service) = (
         FakeEngine::in_temp_dir()?,
         FakeHttpService::start("127.0.0.1", free_port())?,
     );
-    restart_with("the address of app.example.org", &mut |source| {
+    let expected = Expected {
+        subject: "the address of app.example.org",
+        wait: Duration::from_mins(5),
+        has_unknown_names: false,
+    };
+    restart_with(column, expected, &mut |source| {
         engine.control().put(container("wan4"));
         match source {
             Source::At(address) => service.respond("200 OK", address),
@@ -243,10 +338,15 @@ fn public_address() -> anyhow::Result<()> {
     })
 }
 
-fn hosts_file() -> anyhow::Result<()> {
+fn hosts_file(column: Column) -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let path = directory.path().join("hosts");
-    restart_with("the hosts files", &mut |source| {
+    let expected = Expected {
+        subject: "the hosts files",
+        wait: Duration::from_mins(1),
+        has_unknown_names: true,
+    };
+    restart_with(column, expected, &mut |source| {
         match source {
             Source::At(address) => fs::write(&path, format!("{address} {NAME}\n"))?,
             Source::Late => fs::remove_file(&path)?,
@@ -256,23 +356,50 @@ fn hosts_file() -> anyhow::Result<()> {
     })
 }
 
-/// Restarts a server while its source is late, empty and removed. `status` must call the source `subject`.
-fn restart_with(subject: &str, control: SourceControl<'_>) -> anyhow::Result<()> {
+/// Lets a server tell its peers about [`NAME`], and restarts it without the source of that name.
+fn restart_with(
+    column: Column,
+    expected: Expected,
+    control: SourceControl<'_>,
+) -> anyhow::Result<()> {
     let ports = ServerPorts::choose();
     let peers = Peers {
         ports,
         secondary: TransferPeer::eager_secondary(free_address(), &[ports.dns])?,
         provider: UpdateServerKind::Bind.start()?,
+        state: expected.wait.is_zero().then(TempDir::new).transpose()?,
     };
-    peers.start_and_expect(&control(Source::At(OLD))?, OLD)?;
+    let mut site = peers.start(&control(Source::At(OLD))?)?;
+    peers.await_address(OLD).with_context(|| site.output())?;
+    if let Some(state) = &peers.state {
+        let path = state.path().join("recovery/containers");
+        eventually(|| {
+            ensure!(fs::read_to_string(&path)?.contains(OLD));
+            Ok(())
+        })?;
+    }
+    site.end()?;
+    match column {
+        Column::Late => check_late(&peers, expected, control),
+        Column::Broken => check_broken(&peers, expected, control),
+    }
+}
 
+/// Starts the server while its source is late, and then while it is removed and empty.
+fn check_late(peers: &Peers, expected: Expected, control: SourceControl<'_>) -> anyhow::Result<()> {
     let serials = peers.serials()?;
     let mut site = peers.start(&control(Source::Late)?)?;
-    await_raised(&site, "transfer_waits", subject)?;
-    ensure!(peers.serials()? == serials, "{}", site.output());
+    if expected.wait.is_zero() {
+        await_raised(&site, "publish_waits", expected.subject)?;
+        peers.await_address(OLD)?;
+    } else {
+        await_raised(&site, "transfer_waits", expected.subject)?;
+        ensure!(peers.serials()? == serials, "{}", site.output());
+    }
     let directives = control(Source::At(NEW))?;
     peers.await_address(NEW).with_context(|| site.output())?;
     await_cleared(&site, "transfer_waits")?;
+    await_cleared(&site, "publish_waits")?;
     site.end()?;
 
     peers.start_and_expect("", "").context("removed")?;
@@ -282,6 +409,49 @@ fn restart_with(subject: &str, control: SourceControl<'_>) -> anyhow::Result<()>
         .context("empty")
 }
 
+/// Starts the server with a new name, while its source stays away.
+fn check_broken(
+    peers: &Peers,
+    expected: Expected,
+    control: SourceControl<'_>,
+) -> anyhow::Result<()> {
+    const OTHER: &str = "other.example.org";
+    let directives = format!(
+        "{}; pool {OTHER} {{; target {NEW}; }}",
+        control(Source::Late)?
+    );
+    let began = Instant::now();
+    let site = peers.start(&directives)?;
+    let secondary = peers.secondary.addr();
+    let provider = peers.provider.addr();
+
+    eventually(|| ensure_address(provider, OTHER, NEW)).with_context(|| site.output())?;
+    if expected.has_unknown_names {
+        await_raised(&site, "publish_waits", expected.subject)?;
+    }
+    let arrival = eventually_within(
+        expected.wait.min(LONGEST_TESTED_WAIT) + TEST_TIMEOUT,
+        || ensure_address(secondary, OTHER, NEW),
+    );
+    if expected.wait > LONGEST_TESTED_WAIT {
+        ensure!(arrival.is_err(), "{}", site.output());
+        ensure_address(secondary, NAME, OLD)?;
+    } else {
+        arrival.with_context(|| site.output())?;
+        ensure!(began.elapsed() >= expected.wait, "{}", site.output());
+        await_cleared(&site, "transfer_waits")?;
+    }
+    if expected.wait.is_zero() {
+        ensure_address(secondary, NAME, OLD)?;
+        ensure!(
+            site.count("without a late source") == 0,
+            "{}",
+            site.output()
+        );
+    }
+    ensure_address(provider, NAME, OLD)
+}
+
 impl Peers {
     fn start(&self, directives: &str) -> anyhow::Result<TestServer> {
         let corefile = block(&format!(
@@ -289,7 +459,11 @@ impl Peers {
              transfer {{; to {}; }}
              publish rfc2136 {} {{; owner home; zone example.org; key_file portolan.key; names all; linger 0s; }}",
             self.secondary.addr(), self.provider.addr() ));
-        TestServer::spawn(with_key(portolan()), self.ports, &corefile)
+        let mut launch = with_key(portolan());
+        if let Some(state) = &self.state {
+            launch = launch.env("STATE_DIRECTORY", &state.path().to_string_lossy());
+        }
+        TestServer::spawn(launch, self.ports, &corefile)
     }
 
     fn start_and_expect(&self, directives: &str, address: &str) -> anyhow::Result<()> {
@@ -303,16 +477,9 @@ impl Peers {
     }
 
     fn await_address(&self, address: &str) -> anyhow::Result<()> {
-        self.addresses().into_iter().try_for_each(|server| {
-            eventually(|| {
-                let found = dig(server, &[NAME, "+short"])?;
-                ensure!(
-                    found.trim() == address,
-                    "{server} has {found:?}, not {address:?}"
-                );
-                Ok(())
-            })
-        })
+        self.addresses()
+            .into_iter()
+            .try_for_each(|server| eventually(|| ensure_address(server, NAME, address)))
     }
 
     fn serials(&self) -> anyhow::Result<Vec<String>> {
@@ -321,6 +488,15 @@ impl Peers {
             .map(|server| dig(server, &["example.org", "SOA", "+short"]))
             .collect()
     }
+}
+
+fn ensure_address(server: SocketAddr, name: &str, address: &str) -> anyhow::Result<()> {
+    let found = dig(server, &[name, "+short"])?;
+    ensure!(
+        found.trim() == address,
+        "{server} has {found:?} for {name}, not {address:?}"
+    );
+    Ok(())
 }
 
 fn block(directives: &str) -> String {
