@@ -18,6 +18,7 @@ use tokio::runtime::Handle;
 
 use crate::names::NameSet;
 use crate::options::{Options, PortolanBuild};
+use crate::servers::engine::{ContainerEngine, container};
 use crate::servers::features::ForwarderFeature;
 use crate::servers::{MeasuredServer, ServerCommand};
 use crate::table::Table;
@@ -28,15 +29,17 @@ use crate::{load, machine, names};
 enum QueryPattern {
     Local,
     Batch,
+    Alias,
     CacheHit,
     CacheHitBehindRules,
     CacheMiss,
 }
 
 /// The patterns, by their names on the command line.
-const PATTERNS: [(&str, QueryPattern); 5] = [
+const PATTERNS: [(&str, QueryPattern); 6] = [
     ("local", QueryPattern::Local),
     ("batch", QueryPattern::Batch),
+    ("alias", QueryPattern::Alias),
     ("hit", QueryPattern::CacheHit),
     ("rules", QueryPattern::CacheHitBehindRules),
     ("miss", QueryPattern::CacheMiss),
@@ -58,12 +61,13 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         ReplyBuilder::to(query).a([192, 0, 2, 1], 3_600).send()
     }))?;
     let names = NameSet::new(options.names.unwrap_or(1_024));
+    let aliases = engine_with_aliases(&names)?;
     let columns = "query | program | UDP worker | ratio | other threads";
     let mut table = Table::new("instructions per query", columns);
     let result = options.run_parts(PATTERNS, |_, pattern| {
         let mut first = None;
         for build in &options.builds {
-            let server = pattern.start_server(build, &names, upstream.addr().port())?;
+            let server = pattern.start_server(build, &names, &aliases, upstream.addr().port())?;
             let threads = pattern.count_instructions(&server, names.count())?;
             let worker = threads.iter().copied().fold(0.0, f64::max);
             let others = threads.iter().sum::<f64>() - worker;
@@ -83,6 +87,7 @@ impl QueryPattern {
         match self {
             Self::Local => "a local name, alone",
             Self::Batch => "a local name, 32 together",
+            Self::Alias => "an alias of a local name",
             Self::CacheHit => "a cache hit",
             Self::CacheHitBehindRules => "a cache hit behind 3 rules that do not match",
             Self::CacheMiss => "a cache miss",
@@ -94,15 +99,17 @@ impl QueryPattern {
         self,
         build: &PortolanBuild,
         names: &NameSet,
+        aliases: &ContainerEngine,
         upstream: u16,
     ) -> anyhow::Result<MeasuredServer> {
-        let rules = match self {
+        let additions = match self {
+            Self::Alias => aliases.directive("fallthrough") + "\n",
             Self::CacheHitBehindRules => ForwarderFeature::Rules.directives(upstream),
             _ => String::new(),
         };
         let directives = format!(
             "multisocket 1\n prometheus $HTTP\n hosts hosts.txt {{\n fallthrough\n }}\n \
-             {rules}cache\n forward . 127.0.0.1:{upstream}"
+             {additions}cache\n forward . 127.0.0.1:{upstream}"
         );
         let callgrind = "--tool=callgrind --callgrind-out-file=profile --separate-threads=yes";
         let server = ServerCommand::portolan(build, ".", &directives)
@@ -111,6 +118,9 @@ impl QueryPattern {
             .start()?;
         let (name, address) = names.sample();
         server.await_answer(&name, address)?;
+        if self == Self::Alias {
+            server.await_answer(&alias(0), names::address(0))?;
+        }
         pause(STARTUP);
         Ok(server)
     }
@@ -120,6 +130,7 @@ impl QueryPattern {
         let query = |number: u32| {
             let name = match self {
                 Self::Local | Self::Batch => names::owner(number % names),
+                Self::Alias => alias(number % names),
                 Self::CacheMiss => format!("host{number:05}.example.net"),
                 _ => format!("host{:05}.example.net", number % names),
             };
@@ -164,4 +175,20 @@ impl QueryPattern {
         }
         Ok(())
     }
+}
+
+/// Starts an engine with one container for each of the `names`, whose own name is an alias of it.
+fn engine_with_aliases(names: &NameSet) -> anyhow::Result<ContainerEngine> {
+    let engine = ContainerEngine::start()?;
+    for number in 0..names.count() {
+        let container = container(&format!("{number:064x}"), &alias(number));
+        engine
+            .control()
+            .put(container.with("portolan.target", &names::owner(number)));
+    }
+    Ok(engine)
+}
+
+fn alias(number: u32) -> String {
+    format!("to-{}", names::owner(number))
 }

@@ -1,6 +1,7 @@
 //! Integration tests of DNS over UDP and TCP, upstreams, the cache, and operation behind a router.
 
 mod access;
+mod aliases;
 mod allow;
 pub(crate) mod answer;
 mod bind;

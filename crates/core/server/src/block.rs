@@ -252,12 +252,32 @@ impl RuntimeServerBlock {
     /// Returns whether a simple query may take the fast path, because no filter, early stage
     /// or TSIG requirement of the block can affect it.
     pub fn allows_fast_path(&self, request: &DnsRequest<'_>) -> bool {
-        let mut stages = self.early_stages().iter();
-        let is_affected = self.query_filters().iter().any(|it| it.may_apply(request))
-            || stages.any(|stage| stage.may_answer(request))
+        let is_affected = self.may_intercept(request)
             || self.filters_response(request)
             || self.tsig().is_some_and(|tsig| tsig.requires(request.query));
         !is_affected
+    }
+
+    /// Returns whether a query filter or an early stage may do anything but pass `request` on.
+    #[inline]
+    fn may_intercept(&self, request: &DnsRequest<'_>) -> bool {
+        self.query_filters()
+            .iter()
+            .any(|filter| filter.may_apply(request))
+            || self
+                .early_stages()
+                .iter()
+                .any(|stage| stage.may_answer(request))
+    }
+
+    /// Returns whether a query for the target of a CNAME would come to this block, and reach its record
+    /// table unchanged.
+    pub(crate) fn reaches_table(self: &Arc<Self>, request: &DnsRequest<'_>) -> bool {
+        self.zones().is_empty()
+            && !self.may_intercept(request)
+            && self
+                .block_for_target(request)
+                .is_some_and(|block| Arc::ptr_eq(&block, self))
     }
 
     /// Returns whether a response filter may change the response to `request`.
@@ -366,7 +386,8 @@ impl RuntimeServerBlock {
     }
 
     /// Returns the block of the same listener that handles `request`, a follow-up query such as one
-    /// for a CNAME target. Returns `None` if no block matches.
+    /// for a CNAME target. This block also stands in for a name that is in no block's zones. Returns `None`
+    /// if views keep the query from all blocks that have the name.
     pub(crate) fn block_for_target(
         self: &Arc<Self>,
         request: &DnsRequest<'_>,
@@ -375,8 +396,12 @@ impl RuntimeServerBlock {
         let Some(routes) = self.listener_routes.get().and_then(Weak::upgrade) else {
             return Some(Arc::clone(self));
         };
-        let found = routes.find(request);
-        found.map(|(_, block)| Arc::clone(block))
+        if let Some((_, block)) = routes.find(request) {
+            return Some(Arc::clone(block));
+        }
+        let Query { qname, qtype, .. } = request.query;
+        let is_in_no_zone = routes.closest(qname, *qtype, None, |_| true).is_none();
+        is_in_no_zone.then(|| Arc::clone(self))
     }
 
     /// Returns whether the listener routes queries for a name to this server block, for at least

@@ -85,7 +85,7 @@ pub(crate) enum CnameChainEnd<'a> {
     /// QTYPE is ANY.
     Any,
     /// The last CNAME points to a name that is not local.
-    External(Name),
+    External,
     /// The chain loops or is too long.
     Loop,
 }
@@ -405,7 +405,7 @@ pub(crate) fn chase<'a>(
                 last = set;
             }
             Some(_) => return (chain, CnameChainEnd::NoData),
-            None => return (chain, CnameChainEnd::External(target.to_name())),
+            None => return (chain, CnameChainEnd::External),
         }
     }
     (chain, CnameChainEnd::Loop)

@@ -163,7 +163,7 @@ impl QueryContext<'_> {
             // Restart from the original query once the condition is met.
             Pending(pending) if let Some(condition) = pending.wait_condition() => {
                 let block = Arc::clone(block);
-                let pending = PendingQuery::new(block, query, received, "", Vec::new(), None);
+                let pending = PendingQuery::new(block, query, received, "");
                 Pending(Box::new(pending).retry_after(condition))
             }
             Pending(pending) => Pending(match reverts {

@@ -23,7 +23,10 @@ fn describe_lookup(
                 CnameChainEnd::Answer(set) => format!("{} {}", set.len(), set.rtype()),
                 CnameChainEnd::NoData => "nodata".to_owned(),
                 CnameChainEnd::Any => "any".to_owned(),
-                CnameChainEnd::External(target) => format!("outside {target}"),
+                CnameChainEnd::External => format!(
+                    "outside {}",
+                    chain.last().unwrap().target().unwrap().to_name()
+                ),
                 CnameChainEnd::Loop => "loop".to_owned(),
             };
             format!("{}: {} cnames, {end}", layer.layer.0, chain.len())

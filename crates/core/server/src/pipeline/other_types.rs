@@ -3,7 +3,7 @@
 //! With `fallthrough_unsupported`, the upstreams answer for the other types of a local name. A cache
 //! would apply some parts of their responses to the name's address too.
 
-use portolan_proto::{Flags, Message, Query, Rcode, Rrset, Rtype, Section};
+use portolan_proto::{Flags, Message, Query, Rcode, Rtype, Section};
 use portolan_table::TableSnapshot;
 
 use super::outcome::QueryOutcome;
@@ -17,8 +17,6 @@ pub(super) struct ForwardedQuery<'a> {
     pub(super) snapshot: &'a TableSnapshot,
     pub(super) query: &'a Query<'a>,
     pub(super) params: &'a ResponseParams<'a>,
-    /// The local CNAME records that lead to the name that the upstreams were asked about.
-    pub(super) chain: &'a [Rrset],
 }
 
 /// The bits of the flags that hold the response code (RFC 1035 §4.1.1).
@@ -34,22 +32,16 @@ impl ForwardedQuery<'_> {
             snapshot,
             ..
         } = *self;
-        let target = self
-            .chain
-            .last()
-            .and_then(|alias| alias.borrowed().target());
-        let name = target.unwrap_or(query.qname);
+        let name = query.qname;
         let Some(layer) = layer_with_other_types(self.layers, snapshot, &name, query.qtype) else {
             return;
         };
         let Ok(mut response) = Message::parse(out.clone()) else {
             return;
         };
-        let answers = response
+        let public_types: Vec<Rtype> = response
             .records()
-            .filter(|record| record.section == Section::Answer);
-        let public_types: Vec<Rtype> = answers
-            .skip(self.chain.len())
+            .filter(|record| record.section == Section::Answer)
             .map(|record| record.rtype)
             .collect();
 
@@ -58,9 +50,8 @@ impl ForwardedQuery<'_> {
             && !layer.is_wildcard_attribute(snapshot.find(name.as_wire()), &name.to_name())
         {
             // RFC 1034 §3.6.2: an alias stands for all types of its name.
-            let chain: Vec<_> = self.chain.iter().map(Rrset::borrowed).collect();
             let soa = NegativeSoaParams::for_name(&name, layer, snapshot.serial());
-            writer::negative(out, query, params, Rcode::NOERROR, &chain, soa);
+            writer::negative(out, query, params, Rcode::NOERROR, &[], soa);
             outcome.rcode = Some(Rcode::NOERROR);
         } else if public_types.is_empty() && response.rcode() == Rcode::NXDOMAIN {
             // RFC 8020 §2: NXDOMAIN denies all types. The upstream has not validated the new code.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_forward::Resolver;
-use portolan_proto::{HEADER_LEN, Message, Name, Query, Rrset};
+use portolan_proto::{HEADER_LEN, Message, Query};
 use smallvec::SmallVec;
 use tokio::time::sleep_until;
 
@@ -40,10 +40,6 @@ pub(crate) struct PendingQuery {
     has_awaited_client: bool,
     /// The name of the directive that answers the query.
     plugin: &'static str,
-    /// Local CNAMEs that lead to `target`.
-    chain: Vec<Rrset>,
-    /// The name to resolve, if it differs from the query's name.
-    target: Option<Name>,
     /// The condition to wait for before the query is processed again.
     condition: Option<QueryWaitCondition>,
     /// The queries from which this one was derived by rewriting or by following CNAMEs, most recent
@@ -84,8 +80,6 @@ impl PendingQuery {
         query: &Query<'_>,
         received: &ReceivedMessage<'_>,
         plugin: &'static str,
-        chain: Vec<Rrset>,
-        target: Option<&Name>,
     ) -> Self {
         Self {
             block,
@@ -101,8 +95,6 @@ impl PendingQuery {
             is_signed: received.is_signed,
             has_awaited_client: received.has_awaited_client,
             plugin,
-            chain,
-            target: target.cloned(),
             condition: None,
             originals: Vec::new(),
             signing: None,

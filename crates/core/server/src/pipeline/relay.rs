@@ -13,11 +13,10 @@
 
 use portolan_forward::CacheHit;
 use portolan_proto::{
-    ExtendedDnsError, Flags, Message, Query, Rcode, ResponseHeader, ResponseWriter, Rrset,
-    RrsetRef, Section,
+    ExtendedDnsError, Flags, Message, Query, Rcode, ResponseHeader, ResponseWriter,
 };
 
-use crate::pipeline::writer::{ResponseParams, truncate_to_limit, write_chain};
+use crate::pipeline::writer::ResponseParams;
 
 /// Writes an upstream's response with the client's ID and question, and returns the response code.
 pub(crate) fn write(
@@ -48,39 +47,6 @@ pub(crate) fn write_cached(
     let (limit, message) = (params.limit, (message, |ttl| hit.ttl(ttl).min(max_ttl)));
     ResponseWriter::relay_cached(out, query, head, message, limit, &params.edns());
     head.rcode
-}
-
-/// Writes local CNAMEs followed by an upstream's response for their target. Returns the response
-/// code, which is that of the last name (RFC 6604 §3).
-pub(crate) fn write_after_cnames(
-    out: &mut Vec<u8>,
-    query: &Query<'_>,
-    params: &ResponseParams<'_>,
-    chain: &[Rrset],
-    message: &Message,
-    ede: Option<ExtendedDnsError>,
-) -> Rcode {
-    let rcode = representable(message.rcode(), query);
-    let params = ede.map_or(*params, |ede| params.with_ede(ede, ""));
-    let edns = params.edns();
-    let head = params.head(rcode, true);
-    let mut writer = ResponseWriter::new(out, query, head, usize::MAX, &edns);
-    let chain: Vec<RrsetRef<'_>> = chain.iter().map(Rrset::borrowed).collect();
-    write_chain(&mut writer, &chain);
-    if message.flags().has(Flags::TRUNCATED) {
-        writer.truncate();
-    }
-    for record in message
-        .records()
-        .filter(|record| record.section != Section::Additional)
-    {
-        if let (Some(owner), Some(rdata)) = (record.owner(), record.expanded_rdata()) {
-            writer.named_record(record.section, &owner, record.rtype, record.ttl, &rdata);
-        }
-    }
-    writer.finish(query, rcode, &edns);
-    truncate_to_limit(out, query, &params, head);
-    rcode
 }
 
 /// Returns the header for a relayed response. RA is copied from the upstream (RFC 5625 §4.1),
@@ -114,10 +80,10 @@ fn representable(rcode: Rcode, query: &Query<'_>) -> Rcode {
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::{Class, Rdata, Rtype};
+    use portolan_proto::{Class, Rdata, Rrset, Rtype};
 
     use super::*;
-    use crate::testing::{cname, query, query_with};
+    use crate::testing::{query, query_with};
 
     fn params_with_limit(limit: usize) -> ResponseParams<'static> {
         ResponseParams {
@@ -218,107 +184,18 @@ mod tests {
     }
 
     #[test]
-    fn after_an_alias_the_code_and_the_records_of_its_target_follow() {
-        let octets = query("www.test", Rtype::A);
-        let query = Query::read(&octets).unwrap();
-        let chain = [Rrset::encode([&cname("host.example")], 60).unwrap()];
-        for (upstream, rcode, truncated) in [
-            (
-                message("host.example", 0, &[crate::testing::a(1)]),
-                Rcode::NOERROR,
-                false,
-            ),
-            (message("host.example", 3, &[]), Rcode::NXDOMAIN, false),
-            (
-                message("host.example", Flags::TRUNCATED, &[]),
-                Rcode::NOERROR,
-                true,
-            ),
-        ] {
-            let records = upstream.records().count();
-            let mut out = Vec::new();
-            let given = write_after_cnames(
-                &mut out,
-                &query,
-                &params_with_limit(512),
-                &chain,
-                &upstream,
-                None,
-            );
-            let response = Message::parse(out).unwrap();
-            assert_eq!((given, response.rcode()), (rcode, rcode));
-            assert_eq!(response.flags().has(Flags::TRUNCATED), truncated);
-            assert_eq!(response.records().count(), 1 + records);
-            let last = response
-                .records()
-                .last()
-                .unwrap()
-                .owner()
-                .unwrap()
-                .to_string();
-            assert_eq!(
-                last,
-                if records == 0 {
-                    "www.test."
-                } else {
-                    "host.example."
-                }
-            );
-        }
-    }
-
-    #[test]
-    fn after_an_alias_there_are_as_many_addresses_as_fit() {
-        let octets = query("www.test", Rtype::A);
-        let query = Query::read(&octets).unwrap();
-        let target = "host.production.example";
-        let chain = [Rrset::encode([&cname(target)], 60).unwrap()];
-        for (addresses, fitting) in [(20, 20), (40, 28)] {
-            let addresses: Vec<Rdata> = (1..=addresses).map(crate::testing::a).collect();
-            let upstream = message(target, 0, &addresses);
-            let mut out = Vec::new();
-            write_after_cnames(
-                &mut out,
-                &query,
-                &params_with_limit(512),
-                &chain,
-                &upstream,
-                None,
-            );
-            // 26 octets of header and question, 37 of the alias, 16 of an address.
-            assert_eq!(out.len(), 26 + 37 + 16 * fitting);
-            let response = Message::parse(out).unwrap();
-            let is_cut = fitting < addresses.len();
-            assert_eq!(response.flags().has(Flags::TRUNCATED), is_cut);
-            assert_eq!(response.records().count(), 1 + fitting);
-        }
-    }
-
-    #[test]
     fn an_extended_error_goes_to_clients_with_edns() {
-        let chain = [Rrset::encode([&cname("host.example")], 60).unwrap()];
         for (opt, expected) in [
             (opt(false), Some(ExtendedDnsError::STALE_ANSWER)),
             (Vec::new(), None),
         ] {
             let octets = query_with("www.test", Rtype::A, Class::IN, &opt);
             let query = Query::read(&octets).unwrap();
-            let (mut plain, mut chained) = (Vec::new(), Vec::new());
+            let mut out = Vec::new();
             let ede = Some(ExtendedDnsError::STALE_ANSWER);
             let upstream = message("www.test", 0, &[]);
-            write(&mut plain, &query, &params_with_limit(512), &upstream, ede);
-            let upstream = message("host.example", 0, &[]);
-            write_after_cnames(
-                &mut chained,
-                &query,
-                &params_with_limit(512),
-                &chain,
-                &upstream,
-                ede,
-            );
-            for out in [plain, chained] {
-                assert_eq!(Message::parse(out).unwrap().ede(), expected);
-            }
+            write(&mut out, &query, &params_with_limit(512), &upstream, ede);
+            assert_eq!(Message::parse(out).unwrap().ede(), expected);
         }
     }
 }

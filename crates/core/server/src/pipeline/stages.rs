@@ -12,14 +12,14 @@ use std::time::Duration;
 
 use portolan_forward::Question;
 use portolan_proto::{
-    Class, DecodedReply, ExtendedDnsError, Flags, Name, Qname, Query, Rcode, Rdata, ReplyRecord,
-    ResponseWriter, Rrset, Rtype, Section,
+    Class, DecodedReply, ExtendedDnsError, Flags, Name, Qname, Query, Rcode, ReplyRecord,
+    ResponseWriter, Rtype, Section,
 };
 use portolan_table::TableSnapshot;
 
 use crate::local::ttl_limit::{AnswerKind, ttl_limit};
 use crate::pipeline::QueryProgress::{Done, Pending};
-use crate::pipeline::aliases::may_redirect;
+use crate::pipeline::aliases::{is_answered_by_cname, may_redirect};
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::{ReceivedMessage, ServerState, response_params};
@@ -27,7 +27,8 @@ use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::pipeline::writer::{NO_SIZE_LIMIT, ResponseParams};
 use crate::pipeline::{QueryContext, QueryProgress, writer};
 use crate::{
-    PartialResponse, QueryStage, QueryStageResult, ResponseRewriter, RuntimeServerBlock, local,
+    PartialResponse, PartialResponseKind, QueryStage, QueryStageResult, ResponseRewriter,
+    RuntimeServerBlock, local,
 };
 
 /// A negative response that is sent only if no later directive has the queried name, with the
@@ -187,7 +188,7 @@ impl<'a> QueryStageRunner<'a> {
                     if stage.rotates_addresses() && self.block.rotates_addresses() {
                         self.rotate_addresses(&mut reply);
                     }
-                    Some(self.reply(&**stage, &reply, ede, out))
+                    self.reply(&**stage, reply, ede, out)
                 }
                 QueryStageResult::Delayed(reply, after) => {
                     Some(self.delay_reply(plugin, &reply, after, out))
@@ -219,10 +220,7 @@ impl<'a> QueryStageRunner<'a> {
         out: &mut Vec<u8>,
     ) -> QueryProgress {
         match reply.to_message(self.query.question) {
-            Some(message) => Pending(
-                self.pending(plugin, Vec::new(), None)
-                    .with_delayed_response(message, after),
-            ),
+            Some(message) => Pending(self.pending(plugin).with_delayed_response(message, after)),
             None => Done(self.write(plugin, reply, None, out)),
         }
     }
@@ -245,7 +243,7 @@ impl<'a> QueryStageRunner<'a> {
                 .iter()
                 .any(|layer| layer.serves(qname, *qtype))
         {
-            let pending = self.pending("", Vec::new(), None);
+            let pending = self.pending("");
             return Some(Pending(
                 pending.retry_after(QueryWaitCondition::Sources(startup.clone())),
             ));
@@ -306,18 +304,37 @@ impl<'a> QueryStageRunner<'a> {
     }
 
     /// Writes a query stage's reply. If the reply consists only of CNAMEs, their target is resolved
-    /// first.
+    /// first. Returns `None` if the query goes on to the next stage.
     fn reply(
         &self,
         stage: &dyn QueryStage,
-        reply: &DecodedReply,
+        mut reply: DecodedReply,
         ede: Option<(ExtendedDnsError, String)>,
         out: &mut Vec<u8>,
-    ) -> QueryProgress {
-        if let Some(aliases) = cnames_to_follow(reply, self.query.qtype) {
-            return self.follow_cnames(stage, &aliases, out);
+    ) -> Option<QueryProgress> {
+        let Some(targets) = cnames_to_follow(&reply, self.query.qtype) else {
+            return Some(Done(self.write(stage.plugin(), &reply, ede, out)));
+        };
+        let qname = self.query.qname.to_name();
+        // A template for a whole domain also matches the host that its alias points to.
+        if self.received.aliases > 0 && targets.contains(&qname) {
+            return None;
         }
-        Done(self.write(stage.plugin(), reply, ede, out))
+        let mut owner = qname;
+        for (record, target) in reply.records.iter_mut().zip(targets) {
+            record.owner = std::mem::replace(&mut owner, target);
+        }
+        let kind = if stage.always_resolves_cnames() {
+            PartialResponseKind::RecursiveAlias
+        } else {
+            PartialResponseKind::Alias
+        };
+        let partial = PartialResponse {
+            reply,
+            target: owner,
+            kind,
+        };
+        Some(self.redirect_and_chase(stage.plugin(), partial, out))
     }
 
     /// Writes a query stage's reply to the response buffer without following its CNAMEs.
@@ -343,17 +360,9 @@ impl<'a> QueryStageRunner<'a> {
     }
 
     /// Copies the query into a `PendingQuery`.
-    fn pending(
-        &self,
-        plugin: &'static str,
-        chain: Vec<Rrset>,
-        target: Option<&Name>,
-    ) -> Box<PendingQuery> {
+    fn pending(&self, plugin: &'static str) -> Box<PendingQuery> {
         let block = Arc::clone(self.block);
-        let (query, received) = (self.query, self.received);
-        Box::new(PendingQuery::new(
-            block, query, received, plugin, chain, target,
-        ))
+        Box::new(PendingQuery::new(block, self.query, self.received, plugin))
     }
 
     /// Writes a response without records.
@@ -363,19 +372,17 @@ impl<'a> QueryStageRunner<'a> {
     }
 }
 
-/// Returns the reply's records if all are CNAMEs that should be followed for a query of type
-/// `qtype`, and `None` otherwise.
-fn cnames_to_follow(reply: &DecodedReply, qtype: Rtype) -> Option<Vec<Rrset>> {
-    if reply.rcode != Rcode::NOERROR || matches!(qtype, Rtype::CNAME | Rtype::ANY) {
+/// Returns the targets of the reply's records if all are CNAMEs that should be followed for a query of
+/// type `qtype`, and `None` otherwise.
+fn cnames_to_follow(reply: &DecodedReply, qtype: Rtype) -> Option<Vec<Name>> {
+    if reply.rcode != Rcode::NOERROR || reply.records.is_empty() || is_answered_by_cname(qtype) {
         return None;
     }
-    let aliases = reply.records.iter().map(|record| {
-        let is_alias = record.section == Section::Answer && record.rtype == Rtype::CNAME;
-        let target = Name::from_wire(&record.rdata).ok().filter(|_| is_alias)?;
-        Rrset::encode([&Rdata::Cname(target)], record.ttl)
-    });
-    let aliases: Vec<Rrset> = aliases.collect::<Option<_>>()?;
-    (!aliases.is_empty()).then_some(aliases)
+    let target = |record: &ReplyRecord| match (record.section, record.rtype) {
+        (Section::Answer, Rtype::CNAME) => Name::from_wire(&record.rdata).ok(),
+        _ => None,
+    };
+    reply.records.iter().map(target).collect()
 }
 
 /// The error for a query that no stage answers, worded as in CoreDNS.

@@ -118,7 +118,7 @@ impl NegativeSoaParams {
 }
 
 /// Truncates a complete response in `out` to the client's size limit.
-pub(crate) fn truncate_to_limit(
+fn truncate_to_limit(
     out: &mut Vec<u8>,
     query: &Query<'_>,
     params: &ResponseParams<'_>,
@@ -170,7 +170,7 @@ pub(crate) fn positive(
 
 /// Writes CNAMEs, each owned by the target of the previous one. Returns the offset of the last
 /// target, or `None` if a CNAME did not fit.
-pub(crate) fn write_chain(writer: &mut ResponseWriter<'_>, chain: &[RrsetRef<'_>]) -> Option<u16> {
+fn write_chain(writer: &mut ResponseWriter<'_>, chain: &[RrsetRef<'_>]) -> Option<u16> {
     let mut owner = ResponseWriter::QNAME;
     for set in chain {
         owner = writer.record(Section::Answer, owner, set.record(0))?;

@@ -60,8 +60,8 @@ pub trait QueryStage: fmt::Debug + Send + Sync {
 pub enum QueryStageResult {
     /// The stage does not handle the query, so the next stage runs.
     Next,
-    /// A response, with an optional extended error for clients that use EDNS. A CNAME at its end is
-    /// followed.
+    /// A response, with an optional extended error for clients that use EDNS. If it consists only of
+    /// CNAMEs, the last is followed.
     Reply(DecodedReply, Option<(ExtendedDnsError, String)>),
     /// A response to be sent after a delay.
     Delayed(DecodedReply, Duration),
@@ -93,8 +93,10 @@ pub struct PartialResponse {
 /// The kind of record that leads from a response to another name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartialResponseKind {
-    /// A CNAME, whose target may be answered by any directive of the server block.
+    /// A CNAME, whose target is resolved like a query of the same client.
     Alias,
+    /// A CNAME whose target is resolved even if the client did not request recursion.
+    RecursiveAlias,
     /// A delegation. The names below it are resolved through upstreams.
     Referral,
 }

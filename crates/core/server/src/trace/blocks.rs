@@ -189,6 +189,10 @@ impl QueryFilter for QueryTraceRecorder {
         "explain"
     }
 
+    fn may_apply(&self, _: &DnsRequest<'_>) -> bool {
+        false
+    }
+
     fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict {
         let mut question = self.question.lock();
         // A different name is a CNAME target, which is ignored. A different type is a response
@@ -236,8 +240,15 @@ impl QueryFilter for TracedDirective<dyn QueryFilter> {
             QueryFilterVerdict::Rewrite(rewritten) => question_name(&rewritten.question)
                 .map_or(TraceStepOutcome::Passes, TraceStepOutcome::Rewrites),
         };
-        self.recorder.add(self.plugin(), outcome);
+        // The query has passed its own filters by the time that those of a CNAME target run.
+        if self.recorder.effective_question().is_none() {
+            self.recorder.add(self.plugin(), outcome);
+        }
         verdict
+    }
+
+    fn may_apply(&self, request: &DnsRequest<'_>) -> bool {
+        self.inner.may_apply(request)
     }
 
     fn controls_access(&self) -> bool {
@@ -260,6 +271,10 @@ impl QueryFilter for TracedDirective<dyn QueryFilter> {
 impl QueryStage for TracedDirective<dyn QueryStage> {
     fn plugin(&self) -> &'static str {
         self.inner.plugin()
+    }
+
+    fn may_answer(&self, request: &DnsRequest<'_>) -> bool {
+        self.inner.may_answer(request)
     }
 
     fn rotates_addresses(&self) -> bool {
@@ -295,7 +310,10 @@ impl QueryStage for TracedDirective<dyn QueryStage> {
             QueryStageResult::Denied(_) => TraceStepOutcome::Denies,
             QueryStageResult::Chase(chase) => TraceStepOutcome::Chases(chase.target.clone()),
         };
-        self.recorder.add(self.plugin(), outcome);
+        let traced = self.recorder.effective_question().map(|(name, _)| name);
+        if traced == question_name(request.query.question) {
+            self.recorder.add(self.plugin(), outcome);
+        }
         result
     }
 }

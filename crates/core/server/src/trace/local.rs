@@ -74,7 +74,7 @@ impl LocalLookupTrace {
                 let end = match end {
                     CnameChainEnd::Answer(_) | CnameChainEnd::Any => TracedLookupResult::Answer,
                     CnameChainEnd::NoData => TracedLookupResult::NoData,
-                    CnameChainEnd::External(_) => TracedLookupResult::External,
+                    CnameChainEnd::External => TracedLookupResult::External,
                     CnameChainEnd::Loop => TracedLookupResult::Loop,
                 };
                 let aliases = chain.iter().filter_map(target).collect();

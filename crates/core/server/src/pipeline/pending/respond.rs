@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_forward::{ForwardAnswer, ForwardError, QueryOrigin, Question, UnfinishedQuery};
-use portolan_proto::{Flags, Message, Query, Rcode, Rrset};
+use portolan_proto::{Message, Query, Rcode};
 use tokio::time::sleep;
 
 use super::PendingQuery;
@@ -182,17 +182,6 @@ impl PendingQuery {
         };
         let params = self.response_params(query);
         match result {
-            _ if self.leaves_target_to_client(query, &result) => {
-                let chain: Vec<_> = self.chain.iter().map(Rrset::borrowed).collect();
-                writer::positive(out, query, &params, &chain, None, 0);
-                let summary = ResponseSummary {
-                    outcome: QueryOutcome::answered(self.plugin, Rcode::NOERROR),
-                    upstream: None,
-                    error: None,
-                    at,
-                };
-                self.finalize(query, summary, tallies, out);
-            }
             Ok(mut answer) => {
                 self.limit_ttls(shared, query, &mut answer.message);
                 let mut outcome = self.write_answer(query, &params, &mut answer, out);
@@ -202,7 +191,6 @@ impl PendingQuery {
                         snapshot: &shared.table.load(),
                         query,
                         params: &params,
-                        chain: &self.chain,
                     };
                     forwarded.remove_contradictions(&mut outcome, out);
                 }
@@ -218,27 +206,12 @@ impl PendingQuery {
         }
     }
 
-    /// Returns whether the response consists only of the local CNAMEs, because the upstreams gave
-    /// no answer for their target and the client did not request recursion.
-    fn leaves_target_to_client(
-        &self,
-        query: &Query<'_>,
-        result: &Result<ForwardAnswer, ForwardError>,
-    ) -> bool {
-        let is_answer =
-            |it: &ForwardAnswer| matches!(it.message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN);
-        !self.chain.is_empty()
-            && !query.flags.has(Flags::RECURSION_DESIRED)
-            && !result.as_ref().is_ok_and(is_answer)
-    }
-
     /// Shortens the TTLs of an upstream's response if a local source, such as a container, may soon
     /// provide the queried name.
     fn limit_ttls(&self, shared: &ServerState, query: &Query<'_>, response: &mut Message) {
         if self.delayed.is_some() {
             return;
         }
-        let qname = self.target.as_ref().map_or(query.qname, Into::into);
         let (kind, is_starting) = (
             AnswerKind::forwarded(response),
             !self.block.startup().is_over(),
@@ -246,7 +219,7 @@ impl PendingQuery {
         let max_ttl = ttl_limit(
             self.block.local(),
             &shared.table.load(),
-            (&qname, query.qtype),
+            (&query.qname, query.qtype),
             kind,
             is_starting,
         );
@@ -279,11 +252,7 @@ impl PendingQuery {
     /// Builds the question for the upstreams.
     pub(crate) fn question(&self) -> Option<Question> {
         let query = Query::read(&self.message).ok()?;
-        let question = forward::question(&self.block, &query, self.transport);
-        let mut question = match &self.target {
-            Some(target) => question.with_name(target),
-            None => question,
-        };
+        let mut question = forward::question(&self.block, &query, self.transport);
         if let Some(resolver) = self.block.resolver() {
             resolver.admit(&mut question, self.client.ip());
         }
@@ -323,11 +292,7 @@ impl PendingQuery {
                 return blocked::write(out, query, params, blocked);
             }
         }
-        let rcode = if self.chain.is_empty() {
-            relay::write(out, query, params, message, *ede)
-        } else {
-            relay::write_after_cnames(out, query, params, &self.chain, message, *ede)
-        };
+        let rcode = relay::write(out, query, params, message, *ede);
         QueryOutcome::answered(self.plugin, rcode).with_ede(*ede)
     }
 
@@ -357,9 +322,7 @@ impl PendingQuery {
 
     /// Returns whether the query serves a local name, for example as the target of a local CNAME.
     pub(super) fn is_for_local_name(&self) -> bool {
-        (self.aliases > 0 && self.upstream_alias.is_none())
-            || self.target.is_some()
-            || self.delayed.is_some()
+        (self.aliases > 0 && self.upstream_alias.is_none()) || self.delayed.is_some()
     }
 
     /// Writes the error response for `failure` and reports it.

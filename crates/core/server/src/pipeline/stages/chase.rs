@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use portolan_forward::Resolver;
 use portolan_proto::{
-    Class, DecodedReply, Flags, Message, Name, Query, Rcode, ReplyRecord, RrsetRef, Rtype, Section,
+    Class, DecodedReply, Flags, Message, Name, Query, Rcode, ReplyRecord, Rtype, Section,
 };
 
 use super::QueryStageRunner;
@@ -20,6 +20,7 @@ use crate::pipeline::aliases::{
 use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
 use crate::pipeline::pending::OriginalQuery;
 use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::writer::write_flags;
 use crate::pipeline::{QueryContext, QueryProgress};
 use crate::{PartialResponse, PartialResponseKind, ResponseRewriter as _, pipeline};
 
@@ -61,7 +62,9 @@ impl QueryStageRunner<'_> {
     /// Returns `chase` with the target of its last CNAME rewritten, if a rewrite rule matches it.
     fn redirect(&self, mut chase: PartialResponse) -> PartialResponse {
         let other = match chase.kind {
-            PartialResponseKind::Alias => redirect(self.reverts, &chase.target),
+            PartialResponseKind::Alias | PartialResponseKind::RecursiveAlias => {
+                redirect(self.reverts, &chase.target)
+            }
             PartialResponseKind::Referral => None,
         };
         let alias = chase
@@ -105,7 +108,13 @@ impl QueryStageRunner<'_> {
         if self.received.aliases >= MAX_ALIASES {
             return Done(self.fail_cname_loop(plugin, out));
         }
-        let message = query_for_target(&target, self.received.message, self.query);
+        let mut message = query_for_target(&target, self.received.message, self.query);
+        if kind == PartialResponseKind::RecursiveAlias {
+            write_flags(
+                &mut message,
+                Flags(self.query.flags.0 | Flags::RECURSION_DESIRED),
+            );
+        }
         let received = ReceivedMessage {
             message: &message,
             aliases: self.received.aliases + 1,
@@ -143,7 +152,7 @@ impl QueryStageRunner<'_> {
             }
             // Restart the whole query once the condition is met.
             Pending(pending) => Pending(match pending.wait_condition() {
-                Some(condition) => self.pending("", Vec::new(), None).retry_after(condition),
+                Some(condition) => self.pending("").retry_after(condition),
                 None => pending.chased_from(
                     plugin,
                     OriginalQuery {
@@ -199,19 +208,17 @@ impl QueryStageRunner<'_> {
         }
     }
 
-    /// Builds the partial response for the CNAME of a local name.
-    pub(super) fn cname_chase(&self, alias: RrsetRef<'_>) -> Option<PartialResponse> {
-        let rdata = alias.rdata().next()?;
-        let record = self.cname_record(rdata, alias.ttl());
-        Some(PartialResponse {
+    /// Builds the partial response in which the queried name is an alias of `target`.
+    pub(super) fn alias_response(&self, target: Name, ttl: u32) -> PartialResponse {
+        PartialResponse {
             reply: DecodedReply {
                 rcode: Rcode::NOERROR,
                 flags: Flags(Flags::AUTHORITATIVE),
-                records: vec![record],
+                records: vec![self.cname_record(target.as_wire(), ttl)],
             },
-            target: Name::from_wire(rdata).ok()?,
+            target,
             kind: PartialResponseKind::Alias,
-        })
+        }
     }
 
     /// Returns whether the target `name` may be resolved through upstreams for this client and

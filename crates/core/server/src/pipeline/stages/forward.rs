@@ -36,7 +36,6 @@ impl QueryStageRunner<'_> {
                 snapshot: self.snapshot,
                 query: self.query,
                 params: &self.params,
-                chain: &[],
             };
             forwarded.remove_contradictions(outcome, out);
         }
@@ -90,7 +89,7 @@ impl QueryStageRunner<'_> {
             }
         }
         let Some(known) = resolver.immediate_answer(question, self.received.now) else {
-            return Pending(self.pending("forward", Vec::new(), None));
+            return Pending(self.pending("forward"));
         };
         let limit = |message: &Message| self.ttl_limit([], AnswerKind::forwarded(message));
         let (rcode, ede) = match known {
@@ -129,7 +128,7 @@ impl QueryStageRunner<'_> {
             let outcome = self.empty(out, "forward", Rcode::SERVFAIL);
             return Done(outcome.with_error(TOO_MANY_HELD));
         };
-        let pending = self.pending("forward", Vec::new(), None);
+        let pending = self.pending("forward");
         Pending(pending.retry_after(QueryWaitCondition::Client(end)))
     }
 }

@@ -21,7 +21,7 @@ impl QueryStageRunner<'_> {
         let why = if waited > MAX_WAIT {
             "signing timed out"
         } else if let Some(ready) = job.submit() {
-            let pending = self.pending("dnssec", Vec::new(), None);
+            let pending = self.pending("dnssec");
             return Pending(pending.retry_after(QueryWaitCondition::Signatures(ready)));
         } else {
             "too many queries are waiting for signatures"

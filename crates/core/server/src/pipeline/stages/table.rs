@@ -1,7 +1,7 @@
 //! Answers from the record table.
 
 use portolan_corefile::unknown_action::UnknownNameAction;
-use portolan_proto::{DecodedReply, Flags, Query, Rcode, Rdata, Rrset, RrsetRef};
+use portolan_proto::{DecodedReply, Qname, Query, Rcode, Rrset, RrsetRef};
 
 use super::QueryStageRunner;
 use crate::local::ttl_limit::{AnswerKind, cap_ttls};
@@ -12,27 +12,9 @@ use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::pipeline::writer::NegativeSoaParams;
 use crate::pipeline::{QueryProgress, writer};
-use crate::{QueryStage, local};
+use crate::{DnsRequest, local};
 
 impl QueryStageRunner<'_> {
-    /// Follows the CNAMEs of a stage's reply in the same way as those of local names.
-    pub(super) fn follow_cnames(
-        &self,
-        stage: &dyn QueryStage,
-        aliases: &[Rrset],
-        out: &mut Vec<u8>,
-    ) -> QueryProgress {
-        let plugin = stage.plugin();
-        let Some((last, before)) = aliases.split_last() else {
-            return Done(self.empty(out, plugin, Rcode::SERVFAIL));
-        };
-        let layers = self.block.local();
-        let (rest, end) = local::chase(layers, self.snapshot, last.borrowed(), self.query.qtype);
-        let chain: Vec<_> = before.iter().map(Rrset::borrowed).chain(rest).collect();
-        let always_resolves = stage.always_resolves_cnames();
-        self.answer_known(plugin, layers.first(), &chain, end, always_resolves, out)
-    }
-
     /// Answers from the record table. Returns `None` to fall through to the next stage. An unknown
     /// name gets `denial`, the negative response of an earlier stage, if there is one.
     pub(super) fn run_local(
@@ -47,11 +29,13 @@ impl QueryStageRunner<'_> {
         let startup = self.block.startup();
         if startup.was_waiting(self.received.snapshot_time) && self.may_appear_later(&found) {
             return Some(Pending(
-                self.pending("", Vec::new(), None)
+                self.pending("")
                     .retry_after(QueryWaitCondition::Sources(startup.clone())),
             ));
         }
-        if let Some(lookups) = &self.block.hooks().lookups {
+        if let Some(lookups) = &self.block.hooks().lookups
+            && self.received.aliases == 0
+        {
             lookups.record_lookup(*qtype, found.plugin());
         }
         match found {
@@ -60,21 +44,16 @@ impl QueryStageRunner<'_> {
                     chain.iter().filter_map(|alias| alias.target()),
                     AnswerKind::Table,
                 );
-                // The response may be written later, when the target of the aliases has been resolved.
-                let shorten = |alias: &RrsetRef<'_>| {
-                    Rrset::encode(
-                        [&Rdata::Cname(alias.target()?.to_name())],
-                        alias.ttl().min(limit),
-                    )
-                };
-                let chain = Vec::from_iter(chain.iter().filter_map(shorten));
-                let chain = Vec::from_iter(chain.iter().map(Rrset::borrowed));
-                let progress =
-                    self.answer_known(layer.plugin, Some(layer), &chain, end, false, out);
-                if matches!(progress, Done(_)) {
-                    cap_ttls(out, limit);
+                if let Some(alias) = chain.first()
+                    && let Some(target) = alias.target()
+                    && !self.stays_in_table(&chain, &end)
+                {
+                    let partial = self.alias_response(target.to_name(), alias.ttl().min(limit));
+                    return Some(self.redirect_and_chase(layer.plugin, partial, out));
                 }
-                Some(progress)
+                let outcome = self.answer_known(layer, &chain, &end, out);
+                cap_ttls(out, limit);
+                Some(Done(outcome))
             }
             // A CNAME target is resolved upstream regardless of `fallthrough`.
             LocalLookupResult::Unknown { .. } if self.received.aliases > 0 => None,
@@ -89,7 +68,7 @@ impl QueryStageRunner<'_> {
     /// Returns whether a source that is still loading might provide the name that was not found.
     fn may_appear_later(&self, found: &LocalLookupResult<'_>) -> bool {
         let is_known = match found {
-            LocalLookupResult::Known { end, .. } => !matches!(end, CnameChainEnd::External(_)),
+            LocalLookupResult::Known { end, .. } => !matches!(end, CnameChainEnd::External),
             LocalLookupResult::Unknown { .. } | LocalLookupResult::Next => false,
         };
         let Query { qname, qtype, .. } = self.query;
@@ -97,29 +76,39 @@ impl QueryStageRunner<'_> {
         !is_known && layers.any(|layer| layer.serves(qname, *qtype))
     }
 
-    /// Answers for a name that was found locally. `layer` provides the negative-caching TTL. With
-    /// `always_resolves`, an external CNAME target is resolved even if the query has no RD flag.
+    /// Returns whether a query for each target of `chain` would get its answer from this block's record
+    /// table, so that no such query is needed.
+    fn stays_in_table(&self, chain: &[RrsetRef<'_>], end: &CnameChainEnd<'_>) -> bool {
+        if matches!(end, CnameChainEnd::External) || may_redirect(self.reverts) {
+            return false;
+        }
+        let request = self.received.request(self.query);
+        let reaches_table = |qname: Qname| {
+            let query = &Query {
+                qname,
+                ..*self.query
+            };
+            self.block.reaches_table(&DnsRequest { query, ..request })
+        };
+        chain
+            .iter()
+            .filter_map(|alias| alias.target())
+            .all(reaches_table)
+    }
+
+    /// Answers with the records of `layer`, and with those that its aliases lead to in the table.
     fn answer_known(
         &self,
-        plugin: &'static str,
-        layer: Option<&LocalRecordLayer>,
+        layer: &LocalRecordLayer,
         chain: &[RrsetRef<'_>],
-        end: CnameChainEnd<'_>,
-        always_resolves: bool,
+        end: &CnameChainEnd<'_>,
         out: &mut Vec<u8>,
-    ) -> QueryProgress {
-        let (query, params) = (self.query, &self.params);
-        // If the block has zones, one of them may contain the CNAME's target.
-        if (!self.block.zones().is_empty() || may_redirect(self.reverts))
-            && !matches!(end, CnameChainEnd::Loop)
-            && let Some(chase) = chain.first().and_then(|alias| self.cname_chase(*alias))
-        {
-            return self.redirect_and_chase(plugin, chase, out);
-        }
-        match end {
+    ) -> QueryOutcome {
+        let query = self.query;
+        let params = &self.params;
+        match *end {
             CnameChainEnd::Answer(set) => {
-                let own = layer
-                    .and_then(|layer| layer.addresses_for_client(self.received.client.ip(), set));
+                let own = layer.addresses_for_client(self.received.client.ip(), set);
                 let set = own.as_ref().map_or(set, Rrset::borrowed);
                 let turn = if set.len() > 1 && self.block.rotates_addresses() {
                     self.shared.rotation.next_offset(&query.qname, query.qtype)
@@ -128,34 +117,17 @@ impl QueryStageRunner<'_> {
                 };
                 writer::positive(out, query, params, chain, Some(set), turn);
             }
-            CnameChainEnd::NoData => match layer {
-                Some(layer) => {
-                    let absent = chain.last().and_then(|set| set.target());
-                    let absent = absent.unwrap_or(query.qname);
-                    let negative =
-                        NegativeSoaParams::for_name(&absent, layer, self.snapshot.serial());
-                    writer::negative(out, query, params, Rcode::NOERROR, chain, negative);
-                }
-                None => writer::positive(out, query, params, chain, None, 0),
-            },
-            CnameChainEnd::Any => writer::any(out, query, params),
-            CnameChainEnd::External(target) => {
-                let resolver = self.block.resolver().filter(|resolver| {
-                    let qname = (&target).into();
-                    resolver.claims(&qname) && resolver.allows(&qname, self.received.client.ip())
-                });
-                // RFC 1034 §4.3.1: without RD, the client follows the alias itself. CoreDNS
-                // completes the aliases of `template` regardless.
-                let recurses = query.flags.has(Flags::RECURSION_DESIRED) || always_resolves;
-                if resolver.is_some() && recurses {
-                    let chain = chain.iter().map(|set| set.to_rrset()).collect();
-                    return Pending(self.pending(plugin, chain, Some(&target)));
-                }
-                writer::positive(out, query, params, chain, None, 0);
+            CnameChainEnd::NoData => {
+                let absent = chain.last().and_then(|set| set.target());
+                let absent = absent.unwrap_or(query.qname);
+                let negative = NegativeSoaParams::for_name(&absent, layer, self.snapshot.serial());
+                writer::negative(out, query, params, Rcode::NOERROR, chain, negative);
             }
-            CnameChainEnd::Loop => return Done(self.fail_cname_loop(plugin, out)),
+            CnameChainEnd::Any => writer::any(out, query, params),
+            CnameChainEnd::External => writer::positive(out, query, params, chain, None, 0),
+            CnameChainEnd::Loop => return self.fail_cname_loop(layer.plugin, out),
         }
-        Done(QueryOutcome::answered(plugin, Rcode::NOERROR))
+        QueryOutcome::answered(layer.plugin, Rcode::NOERROR)
     }
 
     /// Answers a query for a name that is not in the record table and does not fall through to the
