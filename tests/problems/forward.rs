@@ -73,23 +73,64 @@ fn an_upstream_that_denies_every_name_is_a_problem_but_many_denials_are_not() ->
     ask_many(&site)?;
     await_raised(&site, "upstream_denies_all", "0.0.0.0")?;
 
-    let upstream =
-        ScriptedUpstream::start(|query| match query.qname.to_string().starts_with('h') {
-            true => ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send(),
-            false => answer(query),
-        })?;
+    let upstream = ScriptedUpstream::start(|query| {
+        // dnsmasq with `domain-needed` denies the names that have no dot.
+        if query.qname.to_string().starts_with('h') || query.qname.to_name().label_count() == 1 {
+            ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send()
+        } else {
+            answer(query)
+        }
+    })?;
     let site = start(&format!("forward . {}", upstream.addr()))?;
     let tests = || {
         upstream
             .queries()
             .iter()
-            .filter(|query| query.qname.to_string() == "com.")
+            .filter(|query| query.qname.to_string() == "a.root-servers.net.")
             .count()
     };
     // The second test shows that the result of the first has been processed.
     ensure!(eventually(|| ask_many(&site).is_ok() && tests() >= 2));
     ensure!(site.count("upstream_denies_all") == 0, "{}", site.output());
     Ok(())
+}
+
+#[test]
+fn many_names_in_one_dead_domain_are_no_failure_of_this_server() -> anyhow::Result<()> {
+    let upstream =
+        ScriptedUpstream::start(|query| match query.qname.to_string().contains("defunct") {
+            true => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
+            false => answer(query),
+        })?;
+    let site = start(&format!("forward . {}\ncache", upstream.addr()))?;
+    site.ports.await_address("www.example.org", ANSWER)?;
+    for number in 0..40 {
+        site.ports
+            .address(&format!("n{number}.defunct.example.net"))?;
+    }
+    await_raised(&site, "dead_domain", "keeps asking")?;
+    ensure!(site.count("Many queries fail") == 0, "{}", site.output());
+    Ok(())
+}
+
+#[test]
+fn a_router_that_refuses_unknown_reverse_names_is_not_failing() -> anyhow::Result<()> {
+    let refuse = |query: &ReceivedQuery| ReplyBuilder::to(query).rcode(Rcode::REFUSED).send();
+    let router = ScriptedUpstream::start(refuse)?;
+    let office = ScriptedUpstream::start(refuse)?;
+    let site = start(&format!(
+        "forward 168.192.in-addr.arpa {}\nforward office.example {}",
+        router.addr(),
+        office.addr()
+    ))?;
+    for host in 1..20 {
+        site.udp()
+            .query(&format!("{host}.1.168.192.in-addr.arpa"), RecordType::PTR)?;
+    }
+    // The other upstream is refused later, so its problem shows that there was time for one.
+    site.ports.address("www.office.example")?;
+    await_raised(&site, "no_upstream", "office.example")?;
+    ensure_down(&site, 1)
 }
 
 #[test]

@@ -176,7 +176,7 @@ pub(crate) fn upstream_denies_all(address: &str) -> Problem {
     let title = format!("{} denies every name.", short(address));
     new(UPSTREAM_DENIES_ALL, address, title)
         .with_detail(
-            "It answers NXDOMAIN or 0.0.0.0 even for the root or for com, and clients take that as final.",
+            "It answers NXDOMAIN or 0.0.0.0 even for the root or for a.root-servers.net, and clients take that as final.",
         )
         .with_remedy(
             "Check the filter rules and the upstreams of that server, or use another one. Then run \

@@ -21,7 +21,7 @@ const ONE_IN: u64 = 20;
 /// The minimum number of failures per minute to report.
 const MIN_FAILURES: u64 = 10;
 
-/// The number of names whose failures are blamed on their domains, and not on this server.
+/// The number of domains whose failures are blamed on them, and not on this server.
 const MAX_DEAD_NAMES: usize = 4;
 
 /// Raises or clears the problems about failed queries, given the totals and the failed names of the
@@ -41,7 +41,7 @@ pub(crate) fn report<'a>(
             stanza
                 .forwarded_zones()
                 .iter()
-                .any(|zone| failed.name.is_within(zone))
+                .any(|zone| failed.name.is_within(zone) || zone.is_within(&failed.name))
         })
     };
     let dead = most_failed(failed_names.filter(has_working_upstream));
@@ -54,13 +54,12 @@ pub(crate) fn report<'a>(
     reporter.replace(QUERIES_REFUSED, refused(minute.all(), minute.refused));
 }
 
-/// Sums up the counts by name, and returns the names that have failed most often.
+/// Sums up the counts by domain, and returns the domains that have failed most often.
 fn most_failed<'a>(counts: impl Iterator<Item = &'a FailedName>) -> Vec<FailedName> {
     let mut sums: Vec<FailedName> = Vec::new();
     for failed in counts {
-        match sums.iter_mut().find(|sum| sum.name == failed.name) {
-            Some(sum) => sum.count += failed.count,
-            None => sums.push(failed.clone()),
+        if !sums.iter_mut().any(|sum| sum.absorb(failed)) {
+            sums.push(failed.clone());
         }
     }
     sums.retain(|sum| sum.count > 1);

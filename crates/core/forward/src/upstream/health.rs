@@ -9,7 +9,7 @@
 //! | no response | a probe | `Silent`, then `Down` |
 //! | an error response | the zone, then a name that was answered before | `Rejecting` |
 //! | failures for five domains in a row | a name that cannot be cached | `Rejecting` or `Stalling` |
-//! | ten denials in a row | the root and `com` | `DeniesAll` |
+//! | ten denials in a row | the root, and a root server's address | `DeniesAll` |
 
 mod probes;
 #[cfg(test)]
@@ -19,7 +19,7 @@ mod transport;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portolan_proto::{Message, Name, Qname, Rcode, Section};
+use portolan_proto::{Message, Name, Qname, Rcode, Section, is_reverse};
 use tokio::time::Instant;
 
 use self::probes::ProbeSchedule;
@@ -61,8 +61,9 @@ pub(crate) enum UpstreamTest {
     NewName,
     /// The NS records of the root.
     Root,
-    /// The name `com`, because some forwarders treat the root specially.
-    TopLevelDomain,
+    /// The address of a root server, because some forwarders treat the root specially. The name has a dot,
+    /// because dnsmasq with `domain-needed` denies all that have none.
+    RootServer,
 }
 
 /// The properties of a `forward` directive that affect the health of its upstreams.
@@ -220,6 +221,10 @@ impl UpstreamHealth {
             true => self.probes.query_failed(now),
             false => self.probes.answered(),
         }
+        // A router without upstreams of its own refuses the addresses that it has not leased.
+        if rcode == Rcode::REFUSED && is_reverse(query.qname.as_wire()) {
+            return;
+        }
         // An upstream that stalls still has a cache, so only a test can tell that it is back.
         let shows_success = query.role != AttemptRole::Alongside || self.rules.max_fails == 0;
         if !is_usable_rcode(rcode) {
@@ -287,12 +292,12 @@ impl UpstreamHealth {
         now: Instant,
     ) {
         match (test, result) {
-            (UpstreamTest::Root | UpstreamTest::TopLevelDomain, Err(_)) => {}
-            (UpstreamTest::Root | UpstreamTest::TopLevelDomain, Ok(it)) if is_denial(it) => {
+            (UpstreamTest::Root | UpstreamTest::RootServer, Err(_)) => {}
+            (UpstreamTest::Root | UpstreamTest::RootServer, Ok(it)) if is_denial(it) => {
                 self.denies_all = self.denials > 0;
             }
-            (UpstreamTest::Root, Ok(_)) => self.follow_up = Some(UpstreamTest::TopLevelDomain),
-            (UpstreamTest::TopLevelDomain, Ok(_)) => (self.denials, self.denies_all) = (0, false),
+            (UpstreamTest::Root, Ok(_)) => self.follow_up = Some(UpstreamTest::RootServer),
+            (UpstreamTest::RootServer, Ok(_)) => (self.denials, self.denies_all) = (0, false),
             (_, Ok(message)) if is_usable_rcode(message.rcode()) => self.test_passed(test, now),
             (_, Ok(message)) => self.test_failed(
                 test,

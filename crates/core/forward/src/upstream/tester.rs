@@ -54,7 +54,9 @@ impl Upstream {
                 self.unused_name(&format!("portolan-check-{:08x}", rand::random::<u32>()))
             }
             UpstreamTest::Root => Question::new(&Name::root(), Rtype::NS, Class::IN),
-            UpstreamTest::TopLevelDomain => Question::new(&name("com."), Rtype::A, Class::IN),
+            UpstreamTest::RootServer => {
+                Question::new(&name("a.root-servers.net."), Rtype::A, Class::IN)
+            }
         };
         let deadline = Instant::now() + self.settings.test_timeout;
         let result = self.query(&question, deadline).await;
