@@ -10,6 +10,7 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::Signal;
 use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -59,6 +60,54 @@ fn a_list_is_downloaded_compressed_and_again_only_when_it_has_changed() -> anyho
     lists.put("ads.txt", "||example.net^\n")?;
     site.await_rules("example.net", "example.org")?;
     ensure!(!(site.server.output() + &site.server.metrics()?).contains("secret"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs root, nginx"]
+fn a_refused_version_is_downloaded_once_and_stays_a_problem_until_it_changes() -> anyhow::Result<()>
+{
+    let rules = |count| {
+        (0..count)
+            .map(|number| format!("||n{number}.example.org^\n"))
+            .collect::<Vec<_>>()
+            .concat()
+    };
+    let other_format = "local-zone: \"ad.example.com\" always_nxdomain\n".repeat(50);
+    for (refused, cause) in [
+        (other_format.as_str(), "format"),
+        ("<!DOCTYPE html>\n<html></html>\n", "HTML"),
+        (&rules(2), "shrunk"),
+    ] {
+        let lists = ListServer::start()?;
+        lists.put("ads.txt", rules(200))?;
+        let directives = format!("blocklist {} {{; refresh 1s; }}", lists.url("ads.txt"));
+        let site = FilteringServer::start(&directives, &[])?;
+        site.await_rules("n100.example.org", "example.net")?;
+
+        lists.put("ads.txt", refused)?;
+        await_raised(&site.server, "list_stale", cause)?;
+        let asked = lists.requests()?.lines().count();
+        eventually(|| {
+            ensure!(lists.requests()?.lines().count() >= asked + 3);
+            Ok(())
+        })?;
+        let requests = lists.requests()?;
+        ensure!(
+            requests
+                .lines()
+                .filter(|line| line.starts_with("200"))
+                .count()
+                == 2,
+            "{requests}"
+        );
+        await_raised(&site.server, "list_stale", cause)?;
+        site.expect("n100.example.org", "example.net")?;
+
+        lists.put("ads.txt", rules(100) + "||example.net^\n")?;
+        site.await_rules("example.net", "n100.example.org")?;
+        await_cleared(&site.server, "list_stale")?;
+    }
     Ok(())
 }
 

@@ -68,6 +68,9 @@ pub(crate) const MAX_DIRECTIVES: usize = u64::BITS as usize;
 /// The maximum number of lists in a directive.
 const MAX_LISTS: usize = 100;
 
+/// The longest interval between two downloads of a list.
+pub(crate) const MAX_REFRESH: Duration = Duration::from_hours(720);
+
 impl Directive for BlocklistSettings {
     const SYNTAX: &'static DirectiveSyntax = &FORM;
     const PLACE: DirectivePlace = DirectivePlace::BeforeCache;
@@ -250,7 +253,7 @@ fn read_property(
         }
         "refresh" => {
             settings.refresh = words.duration("refresh")?;
-            if !(Duration::from_secs(1)..=Duration::from_hours(720)).contains(&settings.refresh) {
+            if !(Duration::from_secs(1)..=MAX_REFRESH).contains(&settings.refresh) {
                 return Err(words.error("write an interval from 1s to 720h, such as 24h"));
             }
         }

@@ -141,8 +141,7 @@ impl ListUpdater {
         self.list.finish_loading();
     }
 
-    /// Reports a failed attempt, and returns the delay before the next.
-    fn fail(&mut self, error: &ListLoadError) -> Duration {
+    fn report_failure(&self, error: &ListLoadError) {
         let last_success = {
             let mut progress = self.list.progress();
             progress.error = Some(error.to_string());
@@ -152,6 +151,11 @@ impl ListUpdater {
         let problem = problems::update_failed(&self.list, error, last_success);
         self.problems.raise(problem);
         self.list.finish_loading();
+    }
+
+    /// Reports a failed attempt, and returns the delay before the next.
+    fn fail(&mut self, error: &ListLoadError) -> Duration {
+        self.report_failure(error);
         let delay = self.backoff.next(rand::random());
         match error {
             ListLoadError::RetryLater(_, asked) => delay.max(*asked),

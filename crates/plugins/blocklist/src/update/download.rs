@@ -35,7 +35,7 @@ pub(super) struct ListDownload<'a> {
     pub(super) url: &'a ListUrl,
     pub(super) format: ListFormat,
     pub(super) hosts: &'a ListHostLookup,
-    /// The validators of the copy in use, if it need not be sent again.
+    /// The validators of a version that need not be sent again.
     pub(super) validators: HttpValidators,
     /// The file for the copy, or `None` to keep it in memory.
     pub(super) store: Option<&'a Path>,
@@ -45,10 +45,16 @@ pub(super) struct ListDownload<'a> {
     pub(super) received: AtomicUsize,
 }
 
+/// The version of a list that a server has sent.
+pub(super) struct ListVersion {
+    pub(super) validators: HttpValidators,
+    /// The list, or the reason why it cannot be used.
+    pub(super) content: Result<DownloadedList, ListLoadError>,
+}
+
 /// A new version of a list, whose copy has not been committed yet.
 pub(super) struct DownloadedList {
     pub(super) list: ParsedList,
-    pub(super) validators: HttpValidators,
     pub(super) copy: CopyWriter,
 }
 
@@ -90,7 +96,7 @@ impl ListDownload<'_> {
         self,
         turns: &'t Mutex<()>,
         turn: &mut Option<MutexGuard<'t, ()>>,
-    ) -> Result<Option<DownloadedList>, ListLoadError> {
+    ) -> Result<Option<ListVersion>, ListLoadError> {
         let connections = self.tasks.child();
         let _close_connections = connections.cancel_on_drop();
         let Some(mut response) = self.request_body(&connections).await? else {
@@ -106,9 +112,13 @@ impl ListDownload<'_> {
             let Some(again) = again else { return Ok(None) };
             response = again;
         }
-        while_progressing(self.receive(response), &self.received, turn)
-            .await
-            .map(Some)
+        let validators = validators_of(&response);
+        let receiving = self.receive(response, validators.clone());
+        let content = while_progressing(receiving, &self.received, turn).await;
+        Ok(Some(ListVersion {
+            validators,
+            content,
+        }))
     }
 
     /// Returns the response whose body is the list, or `None` if the list has not changed.
@@ -181,18 +191,14 @@ impl ListDownload<'_> {
         response.map_err(|error| failure(format!("no response from {server}: {error}")))
     }
 
-    async fn receive(&self, response: Response<Incoming>) -> Result<DownloadedList, ListLoadError> {
+    async fn receive(
+        &self,
+        response: Response<Incoming>,
+        validators: HttpValidators,
+    ) -> Result<DownloadedList, ListLoadError> {
         if response.body().size_hint().lower() > MAX_LIST_BYTES {
             return Err(ListLoadError::TooLarge);
         }
-        let header = |name| {
-            let value = response.headers().get(name)?.to_str().ok()?;
-            (value.len() <= MAX_VALIDATOR_BYTES).then(|| value.to_owned())
-        };
-        let validators = HttpValidators {
-            etag: header(ETAG),
-            last_modified: header(LAST_MODIFIED),
-        };
         // Without either, only the closed connection marks the end (RFC 9112 §6.3).
         let has_length = response.body().size_hint().exact().is_some()
             || response.headers().contains_key(TRANSFER_ENCODING);
@@ -211,13 +217,23 @@ impl ListDownload<'_> {
             }
             Ok(DownloadedList {
                 list,
-                validators,
                 copy: body.copy,
             })
         });
         let sent = send_body(response.into_body(), sender, &self.received).await;
         let parsed = parser.await.map_err(failure)?;
         sent.and(parsed)
+    }
+}
+
+fn validators_of(response: &Response<Incoming>) -> HttpValidators {
+    let header = |name| {
+        let value = response.headers().get(name)?.to_str().ok()?;
+        (value.len() <= MAX_VALIDATOR_BYTES).then(|| value.to_owned())
+    };
+    HttpValidators {
+        etag: header(ETAG),
+        last_modified: header(LAST_MODIFIED),
     }
 }
 

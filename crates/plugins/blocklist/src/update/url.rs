@@ -9,18 +9,21 @@ use std::time::Duration;
 use portolan_filtering::list::{DownloadSettings, ListText};
 use portolan_filtering::load::{ListFormat, ListLoadError, find_line};
 use portolan_filtering::rule::ListAuthor;
+use portolan_filtering::rule_set::RuleSetSize;
 use portolan_household::ListUrl;
 use portolan_household::catalog::mirrors;
+use portolan_runtime::Backoff;
 use portolan_runtime::clock::time_of_day;
 use portolan_server::BlockedResponse;
 use tokio::sync::MutexGuard;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 
-use super::download::{DownloadedList, ListDownload};
+use super::download::{DownloadedList, ListDownload, ListVersion};
 use super::impact::{self, ExcessiveImpact};
 use super::refusal::{ExcessiveVersion, RefusalStore, Refusals};
-use super::{DEFAULT_STORE, ListUpdateContext, ListUpdater};
+use super::{DEFAULT_STORE, ListUpdateContext, ListUpdater, MIN_RETRY_DELAY};
+use crate::directive::MAX_REFRESH;
 use crate::problems::{self, LIST_NOT_STORED};
 use crate::service::members::names_of_members;
 use crate::store::{HttpValidators, StoredCopy, check_time, open_text};
@@ -33,6 +36,28 @@ struct UrlFollower {
     /// The file that holds the copy in use.
     stored_at: Option<PathBuf>,
     refusals: RefusalStore,
+    /// The failure of the last attempt.
+    failure: Option<FailedAttempt>,
+    /// The delay after a refused version. It is apart from that after an outage, which must not delay the
+    /// next attempt if a router shows an error page as the line comes back.
+    refusal_backoff: Backoff,
+}
+
+/// The version that a request is conditional on.
+#[derive(Default)]
+struct KnownVersion {
+    validators: HttpValidators,
+    /// The reason why it was refused, or `None` if it is in use.
+    refusal: Option<ListLoadError>,
+}
+
+/// An attempt after which the list is not up to date.
+struct FailedAttempt {
+    error: ListLoadError,
+    /// The validators of the version that was refused, if any.
+    validators: HttpValidators,
+    /// The room that the other lists left for it.
+    allowance: RuleSetSize,
 }
 
 /// A new version with fewer than one in this many of the rules is taken for an error page.
@@ -58,6 +83,8 @@ pub(super) async fn follow(updater: ListUpdater, url: ListUrl, store: Option<Pat
         url,
         validators: HttpValidators::default(),
         stored_at: None,
+        failure: None,
+        refusal_backoff: Backoff::new(MIN_RETRY_DELAY, MAX_REFRESH),
     };
     if let Some(directory) = store {
         follower.load_stored_copy(&directory).await;
@@ -83,16 +110,16 @@ pub(super) async fn follow(updater: ListUpdater, url: ListUrl, store: Option<Pat
             let delay = retry_delay.map_or(interval, |delay| interval.min(delay));
             tokio::select! {
                 () = sleep_until(attempted + delay) => {}
-                () = list.refresh_requested.notified() => {}
+                () = list.refresh_requested.notified() => follower.failure = None,
                 _ = settings.changed() => {
                     // A new configuration may have fixed the cause of a failure.
                     retry_delay = retry_delay.map(|_| Duration::ZERO);
+                    follower.failure = None;
                     continue;
                 }
             }
         }
-        let result = Box::pin(follower.download(&current)).await;
-        retry_delay = result.err().map(|error| follower.updater.fail(&error));
+        retry_delay = Box::pin(follower.attempt(&current)).await;
         follower.updater.report_suffix_rule();
         attempted = Some(Instant::now());
     }
@@ -133,7 +160,73 @@ impl UrlFollower {
         Ok(())
     }
 
-    async fn download(&mut self, settings: &DownloadSettings) -> Result<(), ListLoadError> {
+    /// Tries to update the list. After a failure, returns the delay before the next attempt.
+    async fn attempt(&mut self, settings: &DownloadSettings) -> Option<Duration> {
+        let refused = self
+            .failure
+            .take()
+            .filter(|failure| self.would_refuse_again(failure));
+        let Err(mut failure) = self.download(settings, refused).await else {
+            self.refusals.set(Refusals::default()).await;
+            self.refusal_backoff.reset();
+            self.updater.succeed(check_time());
+            return None;
+        };
+        let delay = match &failure.error {
+            ListLoadError::Download(_) | ListLoadError::RetryLater(..) | ListLoadError::Read(_) => {
+                self.updater.fail(&failure.error)
+            }
+            refusal => {
+                self.updater.report_failure(refusal);
+                self.refusal_backoff.next(rand::random())
+            }
+        };
+        // The date of an error page may be later than that of the list.
+        if matches!(failure.error, ListLoadError::Html) {
+            failure.validators.last_modified = None;
+        }
+        self.failure = Some(failure);
+        Some(delay)
+    }
+
+    /// Returns whether the version of a failed attempt would be refused again, so that it need not be sent.
+    fn would_refuse_again(&self, failure: &FailedAttempt) -> bool {
+        match failure.error {
+            ListLoadError::Html
+            | ListLoadError::OtherFormat(_)
+            | ListLoadError::NoCatalog(_)
+            | ListLoadError::TooLarge
+            | ListLoadError::ComplexRegexes => true,
+            ListLoadError::NoRules => !self.may_be_empty(),
+            ListLoadError::Shrunk { .. } => self
+                .refusals
+                .current
+                .shrunk_since
+                .is_some_and(is_shrink_recent),
+            ListLoadError::TooManyPatterns | ListLoadError::OutOfMemory => {
+                failure.allowance == self.updater.share.allowance()
+            }
+            // That depends on the names that clients have used lately.
+            ListLoadError::BlocksMost { .. } => false,
+            ListLoadError::Download(_) | ListLoadError::RetryLater(..) | ListLoadError::Read(_) => {
+                false
+            }
+        }
+    }
+
+    /// Returns whether a version without rules is accepted. People start their own allow list with nothing
+    /// but a comment.
+    fn may_be_empty(&self) -> bool {
+        let list = &self.updater.list;
+        list.is_allowlist.load(Ordering::Relaxed) && list.rules.load().is_empty()
+    }
+
+    /// Downloads the list and uses it, unless it is still the version in use or the `refused` one.
+    async fn download(
+        &mut self,
+        settings: &DownloadSettings,
+        refused: Option<FailedAttempt>,
+    ) -> Result<(), FailedAttempt> {
         let context = self.updater.context.clone();
         context.state_directory.wait_for_final_user().await;
         let directory = match &settings.store {
@@ -148,76 +241,109 @@ impl UrlFollower {
                 self.stored_at.as_ref() == Some(path) && tokio::fs::metadata(path).await.is_ok()
             }
         };
-        let mut turn = None;
-        let validators = match is_stored {
-            true => self.validators.clone(),
-            false => HttpValidators::default(),
+        let known = match refused {
+            Some(FailedAttempt {
+                error, validators, ..
+            }) => KnownVersion {
+                validators,
+                refusal: Some(error),
+            },
+            None if is_stored => KnownVersion {
+                validators: self.validators.clone(),
+                refusal: None,
+            },
+            None => KnownVersion::default(),
         };
-        match self
-            .fetch(validators, settings, path.as_deref(), &context, &mut turn)
-            .await?
-        {
-            Some(downloaded) => {
-                let downloaded = self.check_impact(downloaded, settings).await?;
-                self.replace(downloaded, path).await?;
+        let allowance = self.updater.share.allowance();
+        let mut turn = None;
+        let fetched = self
+            .fetch(known, settings, path.as_deref(), &context, &mut turn)
+            .await;
+        let Some(ListVersion {
+            validators,
+            content,
+        }) = fetched
+        else {
+            self.updater.problems.replace(LIST_NOT_STORED, None);
+            if let Some(path) = path {
+                // If this fails, the copy only looks older after a restart.
+                drop(spawn_blocking(move || StoredCopy::mark_checked(&path, check_time())).await);
             }
-            None => {
-                self.updater.problems.replace(LIST_NOT_STORED, None);
-                if let Some(path) = path {
-                    // If this fails, the copy only looks older after a restart.
-                    drop(
-                        spawn_blocking(move || StoredCopy::mark_checked(&path, check_time())).await,
-                    );
-                }
-            }
+            return Ok(());
+        };
+        let accept = async {
+            let downloaded = self.check_impact(content?, settings).await?;
+            self.replace(downloaded, path).await
+        };
+        if let Err(error) = accept.await {
+            return Err(FailedAttempt {
+                error,
+                validators,
+                allowance,
+            });
         }
-        self.refusals.set(Refusals::default()).await;
-        self.updater.succeed(check_time());
+        self.validators = validators;
         Ok(())
     }
 
     /// Requests the list from its URL, and then from its mirrors until one has it. If none does, the
-    /// error is that of the URL.
+    /// result is that of the URL. Returns `None` if the copy in use is current.
     async fn fetch<'t>(
         &self,
-        validators: HttpValidators,
+        mut known: KnownVersion,
         settings: &DownloadSettings,
         store: Option<&Path>,
         context: &'t ListUpdateContext,
         turn: &mut Option<MutexGuard<'t, ()>>,
-    ) -> Result<Option<DownloadedList>, ListLoadError> {
-        let (mut url, mut validators) = (self.url.clone(), validators);
-        let (mut mirrors, mut first_error) = (mirrors(&self.url), None);
+    ) -> Option<ListVersion> {
+        let mut url = self.url.clone();
+        let mut mirrors = mirrors(&self.url);
+        let mut first_failure = None;
         loop {
+            // The validators mean nothing to another server.
+            let KnownVersion {
+                validators,
+                refusal,
+            } = std::mem::take(&mut known);
             let download = ListDownload {
                 url: &url,
                 format: self.updater.list.format,
                 hosts: &settings.hosts,
-                // They mean nothing to another server.
-                validators: std::mem::take(&mut validators),
+                validators: validators.clone(),
                 store,
                 share: &self.updater.share,
                 tasks: &context.tasks,
                 received: AtomicUsize::new(0),
             };
-            let error = match download.run(&context.download_turn, turn).await {
+            let version = match download.run(&context.download_turn, turn).await {
+                Ok(Some(version)) => version,
+                Ok(None) => ListVersion {
+                    validators,
+                    content: Err(refusal?),
+                },
+                Err(error) => ListVersion {
+                    validators: HttpValidators::default(),
+                    content: Err(error),
+                },
+            };
+            let error = match &version.content {
                 Err(
                     error @ (ListLoadError::Download(_)
                     | ListLoadError::RetryLater(..)
                     | ListLoadError::Html),
                 ) => error,
-                Ok(Some(empty)) if empty.list.rules.is_empty() && first_error.is_some() => {
-                    ListLoadError::NoRules
+                Ok(empty) if empty.list.rules.is_empty() && first_failure.is_some() => {
+                    &ListLoadError::NoRules
                 }
-                result => return result,
+                _ => return Some(version),
             };
             *turn = None;
             let Some(mirror) = mirrors.next() else {
-                return Err(first_error.unwrap_or(error));
+                return Some(first_failure.unwrap_or(version));
             };
             let (plugin, list) = (BlockedResponse::PLUGIN, &self.updater.list.location);
             tracing::info!(plugin, %list, %error, mirror = mirror.host(), "trying a mirror");
-            first_error.get_or_insert(error);
+            first_failure.get_or_insert(version);
             url = mirror;
         }
     }
@@ -234,8 +360,7 @@ impl UrlFollower {
             settings.hosts.upstreams.resolver.clone(),
         );
         let is_allowlist = list.is_allowlist.load(Ordering::Relaxed);
-        // People start their own allow list with nothing but a comment.
-        if downloaded.list.rules.is_empty() && !(is_allowlist && old.is_empty()) {
+        if downloaded.list.rules.is_empty() && !self.may_be_empty() {
             return Err(ListLoadError::NoRules);
         } else if is_allowlist || list.format == ListFormat::Services {
             return Ok(downloaded);
@@ -291,21 +416,17 @@ impl UrlFollower {
         downloaded: DownloadedList,
         path: Option<PathBuf>,
     ) -> Result<(), ListLoadError> {
-        let DownloadedList {
-            list,
-            validators,
-            copy,
-        } = downloaded;
+        let DownloadedList { list, copy } = downloaded;
         let updater = &mut self.updater;
         let (before, now) = (updater.list.rules.load().len(), list.rules.len());
         if before >= MIN_GUARDED_RULES && now * SHRINK_FACTOR < before {
-            let (time, mut refusals) = (time_of_day(), self.refusals.current);
+            let mut refusals = self.refusals.current;
             // The clock may have been ahead at the first refusal.
             let since = refusals
                 .shrunk_since
                 .unwrap_or(u64::MAX)
-                .min(time.latest().as_secs());
-            if time.earliest() < Duration::from_secs(since) + SHRINK_PATIENCE {
+                .min(time_of_day().latest().as_secs());
+            if is_shrink_recent(since) {
                 refusals.shrunk_since = Some(since);
                 self.refusals.set(refusals).await;
                 return Err(ListLoadError::Shrunk { before, now });
@@ -319,8 +440,12 @@ impl UrlFollower {
             failure.map(|(path, error)| problems::not_stored(&updater.list.location, path, error));
         updater.problems.replace(LIST_NOT_STORED, problem);
         self.stored_at = path.filter(|_| committed.is_ok());
-        self.validators = validators;
         updater.install(list, committed.ok().flatten());
         Ok(())
     }
+}
+
+/// Returns whether a list that was found to have shrunk at the Unix time `since` is still refused.
+fn is_shrink_recent(since: u64) -> bool {
+    time_of_day().earliest() < Duration::from_secs(since) + SHRINK_PATIENCE
 }
