@@ -80,7 +80,8 @@ fn equivalent(flag: &str) -> Option<String> {
              'publish' into a Corefile"
         }
         "docker-tls-ca" | "docker-tls-cert" | "docker-tls-key" => {
-            "set DOCKER_CERT_PATH and DOCKER_TLS_VERIFY"
+            "give the engine's URL with https://, and set DOCKER_CERT_PATH to a directory with ca.pem, \
+             cert.pem and key.pem"
         }
         _ if FLAGS_WITH_VARIABLE.contains(&flag) => {
             let name = flag.to_ascii_uppercase().replace('-', "_");

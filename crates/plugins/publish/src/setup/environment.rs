@@ -64,6 +64,9 @@ const COMMON_FLAGS: [&str; 11] = [
 /// The default owner ID of external-dns-docker.
 const DEFAULT_OWNER: &str = "external-dns-docker";
 
+const TLS_ADVICE: &str = "give the engine's URL with https://, and set DOCKER_CERT_PATH to a directory \
+    with ca.pem, cert.pem and key.pem";
+
 /// The external-dns-docker flags that Portolan ignores, each with its name, the value that causes
 /// no warning, and advice on what to do instead.
 const IGNORED_FLAGS: [(&str, &str, &str); 6] = [
@@ -74,21 +77,9 @@ const IGNORED_FLAGS: [(&str, &str, &str); 6] = [
     ),
     ("once", "false", "run 'portolan publish --once'"),
     ("metrics-path", "/metrics", "metrics are at /metrics"),
-    (
-        "docker-tls-ca",
-        "",
-        "set DOCKER_CERT_PATH and DOCKER_TLS_VERIFY",
-    ),
-    (
-        "docker-tls-cert",
-        "",
-        "set DOCKER_CERT_PATH and DOCKER_TLS_VERIFY",
-    ),
-    (
-        "docker-tls-key",
-        "",
-        "set DOCKER_CERT_PATH and DOCKER_TLS_VERIFY",
-    ),
+    ("docker-tls-ca", "", TLS_ADVICE),
+    ("docker-tls-cert", "", TLS_ADVICE),
+    ("docker-tls-key", "", TLS_ADVICE),
 ];
 
 /// A view of the external-dns-docker environment variables that share a prefix.
