@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::panic::resume_unwind;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fs, thread};
 
 use anyhow::{Context as _, ensure};
@@ -12,7 +12,7 @@ use portolan_testkit::kubernetes::{ApiFault, FakeKubernetes};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
 use portolan_testkit::servers::free_address;
-use portolan_testkit::wait::{TEST_TIMEOUT, eventually, eventually_within};
+use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, eventually_within};
 use tempfile::TempDir;
 
 use crate::dns::transfers::peer::{SECRET, TransferPeer, transfer};
@@ -420,7 +420,7 @@ fn check_broken(
         "{}; pool {OTHER} {{; target {NEW}; }}",
         control(Source::Late)?
     );
-    let began = Instant::now();
+    let began = clock();
     let site = peers.start(&directives)?;
     let secondary = peers.secondary.addr();
     let provider = peers.provider.addr();

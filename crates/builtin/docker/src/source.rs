@@ -41,7 +41,7 @@ pub struct DockerHandle {
     /// Whether the engine is connected and the served records are in sync with it.
     pub connected: watch::Receiver<bool>,
     /// Whether the store has supplied the names that the engine had before the start.
-    has_stored_names: watch::Sender<bool>,
+    knows_earlier_names: watch::Sender<bool>,
     /// The signal that a snapshot may differ from the last one. It comes at least once a minute.
     changes: watch::Receiver<()>,
     requests: mpsc::Sender<WatcherRequest>,
@@ -78,7 +78,7 @@ impl DockerHandle {
             config,
             ready,
             connected,
-            has_stored_names: watch::Sender::default(),
+            knows_earlier_names: watch::Sender::default(),
             changes,
             requests,
             tasks: tasks.clone(),
@@ -87,8 +87,8 @@ impl DockerHandle {
 
     /// Returns a flag that is set once the names that the engine had before the start are served from
     /// the state directory, or are known to be none.
-    pub fn has_stored_names(&self) -> watch::Receiver<bool> {
-        self.has_stored_names.subscribe()
+    pub fn knows_earlier_names(&self) -> watch::Receiver<bool> {
+        self.knows_earlier_names.subscribe()
     }
 
     /// Returns what is known about the engine's containers, or `None` if the task has ended.

@@ -49,7 +49,7 @@ impl ServerBlockPools {
         let load = |running: &ActivePool| SourceLoad {
             subject: format!("the pool {}", running.name).into(),
             kind: SourceKind::Pool {
-                is_public: running.pool.is_public(),
+                needs_public_address: running.pool.is_public(),
             },
             zones: running.pool.names.clone(),
             state: running.state.subscribe(),

@@ -15,12 +15,12 @@ pub enum LoadState {
     Starting,
     /// The engine or API server has not listed all that has names. Answers that its names may replace have a short TTL.
     Unlisted,
-    /// Some names may be missing, because a file cannot be read. Publishers only create names, and transfers wait.
+    /// Some names may be missing, because a file cannot be read. Publishers only create names, and transfers wait for a while.
     Partial,
     /// Only what a working set-up may lack is missing: an optional path, or a forbidden kind of object.
     /// Publishers only create names, because their provider may have such names from another program.
     Reduced,
-    /// All names are known, but not all of their addresses. Publishers leave those names alone, and transfers wait.
+    /// All names are known, but not all of their addresses. Publishers leave those names alone, and transfers wait for a while.
     Named,
     /// Nothing is waited for.
     Complete,
@@ -44,22 +44,22 @@ pub struct SourceLoad {
 pub enum SourceKind {
     /// A container engine.
     Engine {
-        /// Whether the state directory has supplied the names that the engine had before the start.
-        has_stored_names: watch::Receiver<bool>,
+        /// Whether the state directory has supplied the names that the engine had before the start, if any.
+        knows_earlier_names: watch::Receiver<bool>,
     },
     /// The files of a directive.
     File,
     /// A pool.
     Pool {
         /// Whether one of its targets is the public address.
-        is_public: bool,
+        needs_public_address: bool,
     },
     /// An address that a local name still lacks, which is usually the public one.
     Address,
     /// A Kubernetes API server.
     Kubernetes,
     /// The store of the custom records.
-    Store,
+    CustomRecords,
 }
 
 impl SourceKind {
@@ -67,25 +67,29 @@ impl SourceKind {
     pub fn transfer_wait(&self, apex: &Name) -> Duration {
         match self {
             // The zone lacks nothing. Reverse records are not stored.
-            Self::Engine { has_stored_names }
-                if *has_stored_names.borrow() && !is_reverse(apex.as_wire()) =>
-            {
-                Duration::ZERO
-            }
+            Self::Engine {
+                knows_earlier_names,
+            } if *knows_earlier_names.borrow() && !is_reverse(apex.as_wire()) => Duration::ZERO,
             // An engine usually starts with this server.
             Self::Engine { .. } => Duration::from_mins(2),
             // After that it is broken, and not late.
-            Self::File | Self::Pool { is_public: false } => Duration::from_mins(1),
+            Self::File
+            | Self::Pool {
+                needs_public_address: false,
+            } => Duration::from_mins(1),
             // A modem needs that long after a power cut.
-            Self::Address | Self::Pool { is_public: true } => Duration::from_mins(5),
+            Self::Address
+            | Self::Pool {
+                needs_public_address: true,
+            } => Duration::from_mins(5),
             // These can be the whole zone.
-            Self::Kubernetes | Self::Store => Duration::from_hours(1),
+            Self::Kubernetes | Self::CustomRecords => Duration::from_hours(1),
         }
     }
 
     /// Returns whether the input's names change only when someone edits them.
-    pub fn is_edited(&self) -> bool {
-        matches!(self, Self::File | Self::Store)
+    pub fn changes_only_by_edit(&self) -> bool {
+        matches!(self, Self::File | Self::CustomRecords)
     }
 
     /// Returns whether the input's [`LoadState`] covers the addresses of its names. A pool whose targets
@@ -143,13 +147,13 @@ mod tests {
 
     #[test]
     fn stored_names_end_the_wait_for_an_engine_except_in_a_reverse_zone() {
-        let has_stored_names = watch::Sender::new(false);
+        let knows_earlier_names = watch::Sender::new(false);
         let engine = SourceKind::Engine {
-            has_stored_names: has_stored_names.subscribe(),
+            knows_earlier_names: knows_earlier_names.subscribe(),
         };
         let seconds = |apex: &str| engine.transfer_wait(&apex.parse().unwrap()).as_secs();
         assert_eq!(seconds("example.org"), 120);
-        has_stored_names.send_replace(true);
+        knows_earlier_names.send_replace(true);
         assert_eq!(seconds("example.org"), 0);
         assert_eq!(seconds("2.0.192.in-addr.arpa"), 120);
     }

@@ -76,7 +76,7 @@ impl RecordSourceConfig for CustomRecordsConfig {
                 publish_input,
                 ..RecordSourceHandles::local(
                     "the custom records",
-                    SourceKind::Store,
+                    SourceKind::CustomRecords,
                     vec![Name::root()],
                     state,
                     RecordSourceInspector::Custom(source),

@@ -51,14 +51,14 @@ struct LateSource {
     wait: Duration,
 }
 
-/// The waits of a server block by apex. They survive a reload, which must not prolong them.
+/// The waits of a server block by apex. They survive a reload, so that [`MAX_WAIT`] counts from the first.
 pub(crate) type ZoneWaits = Mutex<BTreeMap<Name, ZoneWait>>;
 
 /// The time during which one zone gets no new version.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ZoneWait {
     since: Instant,
-    /// The latest end, or `None` once the zone is transferred although one is missing.
+    /// The time at which the wait ends at the latest, or `None` once it has ended.
     until: Option<Instant>,
     digests: ZoneDigests,
 }
@@ -185,7 +185,7 @@ impl AwaitedSources {
                 if !kind.is_some_and(SourceKind::awaits_own_addresses) {
                     has_no_address |= entries.is_placeholder(layer);
                 }
-                if kind.is_some_and(SourceKind::is_edited)
+                if kind.is_some_and(SourceKind::changes_only_by_edit)
                     && let Some(earlier) = earlier
                     && !earlier.is_placeholder(layer)
                 {
@@ -201,8 +201,8 @@ impl AwaitedSources {
         is_edit
     }
 
-    /// Returns the sources of the zone `apex` that are incomplete. A name without an address counts as
-    /// one if there is a time since which addresses are awaited.
+    /// Returns the sources of the zone `apex` that are incomplete. If `awaits_addresses_since` is set, a
+    /// name without an address counts as a source too.
     fn late_sources(
         &self,
         apex: &Name,

@@ -97,7 +97,7 @@ impl NameStore {
     async fn restore(&self, tasks: &Tasks) {
         let deadline = Instant::now() + LIST_WAIT;
         let (file, is_writable) = self.read().await.unwrap_or_default();
-        let is_complete = is_writable && !matches!(file, NameFile::Unreadable);
+        let has_all_names = is_writable && !matches!(file, NameFile::Unreadable);
         let has_history = is_writable && matches!(file, NameFile::Read(_));
         let mut stored = match file {
             NameFile::Read(stored) => stored,
@@ -109,7 +109,8 @@ impl NameStore {
         if !names.is_empty() {
             builder.recall(layer, EarlierNames::Known(names)).await;
         }
-        if !is_complete && let Some(rest) = uptime().and_then(|time| BOOT_TIME.checked_sub(time)) {
+        if !has_all_names && let Some(rest) = uptime().and_then(|time| BOOT_TIME.checked_sub(time))
+        {
             builder.recall(layer, EarlierNames::Unknown).await;
             tasks.spawn(async move {
                 sleep(rest).await;
@@ -117,10 +118,20 @@ impl NameStore {
             });
         }
         let block = self.block.borrow().clone();
+        // An engine that was never stored had no names, unless it is a stored one under a new URL.
+        let has_unknown_url = stored.urls_of(&block).any(|url| {
+            self.engines
+                .iter()
+                .all(|engine| *engine.config.member != *url)
+        });
         for engine in &self.engines {
             let url = &engine.config.member;
-            if self.is_reloaded || !stored.has_engine(url) {
-                engine.has_stored_names.send_replace(has_history);
+            if !stored.has_engine(url) {
+                engine
+                    .knows_earlier_names
+                    .send_replace(has_history && !has_unknown_url);
+            } else if self.is_reloaded {
+                engine.knows_earlier_names.send_replace(has_history);
             } else if let Some(stored) = stored.take_engine(&block, url, &self.node, time_of_day())
             {
                 restore_engine(engine.clone(), stored, deadline, tasks).await;
@@ -244,5 +255,5 @@ async fn restore_rows(engine: &DockerHandle, stored: &StoredEngine) {
     engine
         .call(|done| WatcherRequest::Restore(rows, done))
         .await;
-    engine.has_stored_names.send_replace(is_this_host);
+    engine.knows_earlier_names.send_replace(is_this_host);
 }

@@ -37,7 +37,7 @@ pub(super) async fn start(
     let load = SourceLoad {
         subject: format!("the container engine at {}", engine.config.endpoint).into(),
         kind: SourceKind::Engine {
-            has_stored_names: engine.has_stored_names(),
+            knows_earlier_names: engine.knows_earlier_names(),
         },
         zones: vec![Name::root()],
         state: engine.ready.clone(),

@@ -78,6 +78,14 @@ impl StoredNames {
         names.filter_map(|name| name.parse().ok()).collect()
     }
 
+    /// Returns the URLs of the engines that a block has stored.
+    pub(super) fn urls_of(&self, block: &str) -> impl Iterator<Item = &str> {
+        let stored = self.0.get(block).into_iter();
+        stored
+            .flat_map(|block| block.engines.keys())
+            .map(String::as_str)
+    }
+
     /// Returns whether any block has stored records of the engine at `url`.
     pub(super) fn has_engine(&self, url: &str) -> bool {
         self.0.values().any(|block| block.engines.contains_key(url))
