@@ -11,6 +11,7 @@ use super::once::publish;
 use crate::console::lists::api_get;
 use crate::docker::fake::FakeEngine;
 use crate::problems::{await_cleared, await_raised};
+use crate::server::TestServer;
 
 const ACCOUNT: &str = "webhook";
 
@@ -41,6 +42,23 @@ fn after_a_reload_that_adds_a_missing_file_names_are_only_created() -> anyhow::R
     mock.await_values(ACCOUNT, "moves", "A 10.0.0.2")?;
     mock.await_values(ACCOUNT, "goes", "")?;
     await_cleared(site, "publish_waits")
+}
+
+#[test]
+#[ignore = "needs python"]
+fn a_reload_before_the_first_cycle_deletes_nothing() -> anyhow::Result<()> {
+    let mock = MockProviders::start()?;
+    let mut engine = FakeEngine::in_temp_dir()?;
+    engine.control().run(app("stays", "10.0.0.1"));
+    let corefile = block(&engine, &mock.directive(ACCOUNT, ""));
+    publish(&corefile, &["--once"], 0)?;
+    engine.end();
+
+    let site = TestServer::start(&corefile)?;
+    site.process.signal(Signal::SIGHUP)?;
+    site.await_count("no name is deleted", 1)?;
+    ensure!(mock.values(ACCOUNT, "stays")? == "A 10.0.0.1");
+    Ok(())
 }
 
 #[test]

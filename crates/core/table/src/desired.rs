@@ -59,15 +59,17 @@ pub enum PublishPrecedence {
 /// A source reports these separately from its rows, because published records can differ from those
 /// that are served locally.
 #[derive(Clone, Debug, Default)]
-pub struct DesiredRecordStore(Arc<watch::Sender<DesiredRecords>>);
+pub struct DesiredRecordStore {
+    records: watch::Sender<DesiredRecords>,
+    is_collected: watch::Sender<bool>,
+}
 
 /// The content of a [`DesiredRecordStore`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DesiredRecords {
     /// The records that are known.
     pub by_source: DesiredRecordsBySource,
-    /// A noun phrase for a source that is incomplete, and that is no longer waited for. While there is
-    /// one, a record at a provider may be right although it is not among these.
+    /// An incomplete source, as a noun phrase. While there is one, records at a provider must not be changed.
     pub missing_source: Option<Arc<str>>,
 }
 
@@ -86,8 +88,6 @@ pub struct PublishedRecordSource {
     /// The merged records to publish for the whole server block, if this is its primary source.
     /// They survive a reload as long as the source does.
     pub collected: DesiredRecordStore,
-    /// Whether `collected` has been filled for the active configuration.
-    pub is_collected: watch::Sender<bool>,
 }
 
 impl DesiredRecord {
@@ -112,7 +112,7 @@ impl DesiredRecord {
 impl DesiredRecordStore {
     /// Replaces the desired records of `source`. An empty list withdraws the source.
     pub fn set(&self, source: &RecordSource, records: Vec<DesiredRecord>) {
-        self.0.send_if_modified(|desired| {
+        self.records.send_if_modified(|desired| {
             let wanted = &mut desired.by_source;
             if records.is_empty() {
                 return wanted.remove(source).is_some();
@@ -127,16 +127,22 @@ impl DesiredRecordStore {
 
     /// Applies a change to the whole content, which subscribers see at once.
     pub fn update(&self, change: impl FnOnce(&mut DesiredRecords)) {
-        self.0.send_if_modified(|desired| {
+        self.records.send_if_modified(|desired| {
             let before = desired.clone();
             change(desired);
             *desired != before
         });
     }
 
+    /// Returns the flag that says whether the store has been filled for the active configuration. It lives as
+    /// long as the store, because a reload keeps publishers that are still waiting for it.
+    pub fn is_collected(&self) -> &watch::Sender<bool> {
+        &self.is_collected
+    }
+
     /// Returns a receiver that observes the desired records of all sources.
     pub fn subscribe(&self) -> watch::Receiver<DesiredRecords> {
-        self.0.subscribe()
+        self.records.subscribe()
     }
 }
 

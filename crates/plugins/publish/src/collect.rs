@@ -23,8 +23,6 @@ use crate::report::problems::{WAITS, WAITS_REMEDY};
 pub struct DesiredRecordCollector {
     /// The desired state, which belongs to the block's primary source.
     pub desired: DesiredRecordStore,
-    /// Whether `desired` has been filled for the active configuration.
-    pub is_collected: watch::Sender<bool>,
     /// The sources to merge, in lookup order. Empty if the engines write to `desired` themselves.
     pub sources: Vec<PublishedRecordSource>,
     /// The inputs whose names are published.
@@ -46,18 +44,19 @@ impl DesiredRecordCollector {
     /// Spawns this collector once that of the previous configuration has been cancelled. The old
     /// result covers other zones and sources, so new publishers wait for this collector's.
     pub(crate) fn spawn(self, tasks: &Tasks) {
-        self.is_collected.send_replace(false);
+        self.desired.is_collected().send_replace(false);
         tasks.spawn(self.run(tasks.token().clone()));
     }
 
     /// Gives the sources time to load, and then updates the desired state after each change.
     async fn run(self, stop: CancellationToken) {
-        let is_late = timeout(self.grace, all_named(&self.loads, None))
-            .await
-            .is_err();
-        if is_late && !self.publishers.is_empty() {
+        drop(timeout(self.grace, all_named(&self.loads, None)).await);
+        if let Some(late) = first_incomplete(&self.loads)
+            && !self.publishers.is_empty()
+        {
             tracing::warn!(
                 plugin = "publish",
+                source = &*late.subject,
                 problem = WAITS.code,
                 hint = WAITS_REMEDY,
                 "'names all' waits for an engine, or a file that is missing, cannot be read or has \
@@ -87,7 +86,7 @@ impl DesiredRecordCollector {
             tokio::select! {
                 () = changed.notified() => {}
                 () = any_change(&mut own) => {}
-                true = completes(missing) => {}
+                () = until_complete(missing) => {}
             }
             tokio::time::sleep(DEBOUNCE).await;
         }
@@ -101,7 +100,7 @@ impl DesiredRecordCollector {
     ) {
         // Check under the flag's lock, so that a cancelled collector cannot overwrite its
         // successor's result.
-        self.is_collected.send_modify(|is_collected| {
+        self.desired.is_collected().send_modify(|is_collected| {
             if stop.is_cancelled() {
                 return;
             }
@@ -159,18 +158,20 @@ impl DesiredRecordCollector {
 }
 
 /// Returns the first input whose names are not all known.
-pub(crate) fn first_incomplete(loads: &[SourceLoad]) -> Option<&SourceLoad> {
+fn first_incomplete(loads: &[SourceLoad]) -> Option<&SourceLoad> {
     loads
         .iter()
         .find(|load| !load.has_reached(LoadState::Named))
 }
 
-/// Waits until all names of `load` are known. Returns `false` if there is none, or if its task has ended.
-async fn completes(load: Option<&SourceLoad>) -> bool {
-    match load {
-        Some(load) => load.reach(LoadState::Named).await,
-        None => false,
+/// Waits until all names of `load` are known, or for ever if there is none or its task has ended.
+async fn until_complete(load: Option<&SourceLoad>) {
+    if let Some(load) = load
+        && load.reach(LoadState::Named).await
+    {
+        return;
     }
+    std::future::pending::<()>().await;
 }
 
 /// Converts the changed rows to desired records. TTLs and reverse records are left to the

@@ -57,9 +57,7 @@ pub struct PlannedPublisher {
     pub desired: DesiredRecordStore,
     /// The leader election among cluster members, if the block is clustered.
     pub election: Option<PublisherElection>,
-    /// Whether the block's collector has filled `desired`.
-    pub is_collected: watch::Receiver<bool>,
-    /// That collector. `None` except for the block's first publisher.
+    /// The task that fills `desired`. `None` except for the block's first publisher.
     pub collector: Option<DesiredRecordCollector>,
 }
 
@@ -231,7 +229,6 @@ impl PublisherManager {
             layer,
             desired,
             election,
-            mut is_collected,
             ..
         } = planned;
         let mut publisher = self.publisher(provider, &directive, &desired)?;
@@ -239,12 +236,13 @@ impl PublisherManager {
             publisher.join(election, &directive.job());
         }
         let wanted = desired.subscribe();
+        let mut is_collected = desired.is_collected().subscribe();
         let takeovers = publisher.takeovers();
         let (confirmed, confirmations) = watch::channel(0);
         let tasks = self.0.tasks.child();
         let work = async move {
             drop(is_over.wait_for(|is_over| *is_over).await);
-            // Keep the sender of the desired records alive while the publisher runs.
+            // Keep the senders of the desired records and of `is_collected` alive while the publisher runs.
             let _desired = desired;
             let collected = async move {
                 drop(is_collected.wait_for(|is_collected| *is_collected).await);

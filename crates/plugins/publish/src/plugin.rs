@@ -68,7 +68,6 @@ fn plan(block: &ServerBlock, sources: &[&RunningRecordSource]) -> Vec<PlannedPub
             layer: primary.layer,
             desired: collector.desired.clone(),
             election: primary.election().cloned(),
-            is_collected: collector.is_collected.subscribe(),
             collector: None,
         })
         .collect();
@@ -85,17 +84,16 @@ pub(crate) fn collector(
     sources: &[&RunningRecordSource],
 ) -> Option<DesiredRecordCollector> {
     let primary = primary_source(sources)?;
-    let (merged_sources, is_collected) = match primary.publish_input() {
-        Some(input) => {
-            let inputs = sources.iter().filter_map(|it| it.publish_input().cloned());
-            (inputs.collect(), input.is_collected.clone())
-        }
-        None => Default::default(),
+    let merged_sources = match primary.publish_input() {
+        Some(_) => sources
+            .iter()
+            .filter_map(|it| it.publish_input().cloned())
+            .collect(),
+        None => Vec::new(),
     };
     let publishers = publishers(block).iter().filter(|it| it.all_names);
     Some(DesiredRecordCollector {
         desired: primary.desired()?.clone(),
-        is_collected,
         sources: merged_sources,
         loads: published_loads(block, sources),
         grace: SOURCE_GRACE,

@@ -334,7 +334,7 @@ fn share_on_served(
 ) -> Box<dyn Fn()> {
     let attachment = Arc::new(attachment);
     let (loads, tasks) = (loads.to_vec(), context.tasks.clone());
-    let is_collected = publish_input.map(|input| input.is_collected.subscribe());
+    let is_collected = publish_input.map(|input| input.collected.is_collected().subscribe());
     Box::new(move || {
         attachment.publish();
         let (attachment, loads, is_collected) =

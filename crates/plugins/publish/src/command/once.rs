@@ -10,7 +10,6 @@ use portolan_proto::Name;
 use portolan_table::{DesiredRecordStore, LoadState, SourceKind, SourceLoad};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::collect::first_incomplete;
 use crate::plugin::collector;
 use crate::validate::publishers;
 use crate::{PublishRunResult, PublisherConfig, PublisherManager};
@@ -133,18 +132,22 @@ async fn load_desired_state(
         "--once would delete the names of the other members of the cluster: let the servers \
          publish, and use 'dry_run' to preview the changes"
     );
-    let sources = host.start_sources(block).await?;
-    let sources: Vec<&RunningRecordSource> = sources.iter().collect();
+    let started = host.start_sources(block).await?;
+    let sources: Vec<&RunningRecordSource> = started.iter().collect();
     let mut collector = collector(block, &sources)
         .context("there is nothing to publish: the block has no 'docker-cluster'")?;
     let loads = collector.loads.clone();
     await_first_attempts(&loads).await;
     let desired = collector.desired.clone();
-    let mut is_collected = collector.is_collected.subscribe();
+    let mut is_collected = desired.is_collected().subscribe();
     collector.grace = RETRY_TIMEOUT;
     manager.replace_collectors([collector]);
     is_collected.wait_for(|is_collected| *is_collected).await?;
-    Ok((desired, first_incomplete(&loads).cloned()))
+    let missing = desired.subscribe().borrow().missing_source.clone();
+    let incomplete = loads
+        .into_iter()
+        .find(|load| Some(&load.subject) == missing.as_ref());
+    Ok((desired, incomplete))
 }
 
 /// Waits until each input has loaded or failed, and each pool has probed its targets.
@@ -172,8 +175,7 @@ async fn await_first_attempts(loads: &[SourceLoad]) {
 fn incomplete_error(load: &SourceLoad) -> anyhow::Error {
     let cause = match load.kind {
         SourceKind::Engine { .. } => {
-            "the container engine has not listed its containers: check 'docker_socket'; with \
-             'swarm', the engine has to list services, tasks and nodes too"
+            "check 'docker_socket', and see the log for what the engine has not listed"
         }
         SourceKind::Kubernetes => {
             "Kubernetes has not listed every kind of object that 'resources' names: see the log \
@@ -182,7 +184,7 @@ fn incomplete_error(load: &SourceLoad) -> anyhow::Error {
         _ => "a file is missing or cannot be read, or its names have no address",
     };
     anyhow!(
-        "all updates and deletions were put off for lack of {}: {cause}",
+        "all updates and deletions were put off while waiting for {}: {cause}",
         load.subject
     )
 }
