@@ -129,6 +129,28 @@ fn a_target_in_no_block_is_forwarded_unless_a_view_keeps_it_from_the_client() ->
 }
 
 #[test]
+fn the_block_of_a_domain_denies_a_target_and_one_for_all_names_leaves_it_to_the_client()
+-> anyhow::Result<()> {
+    let engine = engine_with_aliases(["gone.lan", "www.example.net"])?;
+    let site = start(&format!(
+        "lan:@dns {{; hosts {{; 10.0.0.2 nas.lan; unknown_action nxdomain; }}; }}
+         .:@dns {{; docker-cluster {{; {}; host_ip 192.0.2.5; unknown_action nxdomain; }}; }}",
+        engine.property()
+    ))?;
+    for (target, expected) in [
+        ("gone.lan", ResponseCode::NXDomain),
+        ("www.example.net", ResponseCode::NoError),
+    ] {
+        let response = ask(&site, OWNER, &alias_of(target))?;
+        ensure!(
+            response.metadata.response_code == expected && response.answers.len() == 1,
+            "{response}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn a_loop_through_two_blocks_ends_and_a_blocked_target_resolves() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(300)?;
     let engine = engine_with_aliases(["loop.lan", "ads.example.net"])?;

@@ -43,8 +43,8 @@ pub fn is_in_public_domain<'a>(labels: impl Iterator<Item = &'a [u8]>) -> bool {
     top_level.is_some_and(|label| label != b"arpa" && is_public_suffix(&[label]))
 }
 
-/// Returns whether the names directly below a domain belong to unrelated parties.
-fn is_public_suffix(labels: &[&[u8]]) -> bool {
+/// Returns whether the names directly below the domain with these labels belong to unrelated parties.
+pub fn is_public_suffix(labels: &[&[u8]]) -> bool {
     match labels {
         // The list has no rule for the root, and only rules below `za`.
         [] | [b"za"] => true,

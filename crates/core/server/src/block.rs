@@ -404,6 +404,16 @@ impl RuntimeServerBlock {
         is_in_no_zone.then(|| Arc::clone(self))
     }
 
+    /// Returns whether `request` has come to this block because of a zone other than the root.
+    pub(crate) fn is_for_domain_of(&self, request: &DnsRequest<'_>) -> bool {
+        let routes = self.listener_routes.get().and_then(Weak::upgrade);
+        routes.is_some_and(|routes| {
+            routes
+                .find(request)
+                .is_some_and(|(zone, _)| !zone.is_root())
+        })
+    }
+
     /// Returns whether the listener routes queries for a name to this server block, for at least
     /// some clients. Other blocks that have a view are ignored, since their view may not match.
     pub fn is_routed(&self, name: &Name, qtype: Rtype) -> bool {

@@ -34,7 +34,7 @@ mod testing;
 mod trace;
 mod zones;
 
-pub use block::failed_names::{FailedName, FailedNameLog};
+pub use block::failed_names::{FailedDomain, FailedNameLog};
 pub use block::id::ServerBlockId;
 pub use block::refused_clients::RefusedClientLog;
 pub use block::routing::ListenerRouting;

@@ -81,6 +81,8 @@ pub struct QueryTrace {
     pub is_special: bool,
     /// The upstreams that would be queried, if the query is forwarded.
     pub preview: Option<ForwardPreview>,
+    /// Whether `preview` belongs to another server block, which has the target of an alias.
+    pub is_forwarded_by_other_block: bool,
     /// The index of the `forward` directive whose upstream answered, if the query was resolved.
     pub answering_stanza: Option<usize>,
     /// The index of the `forward` directive that covers the name, whether it is reached or not.
@@ -204,6 +206,7 @@ fn trace_over(
         cached: None,
         is_special: false,
         preview: None,
+        is_forwarded_by_other_block: false,
         answering_stanza: None,
         stanza: None,
         is_client_refused: false,
@@ -241,6 +244,10 @@ fn trace_over(
         block.local(),
         &snapshot,
     );
+    // A loop may also lead through `rewrite` or another block.
+    if shared.families.cname_loops.get() > 0 && trace.local.end.is_some() {
+        trace.local.end = Some(TracedLookupResult::Loop);
+    }
     trace.stanza = stanza(block, &trace.effective_name, trace.effective_type);
     trace.routing = Some(blocks.routing);
     trace
@@ -286,6 +293,8 @@ impl QueryTrace {
     ) {
         self.plugin = pending.plugin();
         let original = blocks.original(pending.block());
+        self.is_forwarded_by_other_block =
+            original.map(Arc::as_ptr) != self.block.as_ref().map(Arc::as_ptr);
         let resolver = original.and_then(|block| block.resolver());
         let (Some(resolver), Some(question)) = (resolver, pending.question()) else {
             return;

@@ -297,6 +297,7 @@ fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> QuerySte
     let is_passed_on = trace.answering_stanza.is_some_and(|last| number < last);
     let is_own = trace.stanza == Some(number);
     match order {
+        _ if trace.is_forwarded_by_other_block => not_reached(),
         Some(preview) if is_over && matches!(trace.result, QueryTraceResult::Upstreams) => {
             let upstreams = upstreams(&preview.upstreams);
             (

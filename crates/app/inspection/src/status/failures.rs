@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 
 use portolan_forward::Resolver;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
-use portolan_server::{FailedName, QueryTotals};
+use portolan_proto::Name;
+use portolan_server::{FailedDomain, QueryTotals};
 
 use crate::ServerView;
 use crate::text::display_name;
@@ -21,30 +22,31 @@ const ONE_IN: u64 = 20;
 /// The minimum number of failures per minute to report.
 const MIN_FAILURES: u64 = 10;
 
-/// The number of domains whose failures are blamed on them, and not on this server.
-const MAX_DEAD_NAMES: usize = 4;
+/// The number of domains whose failures do not count against this server.
+const MAX_DEAD_DOMAINS: usize = 4;
 
 /// Raises or clears the problems about failed queries, given the totals and the failed names of the
 /// last minute.
 pub(crate) fn report<'a>(
     reporter: &ProblemReporter,
     minute: &QueryTotals,
-    failed_names: impl Iterator<Item = &'a FailedName>,
+    failed_names: impl Iterator<Item = &'a FailedDomain>,
     has_recovered: bool,
     view: &ServerView,
 ) {
     let config = view.active_config.load();
-    let has_working_upstream = |failed: &&FailedName| {
-        let stanzas = config.resolvers().flat_map(Resolver::stanzas);
-        let mut broken = stanzas.filter(|stanza| !stanza.works());
-        !broken.any(|stanza| {
-            stanza
-                .forwarded_zones()
-                .iter()
-                .any(|zone| failed.name.is_within(zone) || zone.is_within(&failed.name))
-        })
+    let has_working_upstream = |failed: &FailedDomain| {
+        let covers = |zone: &Name| failed.name.is_within(zone) || zone.is_within(&failed.name);
+        config
+            .resolvers()
+            .flat_map(Resolver::stanzas)
+            .filter(|stanza| stanza.forwarded_zones().iter().any(covers))
+            // Only a test can tell a dead domain from the dead upstream of one zone.
+            .all(|stanza| stanza.works() && (stanza.tests_upstreams() || !failed.has_several_names))
     };
-    let dead = most_failed(failed_names.filter(has_working_upstream));
+    let mut dead = sums_by_domain(failed_names);
+    dead.retain(has_working_upstream);
+    dead.truncate(MAX_DEAD_DOMAINS);
     let excused: u64 = dead.iter().map(|failed| failed.count).sum();
     let failures = failures(minute.all(), minute.failed.saturating_sub(excused));
     let is_harmless = failures.is_none() && excused >= MIN_FAILURES;
@@ -54,9 +56,9 @@ pub(crate) fn report<'a>(
     reporter.replace(QUERIES_REFUSED, refused(minute.all(), minute.refused));
 }
 
-/// Sums up the counts by domain, and returns the domains that have failed most often.
-fn most_failed<'a>(counts: impl Iterator<Item = &'a FailedName>) -> Vec<FailedName> {
-    let mut sums: Vec<FailedName> = Vec::new();
+/// Sums up the counts by domain, and returns those that have failed repeatedly, the worst first.
+fn sums_by_domain<'a>(counts: impl Iterator<Item = &'a FailedDomain>) -> Vec<FailedDomain> {
+    let mut sums: Vec<FailedDomain> = Vec::new();
     for failed in counts {
         if !sums.iter_mut().any(|sum| sum.absorb(failed)) {
             sums.push(failed.clone());
@@ -64,16 +66,16 @@ fn most_failed<'a>(counts: impl Iterator<Item = &'a FailedName>) -> Vec<FailedNa
     }
     sums.retain(|sum| sum.count > 1);
     sums.sort_by_key(|sum| Reverse(sum.count));
-    sums.truncate(MAX_DEAD_NAMES);
     sums
 }
 
-fn dead_domain(dead: &[FailedName], view: &ServerView) -> Problem {
+fn dead_domain(dead: &[FailedDomain], view: &ServerView) -> Problem {
     let sentences = dead.iter().map(
-        |FailedName {
+        |FailedDomain {
              name,
              client,
              count,
+             ..
          }| {
             let device = match view.clients.by_address(*client).name {
                 Some(device) => format!("{device} ({client})"),

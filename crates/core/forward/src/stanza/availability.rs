@@ -65,6 +65,11 @@ impl ForwardStanza {
         work(self.upstreams.load().all())
     }
 
+    /// Returns whether the upstreams are tested after a failure, which `max_fails 0` turns off.
+    pub fn tests_upstreams(&self) -> bool {
+        self.settings.health.max_fails > 0
+    }
+
     /// Returns whether an upstream fails with a response code that `next` names.
     pub(super) fn passes_its_errors_on(&self) -> bool {
         self.upstreams.load().all().iter().any(|upstream| {

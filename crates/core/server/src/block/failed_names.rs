@@ -1,22 +1,26 @@
 //! Counts the forwarded queries that end in SERVFAIL by their domain, so that one dead domain can be
 //! told from a server that fails.
 
+use std::iter::successors;
 use std::net::IpAddr;
 
 use parking_lot::Mutex;
+use portolan_namespace::is_public_suffix;
 use portolan_proto::Name;
 
 use crate::QueryEvent;
 
 /// The names that have failed since the last [`take`](Self::take).
 #[derive(Debug, Default)]
-pub struct FailedNameLog(Mutex<Vec<FailedName>>);
+pub struct FailedNameLog(Mutex<Vec<FailedDomain>>);
 
-/// The failed queries in one domain, which is taken to be the last two labels of a name.
+/// The failed queries in one domain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FailedName {
-    /// The name, or the closest ancestor of all if there are several.
+pub struct FailedDomain {
+    /// The name, or the closest common ancestor of several.
     pub name: Name,
+    /// Whether there are several.
+    pub has_several_names: bool,
     /// The last client that has asked for it.
     pub client: IpAddr,
     /// The number of queries.
@@ -24,24 +28,19 @@ pub struct FailedName {
 }
 
 /// The number of domains that are counted. Further ones are ignored.
-const MAX_NAMES: usize = 16;
+const MAX_DOMAINS: usize = 16;
 
-const DOMAIN_LABELS: usize = 2;
-
-impl FailedName {
+impl FailedDomain {
     /// Adds the queries of `other` if they are in the same domain, and returns whether they are.
     pub fn absorb(&mut self, other: &Self) -> bool {
-        let mut ancestor = self.name.clone();
-        while !other.name.is_within(&ancestor) {
-            match ancestor.parent() {
-                Some(parent) if parent.label_count() >= DOMAIN_LABELS => ancestor = parent,
-                _ => return false,
-            }
+        if other.name != self.name {
+            let Some(domain) = common_domain(&self.name, &other.name) else {
+                return false;
+            };
+            self.name = domain;
+            self.has_several_names = true;
         }
-        if ancestor.label_count() < DOMAIN_LABELS && ancestor != other.name {
-            return false;
-        }
-        self.name = ancestor;
+        self.has_several_names |= other.has_several_names;
         self.client = other.client;
         self.count += other.count;
         true
@@ -50,7 +49,7 @@ impl FailedName {
 
 impl FailedNameLog {
     /// Returns the counts, and starts again.
-    pub fn take(&self) -> Vec<FailedName> {
+    pub fn take(&self) -> Vec<FailedDomain> {
         std::mem::take(&mut self.0.lock())
     }
 
@@ -61,16 +60,26 @@ impl FailedNameLog {
         let Some(mut names) = names.filter(|_| matches!(event.plugin, "forward" | "cache")) else {
             return;
         };
-        let failed = FailedName {
+        let failed = FailedDomain {
             name: event.query.qname.to_name(),
+            has_several_names: false,
             client: event.client.ip().to_canonical(),
             count: 1,
         };
         let is_known = names.iter_mut().any(|known| known.absorb(&failed));
-        if !is_known && names.len() < MAX_NAMES {
+        if !is_known && names.len() < MAX_DOMAINS {
             names.push(failed);
         }
     }
+}
+
+/// Returns the closest common ancestor of two names, unless that is a top-level domain or a public suffix.
+fn common_domain(one: &Name, other: &Name) -> Option<Name> {
+    let ancestor =
+        successors(Some(one.clone()), Name::parent).find(|name| other.is_within(name))?;
+    let labels: Vec<&[u8]> = ancestor.labels().collect();
+    let is_domain = labels.len() > 1 && !is_public_suffix(&labels);
+    is_domain.then_some(ancestor)
 }
 
 #[cfg(test)]
@@ -79,8 +88,9 @@ mod tests {
 
     #[test]
     fn names_in_one_domain_are_counted_under_their_closest_ancestor() {
-        let failed = |name: &str| FailedName {
+        let failed = |name: &str| FailedDomain {
             name: name.parse().unwrap(),
+            has_several_names: false,
             client: [192, 0, 2, 1].into(),
             count: 1,
         };
@@ -96,6 +106,8 @@ mod tests {
             ("wpad", "wpad", Some("wpad.")),
             ("cam.example", "tv.example", None),
             ("example", "tv.example", None),
+            ("cam.co.uk", "tv.co.uk", None),
+            ("1.0.0.10.in-addr.arpa", "1.2.0.192.in-addr.arpa", None),
             (".", "tv.example", None),
         ] {
             let mut sum = failed(first);

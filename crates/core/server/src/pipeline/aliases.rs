@@ -16,6 +16,8 @@ pub(crate) struct CnameChain {
     records: Vec<ReplyRecord>,
     /// Whether this server is authoritative for the first CNAME.
     is_authoritative: bool,
+    /// Whether the client gets the CNAMEs alone if their target fails.
+    is_target_optional: bool,
 }
 
 impl CnameChain {
@@ -28,6 +30,15 @@ impl CnameChain {
                 .filter(|r| r.section == Section::Answer || is_proof(r))
                 .collect(),
             is_authoritative,
+            is_target_optional: false,
+        }
+    }
+
+    /// Sets whether the client has not asked for the target, and gets the CNAMEs alone if that fails.
+    pub(crate) fn with_optional_target(self, is_target_optional: bool) -> Self {
+        Self {
+            is_target_optional,
+            ..self
         }
     }
 }
@@ -36,6 +47,10 @@ impl ResponseRewriter for CnameChain {
     fn revert(&self, reply: &mut DecodedReply) {
         if self.records.is_empty() {
             return;
+        }
+        if self.is_target_optional && !matches!(reply.rcode, Rcode::NOERROR | Rcode::NXDOMAIN) {
+            reply.rcode = Rcode::NOERROR;
+            reply.records.clear();
         }
         reply
             .records

@@ -316,7 +316,7 @@ impl<'a> QueryStageRunner<'a> {
             return Some(Done(self.write(stage.plugin(), &reply, ede, out)));
         };
         let qname = self.query.qname.to_name();
-        // A template for a whole domain also matches the host that its alias points to.
+        // Skip a template that would make the target an alias of itself.
         if self.received.aliases > 0 && targets.contains(&qname) {
             return None;
         }

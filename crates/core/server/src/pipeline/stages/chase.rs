@@ -109,7 +109,9 @@ impl QueryStageRunner<'_> {
             return Done(self.fail_cname_loop(plugin, out));
         }
         let mut message = query_for_target(&target, self.received.message, self.query);
-        if kind == PartialResponseKind::RecursiveAlias {
+        let adds_recursion = kind == PartialResponseKind::RecursiveAlias
+            && !self.query.flags.has(Flags::RECURSION_DESIRED);
+        if adds_recursion {
             write_flags(
                 &mut message,
                 Flags(self.query.flags.0 | Flags::RECURSION_DESIRED),
@@ -135,6 +137,7 @@ impl QueryStageRunner<'_> {
             out,
             missed: &mut None,
         });
+        let chain = |reply| CnameChain::from_reply(reply).with_optional_target(adds_recursion);
         match progress {
             Done(outcome) if outcome.is_unanswered() => Done(self.write(plugin, &reply, None, out)),
             Done(outcome) => {
@@ -142,7 +145,7 @@ impl QueryStageRunner<'_> {
                     return Done(self.write(plugin, &reply, None, out));
                 };
                 let mut whole = DecodedReply::from_message(&message);
-                CnameChain::from_reply(reply).revert(&mut whole);
+                chain(reply).revert(&mut whole);
                 let ede = message.ede().map(|ede| (ede, String::new()));
                 let written = self.write(plugin, &whole, ede, out);
                 Done(QueryOutcome {
@@ -158,7 +161,7 @@ impl QueryStageRunner<'_> {
                     OriginalQuery {
                         block: Arc::clone(self.block),
                         message: self.received.message.to_vec(),
-                        reverts: vec![Arc::new(CnameChain::from_reply(reply))],
+                        reverts: vec![Arc::new(chain(reply))],
                     },
                 ),
             }),

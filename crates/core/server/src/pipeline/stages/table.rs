@@ -55,14 +55,27 @@ impl QueryStageRunner<'_> {
                 cap_ttls(out, limit);
                 Some(Done(outcome))
             }
-            // A CNAME target is resolved upstream regardless of `fallthrough`.
-            LocalLookupResult::Unknown { .. } if self.received.aliases > 0 => None,
+            LocalLookupResult::Unknown { layer, exists }
+                if self.received.aliases > 0 && !self.denies_target(layer, exists) =>
+            {
+                None
+            }
             LocalLookupResult::Unknown { layer, exists } => Some(Done(match denial {
                 Some((plugin, reply)) => self.write(plugin, reply, None, out),
                 None => self.answer_unknown(layer, exists, out),
             })),
             LocalLookupResult::Next => None,
         }
+    }
+
+    /// Returns whether `layer` has the last word on a CNAME target that it lacks. Otherwise the target is
+    /// forwarded regardless of `fallthrough`, or left to the client: a block for all names knows only a few.
+    fn denies_target(&self, layer: &LocalRecordLayer, exists: bool) -> bool {
+        layer.negative_rcode(exists).is_some()
+            && !self.block.claims(&self.query.qname)
+            && self
+                .block
+                .is_for_domain_of(&self.received.request(self.query))
     }
 
     /// Returns whether a source that is still loading might provide the name that was not found.
@@ -118,12 +131,15 @@ impl QueryStageRunner<'_> {
                 writer::positive(out, query, params, chain, Some(set), turn);
             }
             CnameChainEnd::NoData => {
-                let absent = chain.last().and_then(|set| set.target());
-                let absent = absent.unwrap_or(query.qname);
+                let absent = chain
+                    .last()
+                    .and_then(|set| set.target())
+                    .unwrap_or(query.qname);
                 let negative = NegativeSoaParams::for_name(&absent, layer, self.snapshot.serial());
                 writer::negative(out, query, params, Rcode::NOERROR, chain, negative);
             }
             CnameChainEnd::Any => writer::any(out, query, params),
+            // The caller follows such a chain, unless its target is malformed.
             CnameChainEnd::External => writer::positive(out, query, params, chain, None, 0),
             CnameChainEnd::Loop => return self.fail_cname_loop(layer.plugin, out),
         }
