@@ -102,6 +102,16 @@ pub enum ListFormat {
     Services,
 }
 
+impl ListLoadError {
+    /// Returns whether the list has arrived, and its content is the cause.
+    pub fn is_refusal(&self) -> bool {
+        !matches!(
+            self,
+            Self::Download(_) | Self::RetryLater(..) | Self::Read(_)
+        )
+    }
+}
+
 impl ListFormat {
     /// Reads a list in this format that may use the resources in `allowance`. Blocks.
     pub fn parse(

@@ -38,8 +38,7 @@ struct UrlFollower {
     refusals: RefusalStore,
     /// The failure of the last attempt.
     failure: Option<FailedAttempt>,
-    /// The delay after a refused version. It is apart from that after an outage, which must not delay the
-    /// next attempt if a router shows an error page as the line comes back.
+    /// The delay after a refused version. It is separate, so that a long outage does not lengthen it.
     refusal_backoff: Backoff,
 }
 
@@ -172,17 +171,17 @@ impl UrlFollower {
             self.updater.succeed(check_time());
             return None;
         };
-        let delay = match &failure.error {
-            ListLoadError::Download(_) | ListLoadError::RetryLater(..) | ListLoadError::Read(_) => {
-                self.updater.fail(&failure.error)
-            }
-            refusal => {
-                self.updater.report_failure(refusal);
-                self.refusal_backoff.next(rand::random())
-            }
+        let delay = if failure.error.is_refusal() {
+            self.updater.report_failure(&failure.error);
+            self.refusal_backoff.next(rand::random())
+        } else {
+            self.updater.fail(&failure.error)
         };
-        // The date of an error page may be later than that of the list.
-        if matches!(failure.error, ListLoadError::Html) {
+        // The list that follows an error page or a mistake may have an earlier date.
+        if matches!(
+            failure.error,
+            ListLoadError::Html | ListLoadError::NoRules | ListLoadError::Shrunk { .. }
+        ) {
             failure.validators.last_modified = None;
         }
         self.failure = Some(failure);
@@ -206,11 +205,8 @@ impl UrlFollower {
             ListLoadError::TooManyPatterns | ListLoadError::OutOfMemory => {
                 failure.allowance == self.updater.share.allowance()
             }
-            // That depends on the names that clients have used lately.
-            ListLoadError::BlocksMost { .. } => false,
-            ListLoadError::Download(_) | ListLoadError::RetryLater(..) | ListLoadError::Read(_) => {
-                false
-            }
+            // The impact depends on the names that clients have used lately.
+            _ => false,
         }
     }
 
@@ -300,7 +296,6 @@ impl UrlFollower {
         let mut mirrors = mirrors(&self.url);
         let mut first_failure = None;
         loop {
-            // The validators mean nothing to another server.
             let KnownVersion {
                 validators,
                 refusal,
@@ -315,17 +310,24 @@ impl UrlFollower {
                 tasks: &context.tasks,
                 received: AtomicUsize::new(0),
             };
-            let version = match download.run(&context.download_turn, turn).await {
+            let mut version = match download.run(&context.download_turn, turn).await {
                 Ok(Some(version)) => version,
-                Ok(None) => ListVersion {
-                    validators,
-                    content: Err(refusal?),
+                Ok(None) => match refusal {
+                    Some(error) => ListVersion {
+                        validators,
+                        content: Err(error),
+                    },
+                    None => return None,
                 },
                 Err(error) => ListVersion {
                     validators: HttpValidators::default(),
                     content: Err(error),
                 },
             };
+            // Validators mean nothing to another server.
+            if first_failure.is_some() {
+                version.validators = HttpValidators::default();
+            }
             let error = match &version.content {
                 Err(
                     error @ (ListLoadError::Download(_)
