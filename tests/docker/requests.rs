@@ -32,6 +32,7 @@ fn a_start_costs_one_inspection_and_no_reader_costs_a_request() -> anyhow::Resul
         // The stopped containers are listed once.
         expected.push("/containers/json".to_owned());
         ensure!(eventually(|| engine.request_log().len() == expected.len()));
+        let request_count_at_start = expected.len();
         let at = format!("portolan/{}", server.ports.dns);
         for id in ["a", "b", "c"] {
             let name = format!("{id}.example.org");
@@ -43,10 +44,15 @@ fn a_start_costs_one_inspection_and_no_reader_costs_a_request() -> anyhow::Resul
         }
         eventually(|| {
             let requests = engine.request_log();
-            let paths = requests
+            let mut paths: Vec<&str> = requests
                 .iter()
-                .filter_map(|request| request.split(' ').next());
-            ensure!(paths.eq(&expected), "{properties}: {requests:#?}");
+                .filter_map(|request| request.split(' ').next())
+                .collect();
+            // Inspections run side by side, and a name does not wait for its own.
+            if let Some(inspections) = paths.get_mut(request_count_at_start..) {
+                inspections.sort_unstable();
+            }
+            ensure!(paths == expected, "{properties}: {requests:#?}");
             Ok(())
         })?;
     }
