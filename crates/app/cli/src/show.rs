@@ -84,7 +84,11 @@ pub fn show_records(list: &ListPage<RecordItem>) -> Vec<String> {
 
 /// Formats the problems of all members as one line each, ordered by host.
 pub fn show_member_problems(status: &ServerStatus) -> Vec<String> {
-    let mut problems = Vec::from_iter(&status.problems);
+    let mut problems: Vec<_> = status
+        .problems
+        .iter()
+        .filter(|problem| !problem.duplicate)
+        .collect();
     problems.sort_by_key(|problem| {
         (
             problem.remote,

@@ -69,6 +69,7 @@ fn merge(
             {
                 Some(known) if is_mirror(known) => {}
                 Some(known) => {
+                    known.duplicate &= item.duplicate;
                     known.members.push((*member).to_owned());
                     if is_authorized
                         && !problem.private_text.is_empty()

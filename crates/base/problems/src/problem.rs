@@ -54,6 +54,8 @@ pub struct Problem {
     /// The time after which the problem clears unless it is raised again. With `None`, it stays
     /// until it is cleared.
     pub lifetime: Option<Duration>,
+    /// Whether another problem reports the same cause. This one is then left out of texts for people.
+    pub is_duplicate: bool,
 }
 
 impl Severity {
@@ -107,7 +109,15 @@ impl Problem {
             plugin: None,
             zone: None,
             lifetime: None,
+            is_duplicate: false,
         }
+    }
+
+    /// Sets whether another problem reports the same cause.
+    #[must_use]
+    pub fn duplicate_if(mut self, is_duplicate: bool) -> Self {
+        self.is_duplicate = is_duplicate;
+        self
     }
 
     /// Sets the text that explains the problem's cause and consequence.

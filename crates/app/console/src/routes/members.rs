@@ -165,6 +165,7 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
             false => ServerProblemItem::abridged(
                 problems
                     .into_iter()
+                    .filter(|problem| !problem.duplicate)
                     // The text already names the other members that have it too.
                     .map(|problem| {
                         ServerProblemItem {

@@ -39,6 +39,9 @@ pub struct ServerProblemItem {
     /// The other members that report the problem.
     #[serde(default)]
     pub members: Vec<String>,
+    /// Whether another problem reports the same cause. The field is left out if none does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub duplicate: bool,
 }
 
 impl ServerProblemItem {
@@ -68,9 +71,10 @@ impl ServerProblemItem {
     }
 
     /// Returns a key that sorts the worst problems first.
-    pub fn rank(&self) -> [bool; 4] {
+    pub fn rank(&self) -> [bool; 5] {
         [
             !self.is_malfunction(),
+            self.duplicate,
             !self.can_be_headline(),
             self.severity != Severity::Critical.as_str(),
             !self.stops_public_names(),

@@ -81,7 +81,9 @@ pub(crate) fn affecting(
         reached.retain(|step| block.layers.iter().all(|layer| layer.plugin != *step));
     }
     let active = portolan_problems::active().into_iter();
-    let related = active.filter(|active| affects(&active.problem, &names, &reached));
+    let related = active.filter(|active| {
+        !active.problem.is_duplicate && affects(&active.problem, &names, &reached)
+    });
     let mut related = Vec::from_iter(related.map(|active| problem_item(active, redact)));
     related.sort_by_key(ServerProblemItem::rank);
     ServerProblemItem::abridged(related)
@@ -127,6 +129,7 @@ pub fn problem_item(
         text: redact(&problem.detail),
         remedy: redact(&problem.remedy),
         since: Some(format_timestamp(since)),
+        duplicate: problem.is_duplicate,
         ..ServerProblemItem::default()
     }
 }

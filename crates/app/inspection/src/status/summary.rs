@@ -187,7 +187,7 @@ impl ServerStatus {
     }
 
     /// Splits the problems into the one that the status headline describes, if any, and the rest.
-    /// Those that only follow from another are left out.
+    /// Those that only repeat or follow from another are left out.
     pub fn split_headline(&self) -> (Option<&ServerProblemItem>, Vec<&ServerProblemItem>) {
         let worst = self
             .problems
@@ -195,10 +195,11 @@ impl ServerStatus {
             .filter(|worst| worst.title == self.title);
         let mut others = Vec::from_iter(self.problems.iter().skip(worst.iter().len()));
         others.retain(|problem| {
-            !self
-                .problems
-                .iter()
-                .any(|cause| problem.follows_from(cause))
+            !problem.duplicate
+                && !self
+                    .problems
+                    .iter()
+                    .any(|cause| problem.follows_from(cause))
         });
         (worst, others)
     }
