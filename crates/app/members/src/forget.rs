@@ -31,7 +31,8 @@ impl MemberReporter {
         let was_known = |reply: &MemberReply| serde_json::from_slice(&reply.body).unwrap_or(false);
         if !was_absent && !outcome.replies.iter().any(was_known) {
             return Err(format!(
-                "no absent host is called {name:?}: portolan members lists the names"
+                "no absent host is called {name:?}, or it has been forgotten already: portolan members \
+                 lists the names"
             ));
         }
         let mut members = vec![self.view.host()];

@@ -1,17 +1,17 @@
 //! The other hosts of the cluster, which are remembered while they are absent and across restarts.
 //!
 //! Replication knows processes, and forgets one within minutes. This list decides which host a new
-//! process stands for, which hosts are joined again, and which are reported as missing.
+//! process stands for, which hosts are joined again, which are reported as missing, and for which of them
+//! publishers delete no name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use portolan_replication::{
-    MAX_MEMBERS, MISSING_GRACE, MemberId, MemberReplicationStatus, MemberState,
-};
+use portolan_replication::{MAX_MEMBERS, MemberId, MemberReplicationStatus, MemberState};
 
 pub(crate) use self::store::KnownHostStore;
+use crate::problems::PLUGIN;
 
 mod store;
 #[cfg(test)]
@@ -33,6 +33,8 @@ pub(crate) struct KnownHost {
     presence: HostPresence,
     /// The time for which this server has been running without the host. It needs no clock.
     absent_for: Duration,
+    /// The further time of absence for which its names are kept at providers.
+    keeps_names_for: Duration,
     /// The time up to which `absent_for` is counted.
     updated: Instant,
     /// Whether the host is known only from the file, so that its state may have changed since.
@@ -44,6 +46,14 @@ pub(crate) struct KnownHost {
     heard_at: Option<Instant>,
 }
 
+/// The addresses of all seeds.
+#[derive(Clone, Copy)]
+struct SeedList<'a> {
+    addresses: &'a [SocketAddr],
+    /// Whether every live host is among them, as with the name of a headless Service.
+    lists_all_live_hosts: bool,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum HostPresence {
     Live,
@@ -52,6 +62,21 @@ enum HostPresence {
     /// The host is away, and has not announced that.
     Lost,
 }
+
+/// The reason why an absent host is taken off the list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum RemovalReason {
+    /// It has been absent for [`MAX_ABSENCE`].
+    Expired,
+    /// A live process has taken its name or its address.
+    Replaced,
+    /// The seeds no longer lead to it. A pod is replaced under another name and address, and the name of
+    /// its seed follows that.
+    NoLongerSeed,
+}
+
+/// The time for which an absent host counts as a recent member, and keeps publishers from deleting names.
+pub(crate) const MISSING_GRACE: Duration = Duration::from_hours(1);
 
 /// The time after which an absent host is forgotten.
 const MAX_ABSENCE: Duration = Duration::from_hours(30 * 24);
@@ -75,30 +100,34 @@ impl KnownHosts {
             match host.presence {
                 // Replication drops a member at once only after a leave notice or a restart.
                 HostPresence::Live => host.presence = HostPresence::Stopped,
-                HostPresence::Stopped | HostPresence::Lost => host.absent_for += elapsed,
+                HostPresence::Stopped | HostPresence::Lost => {
+                    host.absent_for += elapsed;
+                    host.keeps_names_for = host.keeps_names_for.saturating_sub(elapsed);
+                }
             }
         }
         for view in views {
             self.observe(view, now);
         }
         self.listed = views.iter().map(|view| view.id.clone()).collect();
-        let live = || views.iter().filter(|view| view.state.is_live());
-        let is_seed = |host: &KnownHost| seeds.map(|seeds| seeds.contains(&host.address));
-        let seeds_list_all = self
-            .hosts
-            .values()
-            .all(|host| host.presence != HostPresence::Live || is_seed(host) == Some(true));
-        self.hosts.retain(|_, host| {
-            host.was_seed |= is_seed(host) == Some(true);
-            // A pod is replaced under another name and address, and the seed's name follows that.
-            // The new pod may know its predecessor only from the others.
-            let is_unheard = host.heard_at.is_none() && !host.is_restored && !host.has_failed();
-            let is_retired = (host.was_seed || is_unheard && seeds_list_all)
-                && is_seed(host) == Some(false)
-                && (!host.has_failed() || live().any(|view| view.joined_at > host.heard_at));
-            let is_replaced = || live().any(|view| host.is_replaced_by(view));
-            host.presence == HostPresence::Live
-                || !(is_retired || host.absent_for >= MAX_ABSENCE || is_replaced())
+        let seeds = seeds.map(|addresses| SeedList {
+            addresses,
+            lists_all_live_hosts: self.hosts.values().all(|host| {
+                host.presence != HostPresence::Live || addresses.contains(&host.address)
+            }),
+        });
+        self.hosts.retain(|id, host| {
+            host.was_seed |= seeds.is_some_and(|seeds| seeds.addresses.contains(&host.address));
+            let Some(reason) = host.removal_reason(views, seeds) else {
+                return true;
+            };
+            tracing::debug!(
+                plugin = PLUGIN,
+                member = id.name(),
+                ?reason,
+                "forgetting a host"
+            );
+            false
         });
         while self.hosts.len() > MAX_KNOWN_HOSTS
             && let Some(oldest) = self.absent().max_by_key(|host| host.absent_for)
@@ -127,6 +156,7 @@ impl KnownHosts {
             address,
             presence,
             absent_for: absent.map(|host| host.absent_for).unwrap_or_default(),
+            keeps_names_for: absent.map_or(MISSING_GRACE, |host| host.keeps_names_for),
             updated: now,
             is_restored: false,
             is_listed: true,
@@ -136,10 +166,14 @@ impl KnownHosts {
         self.hosts.insert(view.id.clone(), host);
     }
 
-    /// Records a leave notice, which may follow the report of a failure.
-    pub(crate) fn on_leave(&mut self, id: &MemberId) {
+    /// Records a leave notice, which may follow the report of a failure. A host that does not ask for a hold
+    /// has said how long its names are to stay.
+    pub(crate) fn on_leave(&mut self, id: &MemberId, asks_for_hold: bool) {
         if let Some(host) = self.hosts.get_mut(id) {
             host.presence = HostPresence::Stopped;
+            if !asks_for_hold {
+                host.keeps_names_for = Duration::ZERO;
+            }
         }
     }
 
@@ -165,6 +199,11 @@ impl KnownHosts {
         self.hosts
             .values()
             .filter(|host| host.presence != HostPresence::Live)
+    }
+
+    /// Returns an absent host whose names must not be deleted at providers yet.
+    pub(crate) fn missing(&self) -> Option<&KnownHost> {
+        self.absent().find(|host| !host.keeps_names_for.is_zero())
     }
 
     /// Returns the hosts whose failure is an alarm.
@@ -196,6 +235,39 @@ impl KnownHost {
     /// Returns whether this process has seen the host fail within the last hour.
     pub(crate) fn has_failed(&self) -> bool {
         self.presence == HostPresence::Lost && !self.is_restored && self.is_recent()
+    }
+
+    /// Returns whether a seed has led to the host, although it may no longer do so.
+    pub(crate) fn was_seed(&self) -> bool {
+        self.was_seed
+    }
+
+    /// Returns why the host is to be taken off the list, if it is.
+    fn removal_reason(
+        &self,
+        views: &[MemberReplicationStatus],
+        seeds: Option<SeedList<'_>>,
+    ) -> Option<RemovalReason> {
+        if self.presence == HostPresence::Live {
+            return None;
+        }
+        if self.absent_for >= MAX_ABSENCE {
+            return Some(RemovalReason::Expired);
+        }
+        let mut live = views.iter().filter(|view| view.state.is_live());
+        if live.clone().any(|view| self.is_replaced_by(view)) {
+            return Some(RemovalReason::Replaced);
+        }
+        let seeds = seeds.filter(|seeds| !seeds.addresses.contains(&self.address))?;
+        let is_retired = if self.has_failed() {
+            // A pod that has failed also leaves the seeds. It has a successor once another has joined.
+            self.was_seed && live.any(|view| view.joined_at > self.heard_at)
+        } else {
+            // A new pod may know its predecessor only from the others.
+            let is_unheard = self.heard_at.is_none() && !self.is_restored;
+            self.was_seed || is_unheard && seeds.lists_all_live_hosts
+        };
+        is_retired.then_some(RemovalReason::NoLongerSeed)
     }
 
     /// Returns whether a live process stands for this absent host. One that has the same name is another

@@ -32,7 +32,7 @@ impl ReplicationNoticeReporter {
                     "member joined"
                 );
             }
-            ReplicationNotice::Left(member) => tracing::info!(
+            ReplicationNotice::Left { member, .. } => tracing::info!(
                 plugin = "docker-cluster",
                 member = member.name(),
                 id = member.as_str(),

@@ -89,6 +89,8 @@ pub(crate) struct ClusterTask {
     /// The records that our sources want `publish` to write to external DNS servers.
     local_desired: LocalDesiredRecords,
     hosts: KnownHosts,
+    /// Whether no host was known at the start, so that only the seeds tell which may have published names.
+    awaits_seeds: bool,
     host_store: KnownHostStore,
     joiner: JoinScheduler,
     /// The results of join attempts.
@@ -201,6 +203,7 @@ impl ClusterTask {
             known: Vec::new(),
             published: None,
             local_desired: LocalDesiredRecords::new(),
+            awaits_seeds: hosts.addresses().is_empty(),
             hosts,
             host_store,
             joiner: JoinScheduler::new(advertised.address, rand::random()),
@@ -281,9 +284,11 @@ impl ClusterTask {
                 self.perform(actions).await;
             }
             if self.is_dirty && self.refreshed_at.elapsed() >= REFRESH_INTERVAL {
-                self.share_desired().await;
-                self.share_votes(std::mem::take(&mut has_voted)).await;
+                // Publishers must learn of an absent host no later than its records are gone.
                 self.refresh();
+                self.share_desired(self.refreshed_at.into_std()).await;
+                self.share_votes(std::mem::take(&mut has_voted)).await;
+                self.is_dirty = false;
             }
             self.note_start().await;
         }

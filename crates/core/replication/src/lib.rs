@@ -30,9 +30,9 @@ pub use member::{MAX_NAME, MemberId, MemberState, MemberStatus};
 pub use rules::{HOLD_LIMIT, ReplicationRules};
 pub use state::{
     ActiveRecord, HOST_PROBE_INTERVAL, HostResponse, LocalRecordChange, MAX_GOSSIP, MAX_MEMBERS,
-    MISSING_GRACE, MemberReplicationStatus, OutgoingMessage, OwnDesiredRecords,
-    RecordRejectionCounts, RecordWithdrawalReason, RemoteRecordChange, ReplicationActions,
-    ReplicationNotice, ReplicationState, TOO_MANY_RECORDS,
+    MemberReplicationStatus, OutgoingMessage, OwnDesiredRecords, RecordRejectionCounts,
+    RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice,
+    ReplicationState, TOO_MANY_RECORDS,
 };
 pub use validate::OUTSIDE_ZONES;
 pub use wire::ZoneVersion;

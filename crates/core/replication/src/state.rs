@@ -75,7 +75,7 @@ mod set;
 mod tombstones;
 mod votes;
 
-pub use desired_sets::{MISSING_GRACE, OwnDesiredRecords};
+pub use desired_sets::OwnDesiredRecords;
 pub use hold::{HOST_PROBE_INTERVAL, HostResponse};
 pub use model::{
     ActiveRecord, LocalRecordChange, MemberReplicationStatus, OutgoingMessage,

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{HostPresence, KnownHost, KnownHosts, MAX_KNOWN_HOSTS};
+use super::{HostPresence, KnownHost, KnownHosts, MAX_KNOWN_HOSTS, MISSING_GRACE};
 use crate::config::{ClusterConfig, SeedAddress};
 
 /// The file of known hosts, and the settings of the cluster that they belong to.
@@ -41,7 +41,14 @@ struct StoredHost {
     has_stopped: bool,
     was_seed: bool,
     absent_hours: u16,
+    /// The further minutes for which its names are kept at providers. Earlier releases neither write nor
+    /// read it.
+    #[serde(default)]
+    keeps_names_minutes: Option<u64>,
 }
+
+/// The step in which the time for a host's names is stored, so that the file is rarely written.
+const STEP_MINUTES: u64 = 5;
 
 /// The shortest time between two writes.
 const WRITE_INTERVAL: Duration = Duration::from_millis(500);
@@ -107,11 +114,22 @@ impl StoredHost {
             has_stopped: host.presence == HostPresence::Stopped,
             was_seed: host.was_seed,
             absent_hours: u16::try_from(host.absent_for.as_secs() / 3_600).unwrap_or(u16::MAX),
+            keeps_names_minutes: Some(
+                host.keeps_names_for
+                    .as_secs()
+                    .div_ceil(60)
+                    .next_multiple_of(STEP_MINUTES),
+            ),
         }
     }
 
     /// Returns the host as absent. `number` tells hosts with the same name apart.
     fn restore(&self, number: u64, now: Instant) -> KnownHost {
+        let absent_for = Duration::from_hours(self.absent_hours.into());
+        let keeps_names_for = match self.keeps_names_minutes {
+            Some(minutes) => Duration::from_secs(minutes.saturating_mul(60)).min(MISSING_GRACE),
+            None => MISSING_GRACE.saturating_sub(absent_for),
+        };
         KnownHost {
             id: MemberId::new(&self.name, number),
             address: self.address,
@@ -119,7 +137,8 @@ impl StoredHost {
                 true => HostPresence::Stopped,
                 false => HostPresence::Lost,
             },
-            absent_for: Duration::from_hours(self.absent_hours.into()),
+            absent_for,
+            keeps_names_for,
             updated: now,
             is_restored: true,
             is_listed: false,
@@ -152,5 +171,32 @@ async fn write_changes(
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
         tokio::time::sleep(WRITE_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_replication::MemberState;
+    use portolan_runtime::clock::now;
+
+    use super::*;
+    use crate::testing::view;
+
+    #[test]
+    fn a_restart_neither_ends_nor_prolongs_the_time_for_the_names_of_an_absent_host() {
+        let start = now();
+        let mut hosts = KnownHosts::default();
+        hosts.update(&[view("b", 1, 2, MemberState::Failed)], None, start);
+        hosts.update(&[], None, start + Duration::from_mins(42));
+        let mut stored = StoredHost::new(hosts.missing().unwrap());
+        assert_eq!(
+            stored.restore(0, start).keeps_names_for,
+            Duration::from_mins(20)
+        );
+
+        stored.keeps_names_minutes = None;
+        assert_eq!(stored.restore(0, start).keeps_names_for, MISSING_GRACE);
+        stored.absent_hours = 1;
+        assert_eq!(stored.restore(0, start).keeps_names_for, Duration::ZERO);
     }
 }

@@ -36,6 +36,27 @@ fn a_failed_host_is_an_alarm_for_an_hour_joined_for_a_day_and_absent_for_a_month
 }
 
 #[test]
+fn an_absent_host_keeps_its_published_names_for_an_hour_unless_it_asks_for_no_hold() {
+    for (leave_notice, is_kept) in [(None, true), (Some(true), true), (Some(false), false)] {
+        let mut hosts = KnownHosts::default();
+        let start = now();
+        let mut member = [view("b", 1, 2, Alive)];
+        update(&mut hosts, &member, start);
+        assert!(hosts.missing().is_none());
+        member[0].state = Failed;
+        if let Some(asks_for_hold) = leave_notice {
+            hosts.on_leave(&member[0].id, asks_for_hold);
+            member[0].state = Leaving;
+        }
+        update(&mut hosts, &member, start);
+        update(&mut hosts, &[], start + MISSING_GRACE - SECOND);
+        assert_eq!(hosts.missing().is_some(), is_kept, "{leave_notice:?}");
+        update(&mut hosts, &[], start + MISSING_GRACE);
+        assert!(hosts.missing().is_none());
+    }
+}
+
+#[test]
 fn a_namesake_that_ran_at_the_same_time_does_not_end_a_failure() {
     let start = now();
     for (joined_at, left) in [(start, 1), (start + 2 * SECOND, 0)] {
@@ -99,9 +120,9 @@ fn a_host_that_stops_before_it_is_heard_is_forgotten_only_if_all_others_are_seed
 fn a_late_leave_notice_ends_the_failure_of_its_own_process_only() {
     let (mut hosts, failed) = (KnownHosts::default(), [view("b", 2, 2, Failed)]);
     update(&mut hosts, &failed, now());
-    hosts.on_leave(&MemberId::new("b", 1));
+    hosts.on_leave(&MemberId::new("b", 1), true);
     assert_eq!(update(&mut hosts, &[], now()), [1, 1, 1]);
-    hosts.on_leave(&failed[0].id);
+    hosts.on_leave(&failed[0].id, true);
     assert_eq!(update(&mut hosts, &[], now()), [1, 0, 0]);
 }
 

@@ -1,16 +1,18 @@
 //! Passes this server's desired records to other members, and theirs to this server's publishers.
 
 use std::sync::Arc;
+use std::time::Instant;
 
-use portolan_replication::{MISSING_GRACE, MemberId, OwnDesiredRecords};
+use portolan_replication::{MemberId, OwnDesiredRecords};
 use portolan_table::{
     DesiredRecordStore, DesiredRecords, DesiredRecordsBySource, RecordSource,
     RemoteSourceDescription, SourceOrigin,
 };
 use tokio::sync::watch;
 
-use super::{ClusterTask, now};
+use super::ClusterTask;
 use crate::attachment::TableAttachmentStage;
+use crate::known_hosts::MISSING_GRACE;
 
 /// The records that this server's sources want published to external DNS servers, with a cached
 /// form for other members.
@@ -18,7 +20,7 @@ pub(super) struct LocalDesiredRecords {
     /// The records as the sources report them.
     wanted: watch::Receiver<DesiredRecords>,
     /// The records when all sources were last complete. A reload must not withdraw those of a source that
-    /// has yet to load again.
+    /// has yet to load again, so none of them is withdrawn until then.
     last_complete: DesiredRecordsBySource,
     /// The cached form that is sent to other members, or `None` after a change.
     announced: Option<OwnDesiredRecords>,
@@ -58,12 +60,14 @@ impl LocalDesiredRecords {
         {
             return announced.clone();
         }
-        let mut wanted = current.by_source.clone();
-        if is_complete {
-            self.last_complete.clone_from(&wanted);
+        let wanted = if is_complete {
+            self.last_complete.clone_from(&current.by_source);
+            current.by_source.clone()
         } else {
-            wanted.extend(self.last_complete.clone());
-        }
+            let mut wanted = self.last_complete.clone();
+            wanted.extend(current.by_source.clone());
+            wanted
+        };
         let announced = OwnDesiredRecords {
             wanted: Arc::new(as_remote(wanted, me)),
             is_complete,
@@ -88,7 +92,7 @@ fn as_remote(wanted: DesiredRecordsBySource, me: &MemberId) -> DesiredRecordsByS
 impl ClusterTask {
     /// Sends our records to publish and our offers to run `publish` jobs to other members, and
     /// passes theirs to our publishers.
-    pub(super) async fn share_desired(&mut self) {
+    pub(super) async fn share_desired(&mut self, now: Instant) {
         let has_listed = self
             .published
             .as_ref()
@@ -97,12 +101,15 @@ impl ClusterTask {
         let mut offers = self.shared.election.offers.borrow().clone();
         // Make no offers during start-up, when this member may only seem to be alone.
         offers.retain(|_, _| self.start.is_over);
-        let now = now();
-        let actions = self.replication.set_desired(wanted, offers, now);
+        let missing = self.hosts.missing().map(|host| host.id.clone());
+        let actions = self.replication.set_desired(wanted, offers, missing, now);
         let mut others = self.replication.others(now);
         self.perform(actions).await;
         let seeds = self.settings.borrow().seeds.len();
-        if self.start.began.elapsed() < MISSING_GRACE && !self.joiner.has_met_seeds(seeds) {
+        if self.awaits_seeds
+            && self.start.began.elapsed() < MISSING_GRACE
+            && !self.joiner.has_met_seeds(seeds)
+        {
             others.incomplete_reason.get_or_insert_with(|| {
                 "a seed has not been reached yet (for up to an hour)".to_owned()
             });

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_replication::{MemberReplicationStatus, MemberStatus};
+use portolan_replication::{MemberId, MemberReplicationStatus, MemberStatus};
 
 use super::{ClusterTask, now};
 use crate::known_hosts::{KnownHost, latest_by_name};
@@ -32,25 +32,35 @@ impl ClusterTask {
     }
 
     pub(super) async fn on_forget(&mut self, ForgetRequest { name, was_absent }: ForgetRequest) {
-        // A silent member is unreachable, but has not gone.
-        let members = self.shared.members.load_full();
-        let is_online = |host: &KnownHost| {
-            members
-                .iter()
-                .any(|member| member.id == host.id.as_str() && member.state.is_online_peer())
-        };
-        let is_absent = self
-            .hosts
-            .absent()
-            .any(|host| host.id.name() == name && !is_online(host));
+        let is_absent = self.is_absent(&name);
         if is_absent {
             self.hosts.forget(&name);
             let actions = self.replication.forget(&name, now());
             self.perform(actions).await;
             self.refresh();
+            // The publishers may now delete its names.
+            self.is_dirty = true;
         }
         // The requester may have given up.
         _ = was_absent.send(is_absent);
+    }
+
+    /// Returns whether a host called `name` has gone. Its names may still be held after the list of hosts
+    /// has lost it, as happens when it is taken out of the seeds.
+    fn is_absent(&self, name: &str) -> bool {
+        let views = self.replication.views(now());
+        // A silent member is unreachable, but has not gone.
+        let is_online = |id: &MemberId| {
+            *id == self.discovery.me
+                || views
+                    .iter()
+                    .any(|view| view.id == *id && view.state.is_online_peer())
+        };
+        let known = self.hosts.absent().map(|host| &host.id);
+        let listed = views.iter().map(|view| &view.id);
+        known
+            .chain(listed)
+            .any(|id| id.name() == name && !is_online(id))
     }
 }
 

@@ -115,9 +115,13 @@ impl ClusterTask {
             self.probe(id, address);
         }
         for notice in &notices {
-            if let ReplicationNotice::Left(id) = notice {
-                self.joiner.on_leave(id);
-                self.hosts.on_leave(id);
+            if let ReplicationNotice::Left {
+                member,
+                asks_for_hold,
+            } = notice
+            {
+                self.joiner.on_leave(member);
+                self.hosts.on_leave(member, *asks_for_hold);
             }
         }
         self.note_problems(&notices);

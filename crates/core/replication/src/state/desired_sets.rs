@@ -9,7 +9,6 @@
 //! the provider or lacks a source, and another one is able.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -19,7 +18,7 @@ use portolan_table::{
 };
 
 use super::member::{RemoteMember, SendBudget};
-use super::{MAX_MEMBERS, OutgoingMessage, ReplicationActions, ReplicationState};
+use super::{OutgoingMessage, ReplicationActions, ReplicationState};
 use crate::member::MemberId;
 use crate::validate;
 use crate::wire::{ClusterMessage, DesiredRecordsMessage, DesiredRecordsRequest, MAX_VERSION};
@@ -39,8 +38,6 @@ pub(super) struct DesiredRecordsExchange {
     /// The members that have requested our set of records to publish, each with its rate limit for
     /// sending.
     requesters: BTreeMap<MemberId, SendBudget>,
-    /// The members that failed or fell silent, with their address and the time.
-    pub(super) missing: BTreeMap<MemberId, (SocketAddr, Instant)>,
     /// The time since which this member has offered to run a `publish` job, or `None` if it offers
     /// none.
     offering: Option<Instant>,
@@ -56,9 +53,6 @@ pub struct OwnDesiredRecords {
     /// Whether all sources have been read. Otherwise the member that publishes deletes nothing.
     pub is_complete: bool,
 }
-
-/// The time for which a missing member blocks the deletion of published names.
-pub const MISSING_GRACE: Duration = Duration::from_hours(1);
 
 /// The interval between requests for the other members' sets of records to publish.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(900);
@@ -86,7 +80,6 @@ impl DesiredRecordsExchange {
             received: BTreeMap::new(),
             oversized: BTreeSet::new(),
             requesters: BTreeMap::new(),
-            missing: BTreeMap::new(),
             offering: None,
             requested_at: None,
         }
@@ -110,7 +103,8 @@ impl DesiredRecordsExchange {
 
 impl ReplicationState {
     /// Updates the records that this member wants published to external DNS servers, and the
-    /// `publish` jobs that it offers to run. Must be called at least once per second.
+    /// `publish` jobs that it offers to run. `missing` is an absent host whose names must not be deleted. Must
+    /// be called at least once per second.
     pub fn set_desired(
         &mut self,
         OwnDesiredRecords {
@@ -118,25 +112,22 @@ impl ReplicationState {
             is_complete,
         }: OwnDesiredRecords,
         offers: PublishJobOffers,
+        missing: Option<MemberId>,
         now: Instant,
     ) -> ReplicationActions {
         let mut actions = self.begin(now);
-        self.note_missing(now);
+        self.expire_sets_of_absent_members(now);
         let all = &mut self.desired_sets;
         all.received.retain(|id, _| self.members.contains_key(id));
         all.oversized
             .retain(|id| *id == self.me || all.received.contains_key(id));
         all.requesters.retain(|id, _| self.members.contains_key(id));
         all.offering = (!offers.is_empty()).then(|| all.offering.unwrap_or(now));
-        let missing = all
-            .missing
-            .iter()
-            .find(|(_, (_, since))| now < *since + MISSING_GRACE);
         let own = DesiredRecordsMessage {
             from: self.me.clone(),
             version: all.own.version,
             is_complete,
-            missing: missing.map(|(id, _)| id.clone()),
+            missing,
             offers,
             wanted,
         };
@@ -360,35 +351,19 @@ impl ReplicationState {
         }
     }
 
-    /// Tracks missing members until they return, as the same process or a new one, or until they
-    /// have sent a `Bye` and their records are not held.
-    fn note_missing(&mut self, now: Instant) {
-        let missing = &mut self.desired_sets.missing;
-        for (id, member) in &self.members {
-            if !member.features.desired_sets || is_alive(member, now) || missing.contains_key(id) {
-                continue;
-            }
-            // When it returns, it may want names that another member has published for it.
-            if let Some(stale) = self.desired_sets.received.get_mut(id) {
+    /// Makes a member that returns send its set again. It may then want names that another member has
+    /// published for it.
+    fn expire_sets_of_absent_members(&mut self, now: Instant) {
+        for (id, stale) in &mut self.desired_sets.received {
+            if self
+                .members
+                .get(id)
+                .is_some_and(|member| !is_alive(member, now))
+            {
                 stale.version = 0;
                 stale.is_complete = false;
             }
-            if missing.len() < MAX_MEMBERS {
-                missing.insert(id.clone(), (member.address, now));
-            }
         }
-        missing.retain(|id, (address, since)| {
-            let is_back = self.members.iter().any(|(other, member)| {
-                is_alive(member, now)
-                    && (other == id || other.name() == id.name() && member.address == *address)
-            });
-            // Keep the entry of a member that stays silent, so that its grace period does not
-            // restart every hour.
-            let is_past = now >= *since + MISSING_GRACE && !self.members.contains_key(id);
-            // A publisher that starts during a hold does not know what the member wanted.
-            let is_held = self.members.get(id).is_some_and(|it| it.hold.is_some());
-            !is_back && !is_past && (is_held || !self.tombstones.contains(id))
-        });
     }
 }
 

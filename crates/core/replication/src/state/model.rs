@@ -86,7 +86,12 @@ pub enum ReplicationNotice {
     /// A member has joined.
     Joined(MemberId, SocketAddr),
     /// A member has announced that it is leaving.
-    Left(MemberId),
+    Left {
+        /// Its ID.
+        member: MemberId,
+        /// Whether it leaves it to the others how long its names are kept.
+        asks_for_hold: bool,
+    },
     /// A member was declared dead.
     Failed(MemberId),
     /// The server of a member is down on a host that is up, so its records are held.

@@ -93,7 +93,6 @@ impl ReplicationState {
             let why = serve::withdrawal_reason(&member, now);
             serve::withdraw(&id, &mut member, why, &mut actions);
         }
-        self.desired_sets.missing.retain(|id, _| id.name() != name);
         actions
     }
 
@@ -214,7 +213,11 @@ impl ReplicationState {
         let Some(member) = self.members.get_mut(id) else {
             return;
         };
-        actions.notices.push(ReplicationNotice::Left(id.clone()));
+        let asks_for_hold = bye.hold_ms == DEFAULT_HOLD_MS;
+        actions.notices.push(ReplicationNotice::Left {
+            member: id.clone(),
+            asks_for_hold,
+        });
         if member.set.is_known() {
             self.departed.insert(id, now);
         }
@@ -222,7 +225,6 @@ impl ReplicationState {
             self.members.remove(id);
             return;
         }
-        let asks_for_hold = bye.hold_ms == DEFAULT_HOLD_MS;
         if asks_for_hold && member.has_records_to_hold() {
             let hold = member.hold.get_or_insert_with(|| RecordHold::new(now));
             hold.note_ended();

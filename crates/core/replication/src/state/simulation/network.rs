@@ -67,7 +67,7 @@ impl ClusterSimulation<'_> {
         owner.served.append(&mut served);
         for notice in &actions.notices {
             match notice {
-                ReplicationNotice::Left(member) => {
+                ReplicationNotice::Left { member, .. } => {
                     owner.left.insert(member.clone());
                 }
                 ReplicationNotice::BadMessage(why) => {

@@ -46,31 +46,34 @@ fn the_lowest_member_that_reaches_the_provider_publishes() {
 }
 
 #[test]
-fn failed_member_blocks_deletions_for_an_hour_but_departed_one_does_not() {
+fn a_host_that_any_live_member_misses_blocks_deletions() {
     let mut fixture = ReplicationFixture::new();
     let a = fixture.with_a();
     others(&mut fixture);
-    fixture.receive(&desired_set(&a, 1, true));
-    fixture.advance(3_000);
-    fixture.act(|replication, now| replication.left(a, now));
-    for (minutes, is_missed) in [(0, true), (59, true), (1, false), (1, false)] {
-        fixture.now += Duration::from_mins(minutes);
-        fixture.act(ReplicationState::tick);
-        let others = others(&mut fixture);
-        assert_eq!(others.incomplete_reason.is_some(), is_missed);
-        assert_eq!(
-            (&others.leaders[&JOB], others.wanted.len()),
-            (&PublishJobLeader::ThisMember, 0)
-        );
-    }
-    let b = id("b", 1);
-    fixture.joined(&b, 3);
-    fixture.receive(&bye(&b, DEFAULT_HOLD_MS));
+    let ClusterMessage::DesiredSet(mut of_a) = desired_set(&a, 1, true) else {
+        panic!("it is a desired set");
+    };
+    of_a.missing = Some(id("attic", 1));
+    fixture.receive(&ClusterMessage::DesiredSet(of_a));
+    assert!(
+        others(&mut fixture)
+            .incomplete_reason
+            .unwrap()
+            .contains("attic")
+    );
+    fixture.receive(&desired_set(&a, 2, true));
     assert_eq!(others(&mut fixture).incomplete_reason, None);
+
+    fixture.act(|replication, now| {
+        let missing = Some(id("cellar", 1));
+        replication.set_desired(complete(Arc::default()), [(JOB, true)].into(), missing, now)
+    });
+    let reason = fixture.replication.others(fixture.now).incomplete_reason;
+    assert!(reason.unwrap().contains("cellar"));
 }
 
 #[test]
-fn a_held_member_still_wants_its_names_and_keeps_other_publishers_from_deleting() {
+fn a_held_member_still_wants_its_names() {
     let mut fixture = ReplicationFixture::new();
     fixture.hosts = HostResponse::Refused;
     let a = fixture.with_a();
@@ -81,7 +84,6 @@ fn a_held_member_still_wants_its_names_and_keeps_other_publishers_from_deleting(
         fixture.advance(millis);
         let others = others(&mut fixture);
         assert_eq!((others.wanted.len(), others.held.len()), (0, held));
-        assert_eq!(others.incomplete_reason.is_some(), held > 0);
     }
 }
 
@@ -122,7 +124,12 @@ fn first_release_member_is_excluded_from_the_exchange() {
     let from = id("a", 1);
     fixture.joined_with(&from, 2, ProtocolFeatures::default());
     let requests = fixture.act(|replication, now| {
-        replication.set_desired(OwnDesiredRecords::default(), [(JOB, true)].into(), now)
+        replication.set_desired(
+            OwnDesiredRecords::default(),
+            [(JOB, true)].into(),
+            None,
+            now,
+        )
     });
     let responses = fixture.receive(&ClusterMessage::DesiredSetRequest(DesiredRecordsRequest {
         from,
@@ -143,7 +150,7 @@ fn properties_and_priorities_go_only_to_members_that_understand_them() {
         panic!("it is a statement");
     };
     fixture.act(|replication, now| {
-        replication.set_desired(complete(own.wanted), PublishJobOffers::new(), now)
+        replication.set_desired(complete(own.wanted), PublishJobOffers::new(), None, now)
     });
     for (address, properties, priorities, kind) in [
         (2, false, false, 9),
@@ -199,7 +206,7 @@ fn oversized_desired_set_is_reported_at_both_ends() {
 /// Offers the job and returns the cluster state for this member's publishers.
 fn others(fixture: &mut ReplicationFixture) -> PeerPublishState {
     fixture.act(|replication, now| {
-        replication.set_desired(complete(Arc::default()), [(JOB, true)].into(), now)
+        replication.set_desired(complete(Arc::default()), [(JOB, true)].into(), None, now)
     });
     fixture.replication.others(fixture.now)
 }

@@ -92,7 +92,8 @@ fn departed_member_is_served_for_its_hold_and_never_again() {
     assert!(
         actions
             .notices
-            .contains(&ReplicationNotice::Left(a.clone()))
+            .iter()
+            .any(|notice| matches!(notice, ReplicationNotice::Left { member, .. } if *member == a))
     );
     assert_eq!(actions.gossip.len(), 1);
     assert_eq!(
