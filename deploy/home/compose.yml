@@ -37,13 +37,15 @@ services:
       CLUSTER_SECRET: ${CLUSTER_SECRET:-}
       # A file of secrets instead, to change the secret without an outage.
       CLUSTER_SECRET_FILE: ${CLUSTER_SECRET_FILE:-}
-      # The addresses of the hosts, if broadcasts do not pass between them.
+      # The addresses or names of the hosts, if broadcasts do not pass between them.
       CLUSTER_SEEDS: ${CLUSTER_SEEDS:-}
       # The name and the address of this host, if the detected ones do not suit.
       NODE_NAME: ${NODE_NAME:-}
       HOSTIP: ${HOSTIP:-}
       # The address at which the other hosts reach this one, if that is not HOSTIP.
       CLUSTER_ADVERTISE_ADDR: ${CLUSTER_ADVERTISE_ADDR:-}
+      # Set this to `::` if the names in CLUSTER_SEEDS have only IPv6 addresses.
+      CLUSTER_BIND_ADDR: ${CLUSTER_BIND_ADDR:-}
     volumes:
       - /var/run/docker.sock:/var/run/docker.sock:ro
       # Set CONFIG_DIRECTORY=./local to use your own copy of the Corefile.

@@ -72,6 +72,15 @@ const ROUTE_PROBES: [IpAddr; 2] = [
 /// The files whose presence indicates a Docker or Podman container.
 const CONTAINER_FILES: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 
+/// Returns the address to bind. A host without IPv6 keeps the default.
+pub(crate) fn bind_address(config: &ClusterConfig) -> SocketAddr {
+    let dual_stack = Ipv6Addr::UNSPECIFIED;
+    if config.needs_ipv6() && UdpSocket::bind((dual_stack, 0)).is_ok() {
+        return SocketAddr::new(dual_stack.into(), config.bind.port());
+    }
+    config.bind
+}
+
 /// Chooses the address to advertise. Resolves the seeds only if the choice depends on them.
 pub(crate) async fn decide(
     config: &ClusterConfig,
@@ -169,6 +178,7 @@ impl AdvertiseInputs {
 
     /// Looks up the route to a seed on the link of the `current` address, or else to the first seed that
     /// has one. Without that, a known host stands in for a seed if it has a route other than the default one.
+    /// Seeds on loopback count only if there are no others.
     fn with_routes(
         self,
         seeds: &[SocketAddr],
@@ -180,10 +190,14 @@ impl AdvertiseInputs {
             let source = source_address_for(to).ok()?;
             Some(SeedRoute { to, source })
         };
+        let has_other_hosts = seeds.iter().any(|seed| !seed.ip().is_loopback());
+        let seeds = seeds
+            .iter()
+            .filter(|seed| !(has_other_hosts && seed.ip().is_loopback()));
         let is_specific = |route: &SeedRoute| !self.default.contains(&route.source);
         let link = current.and_then(|ip| self.interface(ip));
         let neighbors = seeds
-            .iter()
+            .clone()
             .filter(|seed| link.is_some_and(|link| link.network.contains(&seed.ip())));
         let seed = neighbors
             .chain(seeds)

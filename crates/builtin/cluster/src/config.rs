@@ -15,6 +15,8 @@ pub struct ClusterConfig {
     pub name: String,
     /// The UDP and TCP address that the membership protocol binds.
     pub bind: SocketAddr,
+    /// Whether the address in `bind` is configured, and not the default.
+    pub is_bind_written: bool,
     /// The configured address at which others reach this member, with an optional port.
     pub advertise: Option<ClusterAddress>,
     /// The configured addresses that this member's names point to. They are candidates for the
@@ -39,8 +41,20 @@ impl ClusterConfig {
             settings: ClusterSettings::default(),
             // The host addresses may change on reload without changing the advertised address.
             host_ips: Vec::new(),
+            is_bind_written: false,
             ..self.clone()
         }
+    }
+
+    /// Returns whether the default bind address does not do, because a seed or the advertised address is
+    /// an IPv6 address. Other members are not opened to IPv6, where their hosts may be public.
+    pub(crate) fn needs_ipv6(&self) -> bool {
+        let seeds = self.settings.seeds.iter().filter_map(SeedAddress::ip);
+        let advertised = self.advertise.map(|advertised| advertised.address);
+        !self.is_bind_written
+            && seeds
+                .chain(advertised)
+                .any(|ip| ip.to_canonical().is_ipv6())
     }
 }
 
@@ -72,6 +86,22 @@ pub struct SeedAddress {
     pub host: String,
     /// The member's gossip port.
     pub port: u16,
+}
+
+impl SeedAddress {
+    /// Returns the host without the brackets of an IPv6 address.
+    pub(crate) fn bare_host(&self) -> &str {
+        self.host.trim_start_matches('[').trim_end_matches(']')
+    }
+
+    /// Returns whether the seed is a loopback address on every host.
+    pub(crate) fn means_loopback(&self) -> bool {
+        self.ip().is_some_and(|ip| ip.is_loopback()) || self.host.eq_ignore_ascii_case("localhost")
+    }
+
+    fn ip(&self) -> Option<IpAddr> {
+        self.bare_host().parse().ok()
+    }
 }
 
 /// A cluster encryption key or the passphrase that it is derived from. `Debug` hides the value.

@@ -34,6 +34,8 @@ pub struct ClusterOptions {
     pub node_name: Option<String>,
     /// Address to bind. Default `0.0.0.0`.
     pub bind_address: IpAddr,
+    /// Whether `bind_address` is configured. The default gives way to `::` for IPv6 seeds.
+    pub is_bind_written: bool,
     /// The address at which other members reach this one. Detected by default.
     pub advertise: Option<ClusterAddress>,
     /// The UDP port on which members discover each other by broadcast. Default 8889.
@@ -58,6 +60,7 @@ impl Default for ClusterOptions {
             seeds: Vec::new(),
             node_name: None,
             bind_address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+            is_bind_written: false,
             advertise: None,
             discovery_port: DEFAULT_DISCOVERY_PORT,
             label: String::new(),
@@ -83,6 +86,7 @@ impl ClusterOptions {
         self.enabled.then(|| ClusterConfig {
             name: self.node_name.clone().unwrap_or_else(host_name),
             bind: SocketAddr::new(self.bind_address, self.port),
+            is_bind_written: self.is_bind_written,
             advertise: self.advertise,
             host_ips: host_ips.to_vec(),
             label: self.label.clone(),
@@ -177,7 +181,10 @@ fn read_property(
         "cluster_port" => cluster.port = read_value(words, values::port)?,
         "cluster_seeds" => cluster.seeds.extend(read_list(words, values::seeds)?),
         "node_name" => cluster.node_name = Some(read_value(words, values::node_name)?),
-        "cluster_bind_addr" => cluster.bind_address = read_value(words, values::bind_address)?,
+        "cluster_bind_addr" => {
+            cluster.bind_address = read_value(words, values::bind_address)?;
+            cluster.is_bind_written = true;
+        }
         "cluster_advertise_addr" => {
             cluster.advertise = Some(read_value(words, values::advertise_address)?);
         }

@@ -17,6 +17,11 @@ use crate::config::SeedAddress;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SeedResolver {
     known: Arc<Mutex<BTreeMap<SeedAddress, SeedResolutionState>>>,
+    /// This member's port, unless it is bound to a loopback address. A seed's name that leads to that port
+    /// on loopback is this host's own: Debian gives that name the address 127.0.1.1.
+    own_port: Option<u16>,
+    /// The advertised address, once it has been chosen.
+    own_address: Arc<Mutex<Option<SocketAddr>>>,
 }
 
 /// The resolution state of one seed.
@@ -54,6 +59,19 @@ pub(crate) const MAX_SEEDS: usize = 64;
 const MAX_ADDRESSES: usize = 256;
 
 impl SeedResolver {
+    /// Creates the resolver of the member that is bound to `bind`.
+    pub(crate) fn new(bind: SocketAddr) -> Self {
+        Self {
+            own_port: (!bind.ip().is_loopback()).then_some(bind.port()),
+            ..Self::default()
+        }
+    }
+
+    /// Sets the address that this host's own name stands for. Until then, that name has none.
+    pub(crate) fn set_own_address(&self, address: SocketAddr) {
+        *self.own_address.lock() = Some(address);
+    }
+
     /// Returns the sorted, distinct addresses of all seeds. A seed whose lookup fails keeps its
     /// previous addresses. Waits at most `LOOKUP_TIMEOUT`.
     pub(crate) async fn resolve(&self, seeds: &[SeedAddress]) -> Vec<SocketAddr> {
@@ -73,8 +91,11 @@ impl SeedResolver {
         }
         while lookups.join_next().await.is_some() {}
         let known = self.known.lock();
-        let states = seeds.into_iter().filter_map(|seed| known.get(seed));
-        let addresses: BTreeSet<_> = states.flat_map(|it| &it.addresses).copied().collect();
+        let addresses: BTreeSet<_> = seeds
+            .into_iter()
+            .filter_map(|seed| Some(self.addresses_of(seed, known.get(seed)?)))
+            .flatten()
+            .collect();
         addresses.into_iter().collect()
     }
 
@@ -82,16 +103,26 @@ impl SeedResolver {
     pub(crate) fn lookups(&self) -> Vec<SeedLookup> {
         let lookup = |(seed, known): (&SeedAddress, &SeedResolutionState)| SeedLookup {
             seed: seed.clone(),
-            addresses: known.addresses.clone(),
+            addresses: self.addresses_of(seed, known),
             failure: known.failure.clone(),
         };
         self.known.lock().iter().map(lookup).collect()
     }
 
+    /// Returns the addresses of a seed as the other hosts see them.
+    fn addresses_of(&self, seed: &SeedAddress, known: &SeedResolutionState) -> Vec<SocketAddr> {
+        let is_own = |address: &SocketAddr| {
+            address.ip().is_loopback() && Some(address.port()) == self.own_port
+        };
+        if known.addresses.iter().any(is_own) && !seed.means_loopback() {
+            return self.own_address.lock().iter().copied().collect();
+        }
+        known.addresses.clone()
+    }
+
     /// Resolves a seed and stores the result.
     async fn look_up(self, seed: SeedAddress) {
-        let host = seed.host.trim_start_matches('[').trim_end_matches(']');
-        let result = timeout(LOOKUP_TIMEOUT, look_up(host, seed.port)).await;
+        let result = timeout(LOOKUP_TIMEOUT, look_up(seed.bare_host(), seed.port)).await;
         let mut known = self.known.lock();
         // The seed may have been removed in the meantime.
         let Some(known) = known.get_mut(&seed) else {
@@ -151,6 +182,41 @@ mod tests {
             "{found:?}"
         );
         assert!(found.is_sorted());
+    }
+
+    #[test]
+    fn a_name_that_leads_to_our_port_on_loopback_stands_for_the_advertised_address() {
+        let own = "192.0.2.1:7946";
+        for (bind, host, found, expected) in [
+            ("0.0.0.0:7946", "host1", "127.0.1.1:7946", own),
+            ("192.0.2.1:7946", "host1", "127.0.1.1:7946", own),
+            ("0.0.0.0:7946", "host1", "127.0.1.1:7947", "127.0.1.1:7947"),
+            (
+                "0.0.0.0:7946",
+                "localhost",
+                "127.0.0.1:7946",
+                "127.0.0.1:7946",
+            ),
+            (
+                "0.0.0.0:7946",
+                "127.0.0.1",
+                "127.0.0.1:7946",
+                "127.0.0.1:7946",
+            ),
+            (
+                "127.0.0.2:7946",
+                "host1",
+                "127.0.1.1:7946",
+                "127.0.1.1:7946",
+            ),
+        ] {
+            let seeds = SeedResolver::new(bind.parse().unwrap());
+            let found: SocketAddr = found.parse().unwrap();
+            store(&seeds, &seed(host, found.port()), found, 0);
+            assert_eq!(seeds.lookups()[0].addresses.is_empty(), expected == own);
+            seeds.set_own_address(own.parse().unwrap());
+            assert_eq!(seeds.lookups()[0].addresses, [expected.parse().unwrap()]);
+        }
     }
 
     #[tokio::test]

@@ -151,7 +151,7 @@ const GOSSIP_LEAVE_TIMEOUT: Duration = Duration::from_millis(100);
 impl ClusterTask {
     /// Determines the advertised address, starts the membership layer and creates the task.
     pub(crate) async fn build(
-        config: ClusterConfig,
+        mut config: ClusterConfig,
         shared: Arc<SharedClusterState>,
         settings: watch::Receiver<ClusterSettings>,
         settled: watch::Sender<bool>,
@@ -160,8 +160,10 @@ impl ClusterTask {
     ) -> Result<Self, ClusterStartError> {
         let me = MemberId::new(&config.name, rand::random());
         shared.versions.choose_serial_series(&me, &[]);
-        let seeds = SeedResolver::default();
+        config.bind = advertise::bind_address(&config);
+        let seeds = SeedResolver::new(config.bind);
         let advertised = advertise::decide(&config, &seeds).await?;
+        seeds.set_own_address(advertised.address);
         let secrets = config.settings.secrets.clone();
         let keys = keys(secrets.clone())
             .await

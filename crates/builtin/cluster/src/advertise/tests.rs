@@ -114,6 +114,33 @@ async fn loopback_seed_selects_the_loopback_address() {
     assert_eq!(found.reason, "the seed 127.0.0.1 is on this machine");
 }
 
+#[test]
+fn a_seed_on_loopback_gives_way_to_one_on_another_host() {
+    let seeds = ["127.0.1.1:7947", "192.0.2.2:7946"].map(|seed| seed.parse().unwrap());
+    let chosen = |seeds: &[SocketAddr]| CASE.facts().with_routes(seeds, &[], None).seed;
+    assert!(chosen(&seeds[..1]).unwrap().to.is_loopback());
+    assert!(chosen(&seeds).is_none_or(|route| !route.to.is_loopback()));
+}
+
+#[test]
+fn only_the_default_bind_address_gives_way_to_ipv6() {
+    for (seed, advertised, is_written, expected) in [
+        ("192.0.2.1", None, false, false),
+        ("host1", None, false, false),
+        ("[2001:db8::1]", None, false, true),
+        ("host1", Some("2001:db8::2"), false, true),
+        ("[2001:db8::1]", Some("2001:db8::2"), true, false),
+    ] {
+        let mut config = crate::testing::config("0.0.0.0:7946", seed);
+        config.is_bind_written = is_written;
+        config.advertise = advertised.map(|address| ClusterAddress {
+            address: address.parse().unwrap(),
+            port: None,
+        });
+        assert_eq!(config.needs_ipv6(), expected, "{config:?}");
+    }
+}
+
 /// The inputs of one address decision, written as string literals.
 #[derive(Clone, Copy)]
 struct AdvertiseCase {

@@ -18,6 +18,7 @@ pub(super) fn apply(
     if let Some(value) = scope.boolean_variable("CLUSTER_ENABLED", position) {
         into.enabled = value;
     }
+    into.is_bind_written |= scope.variable("CLUSTER_BIND_ADDR").is_some();
     let mut set = EnvOverrides { scope, position };
     set.apply("NODE_NAME", &mut into.node_name, |value| {
         values::node_name(value).map(Some)
