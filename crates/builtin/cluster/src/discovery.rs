@@ -42,7 +42,7 @@ pub(crate) enum DiscoveredPeer {
         /// The datagram's source address, with the member's gossip port.
         address: SocketAddr,
     },
-    /// A Joyride server, reported once.
+    /// A Joyride server, reported as often as a member.
     Joyride {
         name: String,
         /// The datagram's source address, with the server's gossip port.

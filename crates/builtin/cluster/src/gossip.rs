@@ -151,6 +151,9 @@ pub(crate) enum JoinError {
     /// The peer did not respond like a member.
     #[error("{0}")]
     Unreachable(String),
+    /// The peer accepted the connection, and closed it without a response.
+    #[error("it closes the connection without a response")]
+    Closed,
 }
 
 /// The setting that keeps a peer from being a member.
@@ -164,6 +167,8 @@ pub(crate) enum PeerMismatch {
     Label,
     /// The peer's address is outside `cluster_networks`.
     Network,
+    /// The peer runs Joyride, whose cluster has another protocol.
+    Joyride,
 }
 
 /// An error from sending a message to a member.

@@ -49,13 +49,46 @@ pub(crate) enum MemberIsolationCause<'a> {
     /// This member was the last to leave.
     MemberLeft { member: &'a str, port: u16 },
     /// This seed cannot be joined, with the error.
-    SeedUnreachable(SocketAddr, String),
+    SeedUnreachable(SocketAddr, String, JoinObstacle),
     /// The host name of this seed (a configured member to join) resolves to no address.
     SeedUnresolved(&'a SeedAddress),
     /// The seeds lead only to this member.
     NoOtherSeed,
     /// There are no seeds, and no member was found by broadcast.
     NothingDiscovered { port: u16, discovery_port: u16 },
+}
+
+/// The most likely reason why a seed cannot be joined.
+#[derive(Clone, Copy)]
+pub(crate) enum JoinObstacle {
+    /// The seed accepts connections, so no firewall is in the way, but it does not respond.
+    Closed,
+    /// The seed has an IPv6 address, and this server listens only on IPv4, as the seed may too.
+    Ipv6Unbound,
+    Unknown,
+}
+
+impl MemberIsolationCause<'_> {
+    /// Returns whether the cause is a seed that cannot be resolved or joined.
+    pub(crate) fn concerns_seed(&self) -> bool {
+        matches!(self, Self::SeedUnreachable(..) | Self::SeedUnresolved(_))
+    }
+}
+
+impl JoinObstacle {
+    /// Returns the advice on what to do on the host of the seed.
+    fn advice(self, port: u16) -> String {
+        match self {
+            Self::Closed if port != DNS_PORT => "replace Joyride if it still runs, because it cannot be in \
+                one cluster with Portolan. Otherwise check that the server runs with cluster_enabled, and \
+                that its cluster_networks includes this host"
+                .to_owned(),
+            Self::Ipv6Unbound => "and on this host too, set cluster_bind_addr (CLUSTER_BIND_ADDR) to :: and restart \
+                the server, so that it listens on IPv6"
+                .to_owned(),
+            Self::Closed | Self::Unknown => checks(port),
+        }
+    }
 }
 
 pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>, is_held: bool) -> Problem {
@@ -72,9 +105,12 @@ pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>, is_held: b
             ),
         ),
         // The seed is left out of the remedy, which has to stay the same while several fail.
-        MemberIsolationCause::SeedUnreachable(address, error) => (
+        MemberIsolationCause::SeedUnreachable(address, error, obstacle) => (
             format!("The seed {address} cannot be joined: {error}."),
-            format!("On the hosts in cluster_seeds, {}.", checks(address.port())),
+            format!(
+                "On the hosts in cluster_seeds, {}.",
+                obstacle.advice(address.port())
+            ),
         ),
         MemberIsolationCause::SeedUnresolved(seed) => (
             format!("The seed {} cannot be resolved.", seed.host),
@@ -237,6 +273,18 @@ pub(crate) fn out_of_sync(link: BrokenLink<'_>, is_served: bool) -> Problem {
         .with_remedy(link.remedy())
 }
 
+pub(crate) fn shared_address(host: &str, member: &str, address: SocketAddr) -> Problem {
+    let title = format!("The cluster member {member} has the same address as {host}.");
+    problem(OUT_OF_SYNC, member, title)
+        .with_detail(format!(
+            "Both tell the others to reach them at {address}, so their names are not shared."
+        ))
+        .with_remedy(
+            "Give each host its own address in CLUSTER_ADVERTISE_ADDR (cluster_advertise_addr), or \
+             remove that variable. Check HOSTIP too, and restart the hosts that you change.",
+        )
+}
+
 pub(crate) fn settings_differ(link: BrokenLink<'_>) -> Problem {
     let title = format!(
         "The settings differ from those of the member {}.",
@@ -269,14 +317,19 @@ pub(crate) fn seed_unresolved(seed: &SeedAddress, error: &str) -> Problem {
         .with_remedy(RESOLVE_SEED)
 }
 
-pub(crate) fn seed_unreachable(seed: &SeedAddress, address: SocketAddr, error: &str) -> Problem {
+pub(crate) fn seed_unreachable(
+    seed: &SeedAddress,
+    address: SocketAddr,
+    error: &str,
+    obstacle: JoinObstacle,
+) -> Problem {
     let SeedAddress { host, port } = seed;
     let title = format!("The cluster seed {host} cannot be joined on port {port}.");
     problem(SEED_UNREACHABLE, format!("{host} port {port}"), title)
         .with_detail(format!("Joining {address} fails: {error}."))
         .with_remedy(format!(
             "On {host}, {}. If the host was removed, delete it from cluster_seeds.",
-            checks(*port)
+            obstacle.advice(*port)
         ))
 }
 
@@ -427,6 +480,8 @@ pub(crate) fn member_lacks_settings(member: &str, level: u8) -> Problem {
         .with_remedy("Upgrade Portolan on that host.")
 }
 
+const DNS_PORT: u16 = 53;
+
 const RESOLVE_SEED: &str =
     "Correct the name in cluster_seeds, make it resolvable on this host, or use an address.";
 
@@ -444,7 +499,7 @@ fn held_names() -> String {
 
 /// Returns the advice on what to check on a host that does not respond.
 fn checks(port: u16) -> String {
-    if port == 53 {
+    if port == DNS_PORT {
         return "use the cluster's port, which is 7946 by default, and not that of DNS".to_owned();
     }
     format!(
@@ -463,6 +518,11 @@ fn mismatch_cause(ip: IpAddr, mismatch: PeerMismatch) -> String {
             format!("The server at {ip} uses a different cluster_label or protocol version.")
         }
         PeerMismatch::Network => format!("The address {ip} is outside cluster_networks."),
+        PeerMismatch::Joyride => {
+            format!(
+                "The server at {ip} runs Joyride, which cannot be in one cluster with Portolan."
+            )
+        }
     }
 }
 
@@ -477,6 +537,10 @@ fn mismatch_remedy(mismatch: PeerMismatch) -> String {
             "Set the same cluster_label on all members, and restart those that you change."
         }
         PeerMismatch::Network => "Add the address to cluster_networks, and restart this server.",
+        PeerMismatch::Joyride => {
+            "Replace Joyride on that host too. If it is meant to stay, give your Portolan servers a \
+             cluster_port and a discovery_port of their own."
+        }
     };
     remedy.to_owned()
 }

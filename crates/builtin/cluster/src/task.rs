@@ -50,6 +50,7 @@ mod hosts;
 mod joining;
 mod outgoing;
 mod roster;
+mod shared_address;
 mod start;
 
 /// The event loop of a cluster member, which drives replication, membership and joining.
@@ -313,6 +314,12 @@ impl ClusterTask {
         if matches!(event, gossip::GossipEvent::Message(_)) {
             self.silent_checks = 0;
         }
+        self.health.shared_address.observe(
+            &event,
+            &self.discovery.me,
+            self.advertised.address,
+            now(),
+        );
         let actions = match event {
             gossip::GossipEvent::Joined(id, address, features) => {
                 self.start.last_change = Instant::now();

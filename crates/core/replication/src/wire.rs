@@ -30,7 +30,7 @@ mod read;
 mod write;
 
 pub(crate) use error::WireError;
-pub use read::{direct_message_fields, fragment_fields, skip_unknown_kinds};
+pub use read::{direct_message_fields, exchange_sender, fragment_fields, skip_unknown_kinds};
 pub(crate) use write::{AntiEntropyDigestBuilder, RecordSetDeltaPacker, snapshot};
 pub use write::{direct_message, fragment};
 

@@ -1,6 +1,6 @@
 //! Rate-limits how often discovered peers are reported and answered.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -17,8 +17,6 @@ pub(super) struct SeenPeers {
     /// Our own datagram, for recognizing its echo.
     own: DiscoveryPacket,
     members: BTreeMap<SocketAddr, PeerDiscoveryTimes>,
-    /// The Joyride servers that were already reported.
-    joyrides: BTreeSet<SocketAddr>,
 }
 
 /// The times at which a member discovered by broadcast was last reported to the cluster task and
@@ -36,7 +34,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// every five seconds.
 const REPLY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Maximum number of remembered members, and likewise of Joyride servers.
+/// Maximum number of remembered peers.
 const MAX_REMEMBERED: usize = 256;
 
 impl SeenPeers {
@@ -44,7 +42,6 @@ impl SeenPeers {
         Self {
             own,
             members: BTreeMap::new(),
-            joyrides: BTreeSet::new(),
         }
     }
 
@@ -61,31 +58,17 @@ impl SeenPeers {
         let packet =
             DiscoveryPacket::parse(octets).filter(|packet| !packet.has_same_sender(&self.own))?;
         let address = SocketAddr::new(from.ip().to_canonical(), packet.port());
-        match packet.sender()? {
-            DiscoveryPacketSender::Member(id) => {
-                let (should_report, answer) = self.note(address, now)?;
-                if should_report
-                    && discovered
-                        .try_send(DiscoveredPeer::Member { id, address })
-                        .is_err()
-                {
-                    // The channel is full; the member's next broadcast reports it.
-                    self.members.remove(&address);
-                }
-                Some(answer)
-            }
-            DiscoveryPacketSender::Joyride(name) => {
-                let new = self.joyrides.len() < MAX_REMEMBERED && self.joyrides.insert(address);
-                if new
-                    && discovered
-                        .try_send(DiscoveredPeer::Joyride { name, address })
-                        .is_err()
-                {
-                    self.joyrides.remove(&address);
-                }
-                None
-            }
+        let peer = match packet.sender()? {
+            DiscoveryPacketSender::Member(id) => DiscoveredPeer::Member { id, address },
+            DiscoveryPacketSender::Joyride(name) => DiscoveredPeer::Joyride { name, address },
+        };
+        let is_member = matches!(peer, DiscoveredPeer::Member { .. });
+        let (should_report, answer) = self.note(address, now)?;
+        if should_report && discovered.try_send(peer).is_err() {
+            // The channel is full; the peer's next broadcast reports it.
+            self.members.remove(&address);
         }
+        is_member.then_some(answer)
     }
 
     /// Returns whether to report a member and whether to reply to it, or `None` if too many members
@@ -168,11 +151,11 @@ mod tests {
     }
 
     #[test]
-    fn joyride_server_is_reported_once() {
+    fn joyride_server_is_reported_at_most_once_a_second_and_gets_no_reply() {
         let (mut peers, discovered, mut reports) = fixture();
         let packet = br#"{"m":"COREDNS-CLUSTER","n":"node1","p":7946}"#;
         for n in 0..10 {
-            let at = Instant::now() + Duration::from_secs(5) * n;
+            let at = Instant::now() + Duration::from_millis(50) * n;
             assert_eq!(peers.on_datagram(packet, from(1), at, &discovered), None);
         }
         let address = "192.0.2.1:7946".parse().unwrap();
@@ -195,7 +178,6 @@ mod tests {
             peers.on_datagram(joyride.as_bytes(), from(1), now, &discovered);
         }
         assert!(peers.members.len() <= MAX_REMEMBERED);
-        assert!(peers.joyrides.len() <= MAX_REMEMBERED);
     }
 
     fn fixture() -> (

@@ -71,6 +71,8 @@ pub(super) enum GossipPrefixMatch {
     Ours,
     /// The peer's cluster label is different or missing.
     Label,
+    /// The data begins as that of Joyride does.
+    Joyride,
     /// The data is plaintext, but we use encryption.
     Plaintext,
     /// The data is encrypted, but we use none.
@@ -107,6 +109,10 @@ pub(super) const LABELED: u8 = 12;
 
 /// The tag with which memberlist introduces encrypted data.
 pub(super) const ENCRYPTED: u8 = 15;
+
+/// The tags with which `hashicorp/memberlist`, which Joyride uses, begins a state exchange that is plain,
+/// compressed or encrypted.
+const JOYRIDE_TAGS: [u8; 3] = [6, 9, 10];
 
 impl GossipAdmissionGate {
     /// Creates the admission filter for gossip traffic. It admits peers in `networks`, or all peers
@@ -202,6 +208,9 @@ impl GossipAdmissionGate {
     /// Compares the start of `octets` with our cluster label and encryption prefix. Data that is
     /// too short to decide counts as matching.
     pub(super) fn match_prefix(&self, octets: &[u8]) -> GossipPrefixMatch {
+        if octets.first().is_some_and(|tag| JOYRIDE_TAGS.contains(tag)) {
+            return GossipPrefixMatch::Joyride;
+        }
         let both = self.prefix.len().min(octets.len());
         let (ours, theirs) = (self.prefix.get(..both), octets.get(..both));
         let encrypted = self.prefix.last() == Some(&ENCRYPTED);
@@ -230,7 +239,9 @@ impl GossipAdmissionGate {
         self.foreign.fetch_add(1, Ordering::Relaxed);
         let reason = match opening {
             GossipPrefixMatch::Ours => "it uses a different cluster secret",
-            GossipPrefixMatch::Label => "it belongs to another cluster, or is not a cluster member",
+            GossipPrefixMatch::Label | GossipPrefixMatch::Joyride => {
+                "it belongs to another cluster, or is not a cluster member"
+            }
             GossipPrefixMatch::Plaintext => "it has no cluster secret, but this server has one",
             GossipPrefixMatch::Encrypted => "it has a cluster secret, but this server has none",
         };
@@ -252,10 +263,12 @@ impl GossipAdmissionGate {
         self.mismatches.lock().remove(&ip);
     }
 
-    fn note_mismatch(&self, ip: IpAddr, opening: GossipPrefixMatch) {
+    /// Records why a connection with `ip` has failed.
+    pub(super) fn note_mismatch(&self, ip: IpAddr, opening: GossipPrefixMatch) {
         let mismatch = match opening {
             GossipPrefixMatch::Ours => PeerMismatch::Secret,
             GossipPrefixMatch::Label => PeerMismatch::Label,
+            GossipPrefixMatch::Joyride => PeerMismatch::Joyride,
             GossipPrefixMatch::Plaintext | GossipPrefixMatch::Encrypted => PeerMismatch::Encryption,
         };
         let mut all = self.mismatches.lock();

@@ -116,7 +116,7 @@ impl GossipConnection {
                 deadline,
                 peer,
                 inbound,
-                is_prefix_checked: !inbound,
+                is_prefix_checked: false,
                 foreign: false,
                 claim: None,
                 sealed: None,
@@ -182,6 +182,15 @@ impl GossipStreamReader {
     /// Checks the cluster label and encryption tag at the start of the connection, only to log
     /// mismatches. Rejecting the connection is left to memberlist, which also informs the peer.
     async fn check_prefix(&mut self) -> io::Result<()> {
+        if !self.inbound && !self.is_prefix_checked {
+            self.fill().await?;
+            self.is_prefix_checked = true;
+            // memberlist's own error tells any other mismatch in a response.
+            if self.gate.match_prefix(&self.buffer) == GossipPrefixMatch::Joyride {
+                self.gate
+                    .note_mismatch(self.peer.ip(), GossipPrefixMatch::Joyride);
+            }
+        }
         while !self.is_prefix_checked {
             let opening = self.gate.match_prefix(&self.buffer);
             if opening != GossipPrefixMatch::Ours {

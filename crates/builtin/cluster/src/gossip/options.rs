@@ -94,7 +94,6 @@ pub(super) fn timing() -> Options {
         .with_suspicion_max_timeout_mult(UNCONFIRMED_MULTIPLIER)
         .with_gossip_interval(Duration::from_millis(200))
         .with_push_pull_interval(Duration::from_secs(15))
-        .with_dead_node_reclaim_time(Duration::from_secs(1))
         // memberlist must never remove a dead member itself: see `renewal`.
         .with_gossip_to_the_dead_time(Duration::MAX)
 }
@@ -150,6 +149,8 @@ pub(super) fn join_error(error: &str) -> JoinError {
             PeerMismatch::Encryption,
             "only one of the two servers has a cluster secret",
         )
+    } else if means(&["unexpected end of file", "connection reset"]) {
+        return JoinError::Closed;
     } else {
         return JoinError::Unreachable(error.to_owned());
     };

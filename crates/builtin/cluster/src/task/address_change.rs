@@ -11,6 +11,7 @@ use portolan_replication::MemberId;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::shared_address::SharedAddressDetector;
 use super::{ClusterTask, GOSSIP_LEAVE_TIMEOUT, MAX_QUEUED_EVENTS, keys, now, start_gossip};
 use crate::advertise;
 use crate::advertise::AdvertisedAddress;
@@ -84,6 +85,8 @@ impl ClusterTask {
         };
         self.gossip = Arc::new(gossip);
         self.joiner.set_own(next.address);
+        self.seeds.set_own_address(next.address);
+        self.health.shared_address = SharedAddressDetector::default();
         let was_listening = self.discovered.is_some();
         self.set_discovery(false);
         self.discovery.me = me.clone();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
 
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
@@ -10,12 +11,12 @@ use portolan_replication::{
     ReplicationState, TOO_MANY_RECORDS,
 };
 
+use super::shared_address::SharedAddressDetector;
 use super::{ClusterTask, now};
-use crate::config::SeedAddress;
 use crate::gossip::{JoinError, PeerMismatch};
 use crate::known_hosts::{KnownHost, KnownHosts, latest_by_name};
 use crate::problems::{
-    AbsentMemberNames, MemberIsolationCause, PLUGIN, {self},
+    AbsentMemberNames, JoinObstacle, MemberIsolationCause, PLUGIN, {self},
 };
 use crate::seeds::SeedLookup;
 use crate::{advertise, shared_names};
@@ -26,6 +27,9 @@ pub(super) struct ClusterHealth {
     pub(super) reporter: ProblemReporter,
     /// Whether records have changed since the last search for shared names.
     pub(super) have_records_changed: bool,
+    pub(super) shared_address: SharedAddressDetector,
+    /// The hosts on which Joyride announces itself, each with the time of its last broadcast.
+    joyrides: BTreeMap<IpAddr, Instant>,
     /// Members whose record sets exceed the limit, with the number of their records.
     oversized: BTreeMap<MemberId, usize>,
     /// Members with records that fail validation.
@@ -52,6 +56,11 @@ struct InvalidRecordCounts {
 /// The peers with which a connection fails because of different settings.
 type PeerConfigMismatches = BTreeMap<IpAddr, PeerMismatch>;
 
+/// The time for which a broadcast of Joyride counts. It sends one every five seconds.
+const JOYRIDE_LIFETIME: Duration = Duration::from_secs(15);
+
+const MAX_JOYRIDES: usize = 256;
+
 impl ClusterTask {
     /// Handles the replication notices that raise or clear a problem.
     pub(super) fn note_problems(&mut self, notices: &[ReplicationNotice]) {
@@ -60,6 +69,7 @@ impl ClusterTask {
             match notice {
                 ReplicationNotice::Joined(id, address) => {
                     self.gossip.forget_mismatch(address.ip());
+                    health.joyrides.remove(&address.ip());
                     // A member that returns does not send its records again.
                     health.invalid.entry(id.clone()).or_default();
                 }
@@ -94,20 +104,21 @@ impl ClusterTask {
             .iter()
             .all(|view| view.state == MemberState::Local || view.is_held)
             && self.hosts.failed().next().is_none();
-        let is_alone = knows_nobody && self.start.is_over;
+        let twin = self.health.shared_address.other_member(now());
+        let is_alone = knows_nobody && self.start.is_over && twin.is_none();
         let mismatches = self.mismatches(&seeds, is_alone);
         let reporter = &self.health.reporter;
-        let alone = is_alone.then(|| self.isolation(&seeds, &mismatches));
-        self.report_absences(alone.as_ref());
+        let isolation = is_alone.then(|| self.isolation(&seeds, &mismatches));
         let is_held = views.iter().any(|view| view.is_held);
-        let alone = alone.map(|cause| problems::alone(&self.config.name, &cause, is_held));
+        let alone = isolation
+            .as_ref()
+            .map(|cause| problems::alone(&self.config.name, cause, is_held));
         // One member has to start first, so this is logged as a warning.
         reporter.replace_with(problems::ALONE, alone, portolan_problems::log_as_warning);
         self.health.report_failures(&self.hosts, views, &mismatches);
-        let refused = mismatches.iter();
-        let refused = refused.map(|(ip, mismatch)| problems::member_refused(*ip, *mismatch));
-        reporter.replace(problems::MEMBER_REFUSED, refused);
-        self.report_unresolved(&seeds);
+        self.report_refusals(&mismatches, is_alone);
+        self.report_unresolved(&seeds, isolation.as_ref());
+        self.report_absences(&seeds, &mismatches, isolation.as_ref());
         let unreachable = seeds.iter().filter(|_| !knows_nobody);
         let unreachable = unreachable.filter_map(|it| self.unreachable(it, &mismatches));
         reporter.replace(problems::SEED_UNREACHABLE, unreachable);
@@ -120,20 +131,57 @@ impl ClusterTask {
         self.report_exposure();
     }
 
+    fn report_refusals(&self, mismatches: &PeerConfigMismatches, is_alone: bool) {
+        let refused = mismatches.iter().map(|(ip, mismatch)| {
+            // Either of these problems gives the mismatch as its cause.
+            let has_failed = self.hosts.failed().any(|host| host.address.ip() == *ip);
+            problems::member_refused(*ip, *mismatch).duplicate_if(is_alone || has_failed)
+        });
+        self.health
+            .reporter
+            .replace(problems::MEMBER_REFUSED, refused);
+    }
+
     /// Names the absent hosts that no other problem names.
-    fn report_absences(&self, isolation: Option<&MemberIsolationCause<'_>>) {
+    fn report_absences(
+        &self,
+        seeds: &[SeedLookup],
+        mismatches: &PeerConfigMismatches,
+        isolation: Option<&MemberIsolationCause<'_>>,
+    ) {
         let mut absent = latest_by_name(self.hosts.absent());
         absent.retain(|_, host| self.start.is_over && !host.has_failed());
         if let Some(MemberIsolationCause::MemberLeft { member, .. }) = isolation {
             absent.remove(member);
         }
-        let absent = absent.into_values().map(problems::member_absent);
+        // A member that is alone for another reason does not report its seeds.
+        let are_seeds_reported = isolation.is_none_or(MemberIsolationCause::concerns_seed);
+        let is_failing_seed = |host: &KnownHost| {
+            seeds.iter().any(|seed| match &seed.addresses[..] {
+                [] => seed.failure.is_some() && host.was_seed(),
+                addresses => addresses.contains(&host.address) && self.join_error(seed).is_some(),
+            })
+        };
+        let problems = absent.into_values().map(|host| {
+            let is_refused = mismatches.contains_key(&host.address.ip());
+            problems::member_absent(host)
+                .duplicate_if(is_refused || are_seeds_reported && is_failing_seed(host))
+        });
         self.health
             .reporter
-            .replace(problems::MEMBER_ABSENT, absent);
+            .replace(problems::MEMBER_ABSENT, problems);
     }
 
     fn report_out_of_sync(&self, views: &[MemberReplicationStatus]) {
+        // What is sent to one of the two members goes to the other, which explains any missing changes.
+        if let Some(twin) = self.health.shared_address.other_member(now()) {
+            let problem =
+                problems::shared_address(&self.config.name, twin.name(), self.advertised.address);
+            return self
+                .health
+                .reporter
+                .replace(problems::OUT_OF_SYNC, [problem]);
+        }
         let behind = views
             .iter()
             .filter(|view| view.state.is_live() && !view.in_sync);
@@ -187,15 +235,22 @@ impl ClusterTask {
             let ip = address.ip();
             let mismatch = match error {
                 JoinError::Foreign(mismatch, _) => *mismatch,
-                JoinError::Unreachable(_) if !self.gossip.allows(ip) => PeerMismatch::Network,
-                JoinError::Unreachable(_) => continue,
+                _ if !self.gossip.allows(ip) => PeerMismatch::Network,
+                JoinError::Unreachable(_) | JoinError::Closed => continue,
             };
             let is_needed = match seeds.iter().find(|it| it.addresses.contains(address)) {
                 Some(seed) => self.join_error(seed).is_some(),
                 None => is_expected(ip) || is_alone && seeds.is_empty(),
             };
-            if mismatch.concerns_secret() || is_needed {
+            // To memberlist, the response of Joyride only lacks the label.
+            let is_joyride = all.get(&ip) == Some(&PeerMismatch::Joyride);
+            if (mismatch.concerns_secret() || is_needed) && !is_joyride {
                 all.insert(ip, mismatch);
+            }
+        }
+        for (ip, heard_at) in &self.health.joyrides {
+            if now() < *heard_at + JOYRIDE_LIFETIME {
+                all.insert(*ip, PeerMismatch::Joyride);
             }
         }
         all
@@ -214,13 +269,15 @@ impl ClusterTask {
                 port: address.port(),
             }
         } else if let Some((address, error)) = seeds.iter().find_map(|it| self.join_error(it)) {
-            MemberIsolationCause::SeedUnreachable(address, error.to_string())
+            let obstacle = self.obstacle(address, error);
+            MemberIsolationCause::SeedUnreachable(address, error.to_string(), obstacle)
         } else if let Some(lookup) = seeds.iter().find(|it| it.failure.is_some()) {
             MemberIsolationCause::SeedUnresolved(&lookup.seed)
         } else if let Some(address) = self.former_peer(seeds) {
             MemberIsolationCause::SeedUnreachable(
                 address,
                 "it is not currently a member".to_owned(),
+                JoinObstacle::Unknown,
             )
         } else if self.discovered.is_none() {
             MemberIsolationCause::NoOtherSeed
@@ -252,28 +309,51 @@ impl ClusterTask {
         let mut failed = self.hosts.failed();
         let is_covered = mismatches.contains_key(&address.ip())
             || failed.any(|host| seed.addresses.contains(&host.address));
-        (!is_covered).then(|| problems::seed_unreachable(&seed.seed, address, &error.to_string()))
+        let obstacle = self.obstacle(address, error);
+        (!is_covered)
+            .then(|| problems::seed_unreachable(&seed.seed, address, &error.to_string(), obstacle))
     }
 
-    fn report_unresolved(&self, seeds: &[SeedLookup]) {
+    /// Returns the most likely reason why joining `address` fails with `error`.
+    fn obstacle(&self, address: SocketAddr, error: &JoinError) -> JoinObstacle {
+        match error {
+            JoinError::Closed => JoinObstacle::Closed,
+            _ if address.is_ipv6() && self.config.bind.is_ipv4() => JoinObstacle::Ipv6Unbound,
+            _ => JoinObstacle::Unknown,
+        }
+    }
+
+    fn report_unresolved(
+        &self,
+        seeds: &[SeedLookup],
+        isolation: Option<&MemberIsolationCause<'_>>,
+    ) {
         let reporter = &self.health.reporter;
-        let failures = seeds.iter();
-        let failures = failures.filter_map(|it| Some((&it.seed, it.failure.as_deref()?)));
-        let failures: Vec<(&SeedAddress, &str)> = failures.collect();
+        let failures: Vec<(&SeedLookup, &str)> = seeds
+            .iter()
+            .filter_map(|lookup| Some((lookup, lookup.failure.as_deref()?)))
+            .collect();
         reporter.retain(problems::SEED_UNRESOLVED, |host| {
-            failures.iter().any(|(seed, _)| seed.host == host)
+            failures.iter().any(|(lookup, _)| lookup.seed.host == host)
         });
-        for (seed, reason) in failures {
-            reporter.raise_with(problems::seed_unresolved(seed, reason), |problem| {
-                tracing::warn!(
-                    plugin = PLUGIN,
-                    seed = seed.host,
-                    reason,
-                    problem = problem.kind.code,
-                    hint = problem.remedy,
-                    "cannot look up a cluster seed"
-                );
-            });
+        for (lookup, reason) in failures {
+            let seed = &lookup.seed;
+            // The name of a host that is switched off may disappear with it.
+            let is_duplicate = self.join_error(lookup).is_some()
+                || matches!(isolation, Some(MemberIsolationCause::SeedUnresolved(named)) if *named == seed);
+            reporter.raise_with(
+                problems::seed_unresolved(seed, reason).duplicate_if(is_duplicate),
+                |problem| {
+                    tracing::warn!(
+                        plugin = PLUGIN,
+                        seed = seed.host,
+                        reason,
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "cannot look up a cluster seed"
+                    );
+                },
+            );
         }
     }
 
@@ -318,6 +398,14 @@ impl ClusterTask {
 }
 
 impl ClusterHealth {
+    /// Records a broadcast of Joyride, and returns whether that host is new.
+    pub(super) fn note_joyride(&mut self, ip: IpAddr, now: Instant) -> bool {
+        self.joyrides
+            .retain(|_, heard_at| now < *heard_at + JOYRIDE_LIFETIME);
+        let has_room = self.joyrides.len() < MAX_JOYRIDES || self.joyrides.contains_key(&ip);
+        has_room && self.joyrides.insert(ip, now).is_none()
+    }
+
     fn report_failures(
         &self,
         hosts: &KnownHosts,

@@ -74,7 +74,7 @@ impl ClusterTask {
             Some(error @ JoinError::Foreign(..)) => {
                 tracing::warn!(plugin = "docker-cluster", %address, %error, "cannot join");
             }
-            Some(error @ JoinError::Unreachable(_)) => {
+            Some(error @ (JoinError::Unreachable(_) | JoinError::Closed)) => {
                 tracing::info!(plugin = "docker-cluster", %address, %error, "cannot join yet");
             }
             None => {}
@@ -95,13 +95,17 @@ impl ClusterTask {
                 self.joiner.on_discovered(id, address, now());
                 self.join().await;
             }
-            DiscoveredPeer::Joyride { address, name } => tracing::info!(
-                plugin = "docker-cluster",
-                %address,
-                member = name,
-                "a Joyride server announces itself: its cluster speaks another protocol, records \
-                 are not shared with it"
-            ),
+            DiscoveredPeer::Joyride { address, name } => {
+                if self.health.note_joyride(address.ip(), now()) {
+                    tracing::info!(
+                        plugin = "docker-cluster",
+                        %address,
+                        member = name,
+                        "a Joyride server announces itself: its cluster speaks another protocol, records \
+                         are not shared with it"
+                    );
+                }
+            }
         }
     }
 

@@ -100,6 +100,14 @@ pub fn direct_message_fields(octets: &Bytes) -> Option<Bytes> {
     fields_of_kind(kind::DIRECT, octets)
 }
 
+/// Returns the member whose state is in a push/pull exchange.
+pub fn exchange_sender(octets: &[u8]) -> Option<MemberId> {
+    match ClusterMessage::decode(octets) {
+        Ok(ClusterMessage::Digest(digest)) => Some(digest.from),
+        _ => None,
+    }
+}
+
 /// Returns the fields of a part of a longer message, or `None` for any other message.
 pub fn fragment_fields(octets: &Bytes) -> Option<Bytes> {
     fields_of_kind(kind::FRAGMENT, octets)
