@@ -162,6 +162,41 @@ fn a_source_that_stays_away_does_not_let_the_zone_expire() -> anyhow::Result<()>
 
 #[test]
 #[ignore = "needs dig"]
+fn an_engine_is_awaited_if_the_state_directory_lacks_some_of_its_names() -> anyhow::Result<()> {
+    let mut engine = FakeEngine::in_temp_dir()?;
+    let app = FakeContainer::new("app", "joyride.host.name", NAME);
+    engine.control().put(app);
+    let state = TempDir::new()?;
+    let start = |socket: &str, host_ips: &str| {
+        let launch = portolan().env("STATE_DIRECTORY", &state.path().to_string_lossy());
+        let directives = format!(
+            "zone; docker-cluster {{; {socket}; host_ip {host_ips}; }}; transfer {{; to *; }}"
+        );
+        TestServer::launch(launch, &block(&directives))
+    };
+    let stored_socket = engine.property();
+    let stored_ips = "192.0.2.1 2001:db8::1";
+    let mut site = start(&stored_socket, stored_ips)?;
+    await_stored(&state, NAME)?;
+    site.end()?;
+    engine.end();
+
+    for (socket, host_ips) in [
+        ("docker_socket unix:///absent.sock", stored_ips),
+        (&stored_socket, "192.0.2.2 2001:db8::1"),
+    ] {
+        let mut site = start(socket, host_ips)?;
+        await_raised(&site, "transfer_waits", "the container engine")?;
+        ensure!(transfer(site.addr(), &[]).is_err(), "{socket}, {host_ips}");
+        site.end()?;
+    }
+    let site = start(&stored_socket, stored_ips)?;
+    eventually(|| transfer(site.addr(), &[]))?;
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs dig"]
 fn a_zone_is_sent_at_once_if_it_has_nothing_to_lose() -> anyhow::Result<()> {
     let api = FakeKubernetes::start()?;
     api.fail("Ingress", ApiFault::Status(403));
@@ -197,7 +232,8 @@ fn an_update_or_an_edit_is_sent_although_a_source_stays_away() -> anyhow::Result
     api.fail("*", ApiFault::Disconnect);
     let directives = format!(
         "file db; hosts hosts; dynupdate {{; allow admin * *; database updates; }}
-         tsig {{; secret admin {SECRET}; }}; k8s_gateway {{; kubeconfig kubeconfig; }}; transfer {{; to *; }}"
+         tsig {{; secret admin {SECRET}; }}; transfer {{; to *; }}
+         k8s_gateway {{; kubeconfig kubeconfig; }}"
     );
     let start = || {
         TestServer::launch(
@@ -372,11 +408,7 @@ fn restart_with(
     let mut site = peers.start(&control(Source::At(OLD))?)?;
     peers.await_address(OLD).with_context(|| site.output())?;
     if let Some(state) = &peers.state {
-        let path = state.path().join("recovery/containers");
-        eventually(|| {
-            ensure!(fs::read_to_string(&path)?.contains(OLD));
-            Ok(())
-        })?;
+        await_stored(state, OLD)?;
     }
     site.end()?;
     match column {
@@ -488,6 +520,15 @@ impl Peers {
             .map(|server| dig(server, &["example.org", "SOA", "+short"]))
             .collect()
     }
+}
+
+/// Waits until the file of container names in the state directory contains `text`.
+fn await_stored(state: &TempDir, text: &str) -> anyhow::Result<()> {
+    let path = state.path().join("recovery/containers");
+    eventually(|| {
+        ensure!(fs::read_to_string(&path)?.contains(text));
+        Ok(())
+    })
 }
 
 fn ensure_address(server: SocketAddr, name: &str, address: &str) -> anyhow::Result<()> {

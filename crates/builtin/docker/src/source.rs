@@ -85,8 +85,8 @@ impl DockerHandle {
         }
     }
 
-    /// Returns a flag that is set once the names that the engine had before the start are served from
-    /// the state directory, or are known to be none.
+    /// Returns a flag that is set once the names that the engine had before the start are all served
+    /// from the state directory.
     pub fn knows_earlier_names(&self) -> watch::Receiver<bool> {
         self.knows_earlier_names.subscribe()
     }

@@ -44,7 +44,7 @@ pub struct SourceLoad {
 pub enum SourceKind {
     /// A container engine.
     Engine {
-        /// Whether the state directory has supplied the names that the engine had before the start, if any.
+        /// Whether the state directory has supplied the names that the engine had before the start.
         knows_earlier_names: watch::Receiver<bool>,
     },
     /// The files of a directive.

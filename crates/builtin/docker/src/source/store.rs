@@ -52,15 +52,6 @@ pub struct NameStore {
     pub builder: TableBuilderHandle,
 }
 
-/// What the file has at a start.
-#[derive(Default)]
-enum NameFile {
-    Read(StoredNames),
-    #[default]
-    Missing,
-    Unreadable,
-}
-
 /// The time after the host's boot during which other hosts and containers may still be starting.
 const BOOT_TIME: Duration = Duration::from_mins(10);
 
@@ -96,21 +87,14 @@ impl NameStore {
 
     async fn restore(&self, tasks: &Tasks) {
         let deadline = Instant::now() + LIST_WAIT;
-        let (file, is_writable) = self.read().await.unwrap_or_default();
-        let has_all_names = is_writable && !matches!(file, NameFile::Unreadable);
-        let has_history = is_writable && matches!(file, NameFile::Read(_));
-        let mut stored = match file {
-            NameFile::Read(stored) => stored,
-            NameFile::Missing | NameFile::Unreadable => StoredNames::default(),
-        };
+        let (mut stored, is_complete) = self.read().await.unwrap_or_default();
         let [layer, _] = self.layers;
         let builder = self.builder.clone();
         let names = stored.names();
         if !names.is_empty() {
             builder.recall(layer, EarlierNames::Known(names)).await;
         }
-        if !has_all_names && let Some(rest) = uptime().and_then(|time| BOOT_TIME.checked_sub(time))
-        {
+        if !is_complete && let Some(rest) = uptime().and_then(|time| BOOT_TIME.checked_sub(time)) {
             builder.recall(layer, EarlierNames::Unknown).await;
             tasks.spawn(async move {
                 sleep(rest).await;
@@ -118,39 +102,29 @@ impl NameStore {
             });
         }
         let block = self.block.borrow().clone();
-        // An engine that was never stored had no names, unless it is a stored one under a new URL.
-        let has_unknown_url = stored.urls_of(&block).any(|url| {
-            self.engines
-                .iter()
-                .all(|engine| *engine.config.member != *url)
-        });
         for engine in &self.engines {
             let url = &engine.config.member;
-            if !stored.has_engine(url) {
-                engine
-                    .knows_earlier_names
-                    .send_replace(has_history && !has_unknown_url);
-            } else if self.is_reloaded {
-                engine.knows_earlier_names.send_replace(has_history);
-            } else if let Some(stored) = stored.take_engine(&block, url, &self.node, time_of_day())
-            {
+            let Some(stored) = stored.take_engine(&block, url, &self.node, time_of_day()) else {
+                continue;
+            };
+            if self.is_reloaded {
+                let is_whole = stored.is_whole_for(&engine.config);
+                engine.knows_earlier_names.send_replace(is_whole);
+            } else {
                 restore_engine(engine.clone(), stored, deadline, tasks).await;
             }
         }
     }
 
-    /// Returns the content of the file, and whether it can be written.
-    async fn read(&self) -> Option<(NameFile, bool)> {
+    /// Returns the content of the file, and whether the last run can have stored all its names there.
+    async fn read(&self) -> Option<(StoredNames, bool)> {
         let file = self.file();
         let path = file.path()?;
         self.directory.wait_for_final_user().await;
         let read = move || {
-            let content = match file.read() {
-                Some(stored) => NameFile::Read(stored),
-                None if path.exists() => NameFile::Unreadable,
-                None => NameFile::Missing,
-            };
-            (content, file.is_writable())
+            let stored = file.read();
+            let is_complete = (stored.is_some() || !path.exists()) && file.is_writable();
+            (stored.unwrap_or_default(), is_complete)
         };
         spawn_blocking(read).await.ok()
     }
@@ -199,11 +173,8 @@ impl NameStore {
             let names = table.names_in(&layers).filter(|name| !is_reverse(name));
             let names = names.filter_map(|name| Name::from_wire(name).ok());
             let _updating = UPDATING.lock();
-            let stored = file.read();
-            // Even a file without names tells the next start that there were none.
-            let is_new = stored.is_none();
-            let mut stored = stored.unwrap_or_default();
-            let has_changed = stored.update(block, names, engines, time) || is_new;
+            let mut stored = file.read().unwrap_or_default();
+            let has_changed = stored.update(block, names, engines, time);
             if has_changed && let Err(error) = file.write(&stored) {
                 tracing::debug!(plugin = PLUGIN, %error, "cannot store the names of containers");
             }
@@ -250,10 +221,10 @@ async fn restore_engine(
 }
 
 async fn restore_rows(engine: &DockerHandle, stored: &StoredEngine) {
-    let is_this_host = stored.shares_address_with(&engine.config);
+    let is_whole = stored.is_whole_for(&engine.config);
     let rows = stored.rows(&engine.config);
     engine
         .call(|done| WatcherRequest::Restore(rows, done))
         .await;
-    engine.knows_earlier_names.send_replace(is_this_host);
+    engine.knows_earlier_names.send_replace(is_whole);
 }

@@ -78,19 +78,6 @@ impl StoredNames {
         names.filter_map(|name| name.parse().ok()).collect()
     }
 
-    /// Returns the URLs of the engines that a block has stored.
-    pub(super) fn urls_of(&self, block: &str) -> impl Iterator<Item = &str> {
-        let stored = self.0.get(block).into_iter();
-        stored
-            .flat_map(|block| block.engines.keys())
-            .map(String::as_str)
-    }
-
-    /// Returns whether any block has stored records of the engine at `url`.
-    pub(super) fn has_engine(&self, url: &str) -> bool {
-        self.0.values().any(|block| block.engines.contains_key(url))
-    }
-
     /// Takes the records of an engine, unless they may be old or another host has stored them.
     pub(super) fn take_engine(
         &mut self,
@@ -168,26 +155,26 @@ impl StoredEngine {
         }
     }
 
-    /// Returns whether the host still has one of the addresses that it had when it stored the records.
-    pub(super) fn shares_address_with(&self, config: &DockerConfig) -> bool {
+    /// Returns whether no record is lost, because the host still has all of the stored addresses.
+    pub(super) fn is_whole_for(&self, config: &DockerConfig) -> bool {
         let current = config.host_ips.borrow();
         self.host_ips
             .iter()
-            .any(|address| current.contains(address))
+            .all(|address| current.contains(address))
     }
 
     /// Returns the records as held rows, without those that the host's present addresses or the
     /// configuration contradict. A host that has none of the stored addresses gets no rows.
     pub(super) fn rows(&self, config: &DockerConfig) -> RowsBySource {
-        if !self.shares_address_with(config) {
-            return RowsBySource::new();
-        }
         let current = config.host_ips.borrow();
         let lost: Vec<_> = self
             .host_ips
             .iter()
             .filter(|address| !current.contains(address))
             .collect();
+        if lost.len() == self.host_ips.len() {
+            return RowsBySource::new();
+        }
         let row = |(owner, target): &(String, StoredTarget)| {
             let owner: Name = owner.parse().ok()?;
             let rdata = match target {
