@@ -168,30 +168,6 @@ impl<'b> ResponseWriter<'b> {
         u16::try_from(start + 12).ok()
     }
 
-    /// Appends a record of class IN with an uncompressed owner name.
-    pub fn named_record(
-        &mut self,
-        section: Section,
-        owner: &Name,
-        rtype: Rtype,
-        ttl: u32,
-        rdata: &[u8],
-    ) {
-        let Ok(rdata_length) = u16::try_from(rdata.len()) else {
-            self.overflow(section);
-            return;
-        };
-        if !self.claim(section, owner.as_wire().len() + 10 + rdata.len()) {
-            return;
-        }
-        self.out.extend_from_slice(owner.as_wire());
-        self.out.extend_from_slice(&rtype.0.to_be_bytes());
-        self.out.extend_from_slice(&[0, 1]);
-        self.out.extend_from_slice(&ttl.to_be_bytes());
-        self.out.extend_from_slice(&rdata_length.to_be_bytes());
-        self.out.extend_from_slice(rdata);
-    }
-
     /// Appends the SOA of a negative answer to the authority section
     /// (RFC 2308 §3).
     pub fn soa(&mut self, soa: NegativeSoa) {

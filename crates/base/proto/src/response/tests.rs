@@ -151,14 +151,14 @@ fn after_a_record_that_does_not_fit_none_follows() {
     let query_octets = query(0x0100, None);
     let query = Query::read(&query_octets).unwrap();
     let head = ResponseHeader::new(Rcode::NOERROR);
-    let long: Name = ["a".repeat(63).as_str(); 3].join(".").parse().unwrap();
     let mut out = Vec::new();
 
     let mut writer = ResponseWriter::new(&mut out, &query, head, 100, &EdnsReply::default());
-    writer.named_record(Section::Answer, &long, Rtype::A, 60, &[192, 0, 2, 1]);
+    let too_long = [0; 100];
+    writer.record(Section::Answer, ResponseWriter::QNAME, &too_long);
     let small = addresses(&[1]);
     let written = writer.record(Section::Answer, ResponseWriter::QNAME, small.record(0));
-    writer.named_record(Section::Authority, &Name::root(), Rtype::NS, 60, &[0]);
+    writer.record(Section::Authority, ResponseWriter::QNAME, small.record(0));
     writer.finish(&query, Rcode::NOERROR, &EdnsReply::default());
 
     assert_eq!(written, None);

@@ -26,8 +26,8 @@ struct ResponseSpec {
     ttl: u32,
     /// The number of query name labels before the SOA's apex, or `None` for no SOA.
     apex: Option<usize>,
-    /// Owner and address of additional records.
-    additional: Vec<(rr::Name, [u8; 4])>,
+    /// The addresses of additional records, which the query name owns.
+    additional: Vec<[u8; 4]>,
     /// The size limit in octets.
     limit: usize,
     /// Text and code of an extended error.
@@ -84,7 +84,7 @@ fn plan() -> impl Strategy<Value = ResponseSpec> {
         any::<usize>(),
         0..=0x7fff_ffffu32,
         proptest::option::of(0usize..8),
-        vec((strategy::name(), any::<[u8; 4]>()), 0..4),
+        vec(any::<[u8; 4]>(), 0..4),
     );
     let limit = prop_oneof![512usize..1500, 512usize..65_536];
     (head, records, limit, edns).prop_map(|(head, records, limit, (ede, keepalive))| {
@@ -131,10 +131,12 @@ fn write(out: &mut Vec<u8>, query: &Query<'_>, plan: &ResponseSpec) -> [Vec<Reco
         authorities.push((apex.clone(), 6, plan.ttl, soa_rdata(&apex, soa)));
     }
     let mut additionals = Vec::new();
-    for (owner, address) in &plan.additional {
-        let owner = strategy::to_our_name(owner);
-        writer.named_record(Section::Additional, &owner, Rtype::A, plan.ttl, address);
-        additionals.push((owner, 1, plan.ttl, address.to_vec()));
+    for address in &plan.additional {
+        let ttl = plan.ttl.to_be_bytes();
+        // Type A, class IN, the TTL, and four octets of RDATA.
+        let record = [&[0, 1, 0, 1], &ttl[..], &[0, 4], address].concat();
+        writer.record(Section::Additional, ResponseWriter::QNAME, &record);
+        additionals.push((query.qname.to_name(), 1, plan.ttl, address.to_vec()));
     }
     writer.finish(query, plan.head.rcode, &edns);
     [answers, authorities, additionals]
