@@ -167,12 +167,13 @@ fn an_engine_is_awaited_if_the_state_directory_lacks_some_of_its_names() -> anyh
     let app = FakeContainer::new("app", "joyride.host.name", NAME);
     engine.control().put(app);
     let state = TempDir::new()?;
+    let ports = ServerPorts::choose();
     let start = |socket: &str, host_ips: &str| {
         let launch = portolan().env("STATE_DIRECTORY", &state.path().to_string_lossy());
         let directives = format!(
             "zone; docker-cluster {{; {socket}; host_ip {host_ips}; }}; transfer {{; to *; }}"
         );
-        TestServer::launch(launch, &block(&directives))
+        TestServer::spawn(launch, ports, &block(&directives))
     };
     let stored_socket = engine.property();
     let stored_ips = "192.0.2.1 2001:db8::1";
