@@ -28,11 +28,15 @@ pub struct ClusterSeed {
 }
 
 impl ClusterSeed {
-    /// Parses `host`, `host:port` or `[v6]:port`.
+    /// Parses `host`, `host:port`, `[v6]` or `[v6]:port`.
     fn parse(text: &str) -> Option<Self> {
-        if text.parse::<IpAddr>().is_ok() {
+        let address = text
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'))
+            .unwrap_or(text);
+        if address.parse::<IpAddr>().is_ok() {
             return Some(Self {
-                host: text.to_owned(),
+                host: address.to_owned(),
                 port: None,
             });
         }
@@ -256,7 +260,14 @@ mod tests {
         }
         let long = format!("{}.lan", "x".repeat(64));
         assert_eq!(seeds(&long), Err(format!("{long} (host:port)")));
-        for good in ["a,", ",b", "tasks.joyride", "node_1.lan.", "7946.lan:1"] {
+        for good in [
+            "a,",
+            ",b",
+            "tasks.joyride",
+            "node_1.lan.",
+            "7946.lan:1",
+            "[2001:db8::1]",
+        ] {
             assert_eq!(seeds(good).map(|seeds| seeds.len()), Ok(1), "{good}");
         }
     }
