@@ -13,6 +13,7 @@ mod expected;
 mod group;
 mod host;
 mod hostile;
+mod hosts_file;
 mod node;
 mod probe;
 mod rolling;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 
 use super::host::next_cluster;
+use super::hosts_file::HostsFile;
 use super::{AnswerDiff, ExpectedRecords, NodeHost, NodeSettings, TestNode};
 use crate::netns::VirtualNetwork;
 use crate::program::{require, require_root};
@@ -34,7 +35,8 @@ impl TestCluster {
         Self::new(binary, hosts.collect(), None)
     }
 
-    /// Creates `count` nodes, each in its own network namespace, without starting them.
+    /// Creates `count` nodes, each in its own network namespace, without starting them. Each has the
+    /// `/etc/hosts` of a Debian host, which also lists the other nodes.
     ///
     /// # Errors
     ///
@@ -45,7 +47,16 @@ impl TestCluster {
         let network = VirtualNetwork::start(count)?;
         let node_host = |host| NodeHost::on_host(network.namespace(host), network.address(host));
         let hosts = (0..count).map(node_host).collect();
-        Self::new(binary, hosts, Some(network))
+        let mut cluster = Self::new(binary, hosts, Some(network))?;
+        let addresses: Vec<_> = cluster
+            .nodes
+            .iter()
+            .map(|node| (node.settings.name.clone(), node.host().ip))
+            .collect();
+        for node in &mut cluster.nodes {
+            node.hosts_file = Some(HostsFile::as_on_debian(&node.settings.name, &addresses)?);
+        }
+        Ok(cluster)
     }
 
     /// Returns the DNS name of the container that node `number` starts with.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 
 use super::engine::BackgroundEngine;
+use super::hosts_file::HostsFile;
 use super::{MemberEntry, NodeHost, NodeProbe, NodeSettings, ProbeReply, admin};
 use crate::client::{LoadGenerator, LoadPlan, LoadResponse};
 use crate::docker::{EngineControl, FakeContainer};
@@ -23,6 +24,8 @@ pub struct TestNode {
     /// The configuration used at the next start or reload.
     pub settings: NodeSettings,
     host: NodeHost,
+    /// The file that the server sees as `/etc/hosts`, if it has a network namespace.
+    pub(super) hosts_file: Option<HostsFile>,
     binary: PathBuf,
     engine: BackgroundEngine,
     /// The DNS names of each container, by container ID.
@@ -47,6 +50,7 @@ impl TestNode {
             settings,
             probe: NodeProbe::open(&host)?,
             host,
+            hosts_file: None,
             binary: binary.to_owned(),
             engine: BackgroundEngine::start()?,
             containers: BTreeMap::new(),
@@ -91,7 +95,14 @@ impl TestNode {
         ensure!(self.process.is_none(), "{} runs", self.settings.name);
         let launch = ProcessBuilder::new(&self.binary);
         let launch = self.settings.apply(launch, &self.host, &self.engine.host());
-        self.process = Some(self.host.enter(|| launch.start())?);
+        let hosts_file = self.hosts_file.as_ref();
+        let process = self.host.enter(|| {
+            if let Some(file) = hosts_file {
+                file.mount_for_this_thread()?;
+            }
+            launch.start()
+        })?;
+        self.process = Some(process);
         Ok(())
     }
 
