@@ -3,6 +3,8 @@
 //! Most tests run their nodes on loopback addresses. Tests that cut links give each node its own
 //! network namespace, and need root.
 
+mod addresses;
+mod causes;
 mod churn;
 mod containers;
 mod discovery;
@@ -13,6 +15,7 @@ mod holds;
 mod hostile;
 mod hosts;
 mod joining;
+mod joyride;
 mod kills;
 mod lans;
 mod limits;

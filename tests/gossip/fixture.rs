@@ -1,4 +1,4 @@
-//! Constructors and timeouts for test clusters.
+//! Constructors, timeouts and checks for test clusters.
 
 use std::path::Path;
 use std::time::Duration;
@@ -6,8 +6,11 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use portolan_testkit::client::{LoadGenerator, LoadPlan};
 use portolan_testkit::cluster::{AnswerBounds, DurationSeries, TestCluster, TestNode};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::cli::fixture::{CommandOutput, run};
 
 /// A wait that is longer than the interval between two full state exchanges.
 pub(super) const FULL_EXCHANGE_WAIT: Duration = Duration::from_secs(17);
@@ -27,6 +30,61 @@ pub(super) fn on_loopback(count: usize) -> anyhow::Result<TestCluster> {
 /// Creates a cluster with one network namespace per node.
 pub(super) fn on_hosts(count: usize) -> anyhow::Result<TestCluster> {
     TestCluster::on_hosts(binary(), count)
+}
+
+/// Creates hosts with a secret and state directories, whose only seed is the first.
+pub(super) fn with_one_seed(count: usize) -> anyhow::Result<(TestCluster, TempDir)> {
+    let mut cluster = on_hosts(count)?;
+    let state = TempDir::new()?;
+    for TestNode { settings, .. } in cluster.nodes_mut() {
+        settings.seeds.truncate(1);
+        settings.set("CLUSTER_SECRET", "0123456789abcdef");
+        settings.set(
+            "STATE_DIRECTORY",
+            &state.path().join(&settings.name).to_string_lossy(),
+        );
+    }
+    Ok((cluster, state))
+}
+
+pub(super) fn advertised_address(node: &TestNode) -> anyhow::Result<String> {
+    let own = node.members()?.into_iter().next();
+    own.and_then(|member| member.address)
+        .context("the member has no address")
+}
+
+pub(super) fn command(node: &TestNode, line: &str) -> anyhow::Result<CommandOutput> {
+    let arguments: Vec<_> = line.split(' ').collect();
+    node.host().enter(|| run(&arguments, &[]))
+}
+
+pub(super) fn await_status(cluster: &TestCluster, at: &[usize], words: &str) -> anyhow::Result<()> {
+    for node in at.iter().map(|number| cluster.node(*number)) {
+        eventually(|| {
+            let (_, status) = node.get("/api/v1/status")?;
+            ensure!(status.contains(words), "no {words:?} in {status}");
+            Ok(())
+        })
+        .with_context(|| node.output())?;
+    }
+    Ok(())
+}
+
+/// Starts a container on each of the `running` hosts, and waits until all have exactly their names.
+pub(super) fn share_new_name(
+    cluster: &mut TestCluster,
+    running: &[usize],
+    name: &str,
+) -> anyhow::Result<()> {
+    for number in running {
+        cluster.node(*number).await_ready()?;
+        cluster
+            .node_mut(*number)
+            .run(name, &[&format!("{name}.cluster.test")]);
+    }
+    cluster
+        .settle(running, &cluster.expected(running), TEST_TIMEOUT)
+        .map(drop)
 }
 
 /// Sets `cluster_dead_hold` on all nodes.

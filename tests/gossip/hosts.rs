@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
-use portolan_testkit::cluster::{TestCluster, TestNode};
-use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause, time_limit};
-use tempfile::TempDir;
+use anyhow::ensure;
+use portolan_testkit::cluster::TestNode;
+use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
-use super::fixture::on_hosts;
-use crate::cli::fixture::{CommandOutput, run};
+use super::fixture::{
+    advertised_address, await_held, await_status, command, share_new_name, with_one_seed,
+};
 
 /// Gives a host a default route that leads to no member. Its `eth0` then stands for a tunnel.
 const OTHER_UPLINK: &str = "link add uplink type veth peer name far\nlink set far up\nlink set uplink up\n\
@@ -135,6 +135,28 @@ fn a_host_with_other_seeds_does_not_return_to_its_cluster() -> anyhow::Result<()
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn a_host_can_be_forgotten_after_it_is_taken_out_of_the_seeds() -> anyhow::Result<()> {
+    let (mut cluster, _state) = with_one_seed(3)?;
+    let retired = cluster.node(2).seed();
+    for node in cluster.nodes_mut() {
+        node.settings.seeds.push(retired.clone());
+    }
+    cluster.start()?;
+    cluster.node_mut(2).stop()?;
+    for number in [0, 1] {
+        await_held(cluster.node(number), "node3")?;
+        cluster.node_mut(number).settings.seeds.pop();
+        ensure!(cluster.node(number).reload()?);
+    }
+    eventually(|| command(cluster.node(0), "status")?.ensure_code(0))?;
+
+    command(cluster.node(0), "members forget node3")?.ensure_code(0)?;
+    share_new_name(&mut cluster, &[0, 1], "forgotten")?;
+    await_status(&cluster, &[0, 1], "All is well.")
+}
+
+#[test]
 #[ignore = "needs namespaces, idle-cores, ip, iptables"]
 fn spokes_keep_each_others_names_and_report_the_missing_routes() -> anyhow::Result<()> {
     let (mut cluster, _state) = with_one_seed(7)?;
@@ -178,54 +200,4 @@ fn timing_a_deaf_host_among_seven_yields_within_25_seconds() -> anyhow::Result<(
     await_check("cannot query this host")?;
     ensure!(start.elapsed() < time_limit(Duration::from_secs(25)));
     Ok(())
-}
-
-/// Creates hosts with a secret and state directories, whose only seed is the first.
-fn with_one_seed(count: usize) -> anyhow::Result<(TestCluster, TempDir)> {
-    let (mut cluster, state) = (on_hosts(count)?, TempDir::new()?);
-    for TestNode { settings, .. } in cluster.nodes_mut() {
-        settings.seeds.truncate(1);
-        settings.set("CLUSTER_SECRET", "0123456789abcdef");
-        settings.set(
-            "STATE_DIRECTORY",
-            &state.path().join(&settings.name).to_string_lossy(),
-        );
-    }
-    Ok((cluster, state))
-}
-
-fn advertised_address(node: &TestNode) -> anyhow::Result<String> {
-    let own = node.members()?.into_iter().next();
-    own.and_then(|member| member.address)
-        .context("the member has no address")
-}
-
-fn command(node: &TestNode, line: &str) -> anyhow::Result<CommandOutput> {
-    node.host()
-        .enter(|| run(&Vec::from_iter(line.split(' ')), &[]))
-}
-
-fn await_status(cluster: &TestCluster, at: &[usize], words: &str) -> anyhow::Result<()> {
-    for node in at.iter().map(|number| cluster.node(*number)) {
-        eventually(|| {
-            let (_, status) = node.get("/api/v1/status")?;
-            ensure!(status.contains(words), "no {words:?} in {status}");
-            Ok(())
-        })
-        .with_context(|| node.output())?;
-    }
-    Ok(())
-}
-
-/// Starts a container on each of the `running` hosts, and waits until all have exactly their names.
-fn share_new_name(cluster: &mut TestCluster, running: &[usize], name: &str) -> anyhow::Result<()> {
-    for number in running {
-        cluster.node(*number).await_ready()?;
-        cluster
-            .node_mut(*number)
-            .run(name, &[&format!("{name}.cluster.test")]);
-    }
-    cluster
-        .settle(running, &cluster.expected(running), TEST_TIMEOUT)
-        .map(drop)
 }

@@ -1,10 +1,12 @@
 //! Tests of publishing in a cluster, where one elected member publishes for all.
 
+use std::fs;
+
 use anyhow::ensure;
-use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::cluster::{TestCluster, TestNode};
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause};
 
-use super::fixture::{await_held, on_hosts, on_loopback};
+use super::fixture::{await_held, await_status, command, on_hosts, on_loopback, with_one_seed};
 use crate::publish::fixture::{container, soak_time};
 use crate::publish::mock::MockProviders;
 
@@ -214,6 +216,44 @@ fn a_partition_deletes_nothing() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs namespaces, ip, iptables, python"]
+fn an_absent_host_keeps_its_names_across_a_restart_until_it_is_forgotten() -> anyhow::Result<()> {
+    let (mut cluster, state) = with_one_seed(2)?;
+    let host = cluster.node(0).host().clone();
+    let mock = host.enter(MockProviders::start)?;
+    let await_values =
+        |label: &str, wanted| host.enter(|| mock.await_values(ACCOUNT, label, wanted));
+    prepare(&mut cluster, &mock.directive(ACCOUNT, ""));
+    cluster.node_mut(1).settings.directives.clear();
+    for node in cluster.nodes_mut() {
+        node.settings.seeds.clear();
+    }
+    cluster.start()?;
+    await_values("n2", "A 10.0.0.2")?;
+    let known_hosts = state.path().join("node1/recovery/cluster-7946.hosts");
+    eventually(|| {
+        ensure!(fs::read_to_string(&known_hosts)?.contains("node2"));
+        Ok(())
+    })?;
+
+    // After a power cut, only the first host boots.
+    cluster
+        .nodes_mut()
+        .iter_mut()
+        .try_for_each(TestNode::kill)?;
+    cluster.network()?.unplug(1)?;
+    cluster.node_mut(0).start()?;
+    cluster
+        .node(0)
+        .await_line(&["n2.example.org", "node2 is missing"])?;
+    await_status(&cluster, &[0], "node2")?;
+    await_values("n2", "A 10.0.0.2")?;
+
+    command(cluster.node(0), "members forget node2")?.ensure_code(0)?;
+    await_values("n2", "")
+}
+
+#[test]
 #[ignore = "needs python"]
 fn foreign_record_is_not_adopted_while_a_member_is_missing() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
@@ -262,7 +302,7 @@ fn names_of_the_files_of_a_standby_are_published() -> anyhow::Result<()> {
     cluster.node_mut(0).start()?;
     mock.await_values(ACCOUNT, "n1", "A 10.0.0.1")?;
     cluster.node_mut(1).start()?;
-    std::fs::write(file, "10.0.0.7 nas.example.org\n")?;
+    fs::write(file, "10.0.0.7 nas.example.org\n")?;
     mock.await_values(ACCOUNT, "nas", "A 10.0.0.7")?;
     await_active(&cluster, &[true, false])?;
     cluster.node(1).control().destroy("app");

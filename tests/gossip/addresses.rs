@@ -1,0 +1,81 @@
+//! Tests of the address that a member advertises: with names or IPv6 addresses as seeds, and when it is copied.
+
+use anyhow::ensure;
+use portolan_testkit::cluster::{TestCluster, TestNode};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
+
+use super::fixture::{advertised_address, await_status, command, on_hosts};
+
+#[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn hosts_whose_seeds_are_their_names_advertise_their_real_addresses() -> anyhow::Result<()> {
+    let mut cluster = on_hosts(3)?;
+    set_seeds(&mut cluster, &["node1", "node2"]);
+    cluster.start()?;
+    for node in cluster.nodes() {
+        ensure!(
+            advertised_address(node)? == node.seed(),
+            "{}",
+            node.output()
+        );
+    }
+    await_status(&cluster, &cluster.all(), "All is well.")
+}
+
+#[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn ipv6_seeds_need_no_other_setting_but_a_written_bind_address_stays() -> anyhow::Result<()> {
+    let mut cluster = on_hosts(4)?;
+    // The last host has no IPv6 address.
+    for number in 0..3 {
+        let add = format!("addr add fd00:99::{}/64 dev eth0 nodad\n", number + 1);
+        let namespace = cluster.network()?.namespace(number);
+        namespace.run(&["ip", "-batch", "-"], &add)?;
+    }
+    set_seeds(&mut cluster, &["[fd00:99::1]", "fd00:99::2"]);
+    let bound_to_ipv4 = &mut cluster.node_mut(2).settings;
+    bound_to_ipv4.property("cluster_bind_addr 0.0.0.0");
+    cluster
+        .nodes_mut()
+        .iter_mut()
+        .try_for_each(TestNode::start)?;
+
+    cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
+    ensure!(advertised_address(cluster.node(1))? == "[fd00:99::2]:7946");
+    await_status(&cluster, &[2], "CLUSTER_BIND_ADDR")?;
+    cluster.settle(&[3], &cluster.expected(&[3]), TEST_TIMEOUT)?;
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn a_copied_advertised_address_is_a_problem_until_it_is_removed() -> anyhow::Result<()> {
+    let mut cluster = on_hosts(2)?;
+    let copied = cluster.node(0).host().ip.to_string();
+    for node in cluster.nodes_mut() {
+        node.settings.set("CLUSTER_ADVERTISE_ADDR", &copied);
+        node.start()?;
+    }
+    for node in cluster.nodes() {
+        eventually(|| {
+            let status = command(node, "status")?;
+            status.ensure_code(4)?;
+            let text = status.stdout;
+            ensure!(text.contains("CLUSTER_ADVERTISE_ADDR"), "{text}");
+            Ok(())
+        })?;
+    }
+
+    let node = cluster.node_mut(1);
+    node.stop()?;
+    node.settings.environment.clear();
+    node.start()?;
+    cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
+    await_status(&cluster, &[1], "All is well.")
+}
+
+fn set_seeds(cluster: &mut TestCluster, seeds: &[&str]) {
+    for node in cluster.nodes_mut() {
+        node.settings.seeds = seeds.iter().map(|&seed| seed.to_owned()).collect();
+    }
+}
