@@ -6,9 +6,7 @@ use hickory_proto::op;
 use hickory_proto::rr::{RData, RecordType};
 
 use super::{MAX_OFFSET, NegativeSoa, ResponseHeader, ResponseWriter};
-use crate::{
-    EdnsReply, ExtendedDnsError, Flags, Message, Name, Query, Rcode, Rdata, Rrset, Rtype, Section,
-};
+use crate::{EdnsReply, ExtendedDnsError, Flags, Message, Query, Rcode, Rdata, Rrset, Section};
 
 #[test]
 fn an_address_answer_is_written_octet_by_octet() {

@@ -3,7 +3,7 @@
 use hickory_proto::{op, rr};
 use portolan_proto::{
     EdnsReply, ExtendedDnsError, Message, Name, NegativeSoa, Query, Rcode, Rdata, ResponseHeader,
-    ResponseWriter, Rrset, Rtype, Section,
+    ResponseWriter, Rrset, Section,
 };
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy, any, prop_oneof};
