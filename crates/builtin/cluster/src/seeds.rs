@@ -109,15 +109,32 @@ impl SeedResolver {
         self.known.lock().iter().map(lookup).collect()
     }
 
+    /// Returns the sorted addresses whose routes may choose the advertised address. This host's own name
+    /// only stands for that address, so it is left out.
+    pub(crate) fn route_targets(&self) -> Vec<SocketAddr> {
+        let addresses: BTreeSet<_> = self
+            .known
+            .lock()
+            .iter()
+            .filter(|(seed, known)| !self.is_own_name(seed, known))
+            .flat_map(|(_, known)| known.addresses.iter().copied())
+            .collect();
+        addresses.into_iter().collect()
+    }
+
     /// Returns the addresses of a seed as the other hosts see them.
     fn addresses_of(&self, seed: &SeedAddress, known: &SeedResolutionState) -> Vec<SocketAddr> {
-        let is_own = |address: &SocketAddr| {
-            address.ip().is_loopback() && Some(address.port()) == self.own_port
-        };
-        if known.addresses.iter().any(is_own) && !seed.means_loopback() {
+        if self.is_own_name(seed, known) {
             return self.own_address.lock().iter().copied().collect();
         }
         known.addresses.clone()
+    }
+
+    fn is_own_name(&self, seed: &SeedAddress, known: &SeedResolutionState) -> bool {
+        let is_own = |address: &SocketAddr| {
+            address.ip().is_loopback() && Some(address.port()) == self.own_port
+        };
+        known.addresses.iter().any(is_own) && !seed.means_loopback()
     }
 
     /// Resolves a seed and stores the result.
@@ -216,6 +233,7 @@ mod tests {
             assert_eq!(seeds.lookups()[0].addresses.is_empty(), expected == own);
             seeds.set_own_address(own.parse().unwrap());
             assert_eq!(seeds.lookups()[0].addresses, [expected.parse().unwrap()]);
+            assert_eq!(seeds.route_targets().is_empty(), expected == own);
         }
     }
 

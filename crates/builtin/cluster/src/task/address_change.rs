@@ -49,8 +49,10 @@ impl ClusterTask {
         let has_other_seeds = seeds.iter().any(|seed| *seed != current.address);
         let is_cut_off = self.silent_checks > MAX_SILENT_CHECKS
             || has_other_seeds && !self.hosts.is_any_live(seeds);
-        let reconsider =
-            || advertise::reconsider(&self.config, current, seeds, &self.hosts.addresses());
+        let reconsider = || {
+            let seeds = self.seeds.route_targets();
+            advertise::reconsider(&self.config, current, &seeds, &self.hosts.addresses())
+        };
         let next = match self.lost.map(|since| since.elapsed()) {
             Some(gone) if gone >= INTERFACE_CHANGE_DELAY => {
                 advertise::find_replacement(current).or_else(reconsider)
