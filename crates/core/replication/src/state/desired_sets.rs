@@ -117,6 +117,11 @@ impl ReplicationState {
     ) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.expire_sets_of_absent_members(now);
+        // A publisher that starts during a hold does not know what that member wanted.
+        let missing = missing.or_else(|| {
+            let held = self.members.iter().find(|(_, it)| it.should_hold(now));
+            held.map(|(id, _)| id.clone())
+        });
         let all = &mut self.desired_sets;
         all.received.retain(|id, _| self.members.contains_key(id));
         all.oversized

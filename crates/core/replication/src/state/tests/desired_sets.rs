@@ -73,7 +73,7 @@ fn a_host_that_any_live_member_misses_blocks_deletions() {
 }
 
 #[test]
-fn a_held_member_still_wants_its_names() {
+fn a_held_member_still_wants_its_names_and_keeps_other_publishers_from_deleting() {
     let mut fixture = ReplicationFixture::new();
     fixture.hosts = HostResponse::Refused;
     let a = fixture.with_a();
@@ -84,6 +84,7 @@ fn a_held_member_still_wants_its_names() {
         fixture.advance(millis);
         let others = others(&mut fixture);
         assert_eq!((others.wanted.len(), others.held.len()), (0, held));
+        assert_eq!(others.incomplete_reason.is_some(), held > 0);
     }
 }
 
