@@ -24,17 +24,10 @@ fn hosts_whose_seeds_are_their_names_advertise_their_real_addresses() -> anyhow:
 
 #[test]
 #[ignore = "needs namespaces, ip, iptables"]
-fn ipv6_seeds_need_no_other_setting_but_a_written_bind_address_stays() -> anyhow::Result<()> {
-    let mut cluster = on_hosts(4)?;
-    // The last host has no IPv6 address.
-    for number in 0..3 {
-        let add = format!("addr add fd00:99::{}/64 dev eth0 nodad\n", number + 1);
-        let namespace = cluster.network()?.namespace(number);
-        namespace.run(&["ip", "-batch", "-"], &add)?;
-    }
+fn ipv6_seeds_need_no_other_setting_and_a_host_without_ipv6_still_starts() -> anyhow::Result<()> {
+    let mut cluster = on_hosts(3)?;
+    add_ipv6_addresses(&mut cluster, &[0, 1])?;
     set_seeds(&mut cluster, &["[fd00:99::1]", "fd00:99::2"]);
-    let bound_to_ipv4 = &mut cluster.node_mut(2).settings;
-    bound_to_ipv4.property("cluster_bind_addr 0.0.0.0");
     cluster
         .nodes_mut()
         .iter_mut()
@@ -42,8 +35,28 @@ fn ipv6_seeds_need_no_other_setting_but_a_written_bind_address_stays() -> anyhow
 
     cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
     ensure!(advertised_address(cluster.node(1))? == "[fd00:99::2]:7946");
-    await_status(&cluster, &[2], "CLUSTER_BIND_ADDR")?;
-    cluster.settle(&[3], &cluster.expected(&[3]), TEST_TIMEOUT)?;
+    cluster.settle(&[2], &cluster.expected(&[2]), TEST_TIMEOUT)?;
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn a_configured_ipv4_bind_address_stays_and_is_named_as_the_obstacle() -> anyhow::Result<()> {
+    let mut cluster = on_hosts(2)?;
+    add_ipv6_addresses(&mut cluster, &[0, 1])?;
+    set_seeds(&mut cluster, &["fd00:99::1", "fd00:99::2"]);
+    for node in cluster.nodes_mut() {
+        node.settings.property("cluster_bind_addr 0.0.0.0");
+        node.start()?;
+    }
+    await_status(&cluster, &[0, 1], "CLUSTER_BIND_ADDR")?;
+
+    for node in cluster.nodes_mut() {
+        node.stop()?;
+        node.settings.set("CLUSTER_BIND_ADDR", "::");
+        node.start()?;
+    }
+    cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
     Ok(())
 }
 
@@ -72,6 +85,16 @@ fn a_copied_advertised_address_is_a_problem_until_it_is_removed() -> anyhow::Res
     node.start()?;
     cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
     await_status(&cluster, &[1], "All is well.")
+}
+
+/// Gives the first host the address `fd00:99::1`, and so on.
+fn add_ipv6_addresses(cluster: &mut TestCluster, at: &[usize]) -> anyhow::Result<()> {
+    for &number in at {
+        let add = format!("addr add fd00:99::{}/64 dev eth0 nodad\n", number + 1);
+        let namespace = cluster.network()?.namespace(number);
+        namespace.run(&["ip", "-batch", "-"], &add)?;
+    }
+    Ok(())
 }
 
 fn set_seeds(cluster: &mut TestCluster, seeds: &[&str]) {

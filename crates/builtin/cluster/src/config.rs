@@ -16,7 +16,7 @@ pub struct ClusterConfig {
     /// The UDP and TCP address that the membership protocol binds.
     pub bind: SocketAddr,
     /// Whether the address in `bind` is configured, and not the default.
-    pub is_bind_written: bool,
+    pub is_bind_configured: bool,
     /// The configured address at which others reach this member, with an optional port.
     pub advertise: Option<ClusterAddress>,
     /// The configured addresses that this member's names point to. They are candidates for the
@@ -41,17 +41,17 @@ impl ClusterConfig {
             settings: ClusterSettings::default(),
             // The host addresses may change on reload without changing the advertised address.
             host_ips: Vec::new(),
-            is_bind_written: false,
+            is_bind_configured: false,
             ..self.clone()
         }
     }
 
-    /// Returns whether the default bind address does not do, because a seed or the advertised address is
-    /// an IPv6 address. Other members are not opened to IPv6, where their hosts may be public.
+    /// Returns whether to bind `::` instead of the default, because a seed or the advertised address is an
+    /// IPv6 address. IPv6 stays off otherwise, because a host's IPv6 address may be public.
     pub(crate) fn needs_ipv6(&self) -> bool {
         let seeds = self.settings.seeds.iter().filter_map(SeedAddress::ip);
         let advertised = self.advertise.map(|advertised| advertised.address);
-        !self.is_bind_written
+        !self.is_bind_configured
             && seeds
                 .chain(advertised)
                 .any(|ip| ip.to_canonical().is_ipv6())

@@ -32,10 +32,8 @@ pub struct ClusterOptions {
     pub seeds: Vec<ClusterSeed>,
     /// The name of this member. Defaults to the host name.
     pub node_name: Option<String>,
-    /// Address to bind. Default `0.0.0.0`.
-    pub bind_address: IpAddr,
-    /// Whether `bind_address` is configured. The default gives way to `::` for IPv6 seeds.
-    pub is_bind_written: bool,
+    /// The configured address to bind.
+    pub bind_address: Option<IpAddr>,
     /// The address at which other members reach this one. Detected by default.
     pub advertise: Option<ClusterAddress>,
     /// The UDP port on which members discover each other by broadcast. Default 8889.
@@ -59,8 +57,7 @@ impl Default for ClusterOptions {
             port: 7946,
             seeds: Vec::new(),
             node_name: None,
-            bind_address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
-            is_bind_written: false,
+            bind_address: None,
             advertise: None,
             discovery_port: DEFAULT_DISCOVERY_PORT,
             label: String::new(),
@@ -72,6 +69,11 @@ impl Default for ClusterOptions {
 }
 
 impl ClusterOptions {
+    /// Returns the address to bind. The default, `0.0.0.0`, later gives way to `::` for IPv6 seeds.
+    pub fn bind_ip(&self) -> IpAddr {
+        self.bind_address.unwrap_or(Ipv4Addr::UNSPECIFIED.into())
+    }
+
     /// Returns the configuration of the member, with the defaults that depend on the host filled
     /// in, or `None` if clustering is disabled. `host_ips` are the configured host addresses.
     pub fn member(
@@ -85,8 +87,8 @@ impl ClusterOptions {
         });
         self.enabled.then(|| ClusterConfig {
             name: self.node_name.clone().unwrap_or_else(host_name),
-            bind: SocketAddr::new(self.bind_address, self.port),
-            is_bind_written: self.is_bind_written,
+            bind: SocketAddr::new(self.bind_ip(), self.port),
+            is_bind_configured: self.bind_address.is_some(),
             advertise: self.advertise,
             host_ips: host_ips.to_vec(),
             label: self.label.clone(),
@@ -182,8 +184,7 @@ fn read_property(
         "cluster_seeds" => cluster.seeds.extend(read_list(words, values::seeds)?),
         "node_name" => cluster.node_name = Some(read_value(words, values::node_name)?),
         "cluster_bind_addr" => {
-            cluster.bind_address = read_value(words, values::bind_address)?;
-            cluster.is_bind_written = true;
+            cluster.bind_address = Some(read_value(words, values::bind_address)?);
         }
         "cluster_advertise_addr" => {
             cluster.advertise = Some(read_value(words, values::advertise_address)?);

@@ -265,7 +265,8 @@ impl KnownHost {
         } else {
             // A new pod may know its predecessor only from the others.
             let is_unheard = self.heard_at.is_none() && !self.is_restored;
-            self.was_seed || is_unheard && seeds.lists_all_live_hosts
+            let is_predecessor = is_unheard && seeds.lists_all_live_hosts;
+            self.was_seed || is_predecessor
         };
         is_retired.then_some(RemovalReason::NoLongerSeed)
     }

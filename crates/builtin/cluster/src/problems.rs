@@ -73,20 +73,32 @@ impl MemberIsolationCause<'_> {
     pub(crate) fn concerns_seed(&self) -> bool {
         matches!(self, Self::SeedUnreachable(..) | Self::SeedUnresolved(_))
     }
+
+    /// Returns whether the cause is a peer that differs from this member by `mismatch`.
+    pub(crate) fn is_mismatch(&self, mismatch: PeerMismatch) -> bool {
+        matches!(self, Self::Refused(_, cause) if *cause == mismatch)
+    }
+
+    /// Returns whether the cause is that `seed` cannot be resolved.
+    pub(crate) fn is_unresolved(&self, seed: &SeedAddress) -> bool {
+        matches!(self, Self::SeedUnresolved(cause) if *cause == seed)
+    }
 }
 
 impl JoinObstacle {
-    /// Returns the advice on what to do on the host of the seed.
-    fn advice(self, port: u16) -> String {
+    /// Returns the remedy. `place` names the host of the seed.
+    fn remedy(self, place: &str, port: u16) -> String {
         match self {
-            Self::Closed if port != DNS_PORT => "replace Joyride if it still runs, because it cannot be in \
-                one cluster with Portolan. Otherwise check that the server runs with cluster_enabled, and \
-                that its cluster_networks includes this host"
-                .to_owned(),
-            Self::Ipv6Unbound => "and on this host too, set cluster_bind_addr (CLUSTER_BIND_ADDR) to :: and restart \
-                the server, so that it listens on IPv6"
-                .to_owned(),
-            Self::Closed | Self::Unknown => checks(port),
+            Self::Closed if port != DNS_PORT => format!(
+                "On {place}, replace Joyride if it still runs, because it cannot be in one cluster \
+                 with Portolan. Otherwise check that the server runs with cluster_enabled, and that \
+                 its cluster_networks includes this host."
+            ),
+            Self::Ipv6Unbound => format!(
+                "Set cluster_bind_addr (CLUSTER_BIND_ADDR) to :: on this host and on {place}, and \
+                 restart the servers, so that they listen on IPv6."
+            ),
+            Self::Closed | Self::Unknown => format!("On {place}, {}.", checks(port)),
         }
     }
 }
@@ -107,10 +119,7 @@ pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>, is_held: b
         // The seed is left out of the remedy, which has to stay the same while several fail.
         MemberIsolationCause::SeedUnreachable(address, error, obstacle) => (
             format!("The seed {address} cannot be joined: {error}."),
-            format!(
-                "On the hosts in cluster_seeds, {}.",
-                obstacle.advice(address.port())
-            ),
+            obstacle.remedy("the hosts in cluster_seeds", address.port()),
         ),
         MemberIsolationCause::SeedUnresolved(seed) => (
             format!("The seed {} cannot be resolved.", seed.host),
@@ -328,8 +337,8 @@ pub(crate) fn seed_unreachable(
     problem(SEED_UNREACHABLE, format!("{host} port {port}"), title)
         .with_detail(format!("Joining {address} fails: {error}."))
         .with_remedy(format!(
-            "On {host}, {}. If the host was removed, delete it from cluster_seeds.",
-            obstacle.advice(*port)
+            "{} If the host was removed, delete it from cluster_seeds.",
+            obstacle.remedy(host, *port)
         ))
 }
 

@@ -48,6 +48,7 @@ mod desired;
 mod health;
 mod hosts;
 mod joining;
+mod joyride;
 mod outgoing;
 mod roster;
 mod shared_address;

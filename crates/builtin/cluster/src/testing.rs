@@ -84,7 +84,7 @@ pub(crate) fn config(bind: &str, seed: &str) -> ClusterConfig {
     ClusterConfig {
         name: "a".to_owned(),
         bind: bind.parse().unwrap(),
-        is_bind_written: true,
+        is_bind_configured: true,
         advertise: None,
         host_ips: Vec::new(),
         label: String::new(),

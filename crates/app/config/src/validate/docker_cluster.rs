@@ -83,10 +83,8 @@ fn fixed_suffix(pattern: &NamePattern) -> Option<Name> {
 
 /// Returns whether two clusters would bind the same port on the same address.
 fn ports_conflict(one: &ClusterOptions, other: &ClusterOptions) -> bool {
-    let (first, second) = (
-        one.bind_address.to_canonical(),
-        other.bind_address.to_canonical(),
-    );
+    let first = one.bind_ip().to_canonical();
+    let second = other.bind_ip().to_canonical();
     // A socket bound to `::` accepts IPv4 as well.
     let covers =
         |all: IpAddr, address: IpAddr| all.is_unspecified() && (all.is_ipv6() || address.is_ipv4());
@@ -101,7 +99,7 @@ mod tests {
     #[test]
     fn clusters_conflict_if_port_and_address_overlap() {
         let cluster = |address: &str, port| ClusterOptions {
-            bind_address: address.parse().expect("an address"),
+            bind_address: Some(address.parse().expect("an address")),
             port,
             ..ClusterOptions::default()
         };

@@ -247,7 +247,7 @@ fn count_problems(member: &MemberStatus, problems: &[ServerProblemItem]) -> usiz
     problems
         .iter()
         .filter(concerns_it)
-        .filter(|problem| problem.is_malfunction())
+        .filter(|problem| problem.is_malfunction() && !problem.duplicate)
         .count()
 }
 

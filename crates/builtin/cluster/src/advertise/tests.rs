@@ -132,7 +132,7 @@ fn only_the_default_bind_address_gives_way_to_ipv6() {
         ("[2001:db8::1]", Some("2001:db8::2"), true, false),
     ] {
         let mut config = crate::testing::config("0.0.0.0:7946", seed);
-        config.is_bind_written = is_written;
+        config.is_bind_configured = is_written;
         config.advertise = advertised.map(|address| ClusterAddress {
             address: address.parse().unwrap(),
             port: None,

@@ -35,7 +35,7 @@ pub(super) fn check(
     }
     let advertised = cluster.advertise.iter().map(|advertise| advertise.address);
     let exposed = advertised
-        .chain([cluster.bind_address])
+        .chain(cluster.bind_address)
         .find(|address| is_exposed(*address));
     if let (Some(address), true) = (exposed, cluster.secrets.is_empty()) {
         let message = format!(

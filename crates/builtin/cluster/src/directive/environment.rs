@@ -18,18 +18,15 @@ pub(super) fn apply(
     if let Some(value) = scope.boolean_variable("CLUSTER_ENABLED", position) {
         into.enabled = value;
     }
-    into.is_bind_written |= scope.variable("CLUSTER_BIND_ADDR").is_some();
     let mut set = EnvOverrides { scope, position };
     set.apply("NODE_NAME", &mut into.node_name, |value| {
         values::node_name(value).map(Some)
     });
     set.apply("CLUSTER_PORT", &mut into.port, values::port);
     set.apply("CLUSTER_SEEDS", &mut into.seeds, values::seeds);
-    set.apply(
-        "CLUSTER_BIND_ADDR",
-        &mut into.bind_address,
-        values::bind_address,
-    );
+    set.apply("CLUSTER_BIND_ADDR", &mut into.bind_address, |value| {
+        values::bind_address(value).map(Some)
+    });
     set.apply("CLUSTER_ADVERTISE_ADDR", &mut into.advertise, |value| {
         values::advertise_address(value).map(Some)
     });

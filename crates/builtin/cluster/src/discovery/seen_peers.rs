@@ -16,7 +16,7 @@ use super::packet::{DiscoveryPacket, DiscoveryPacketSender};
 pub(super) struct SeenPeers {
     /// Our own datagram, for recognizing its echo.
     own: DiscoveryPacket,
-    members: BTreeMap<SocketAddr, PeerDiscoveryTimes>,
+    peers: BTreeMap<SocketAddr, PeerDiscoveryTimes>,
 }
 
 /// The times at which a member discovered by broadcast was last reported to the cluster task and
@@ -41,7 +41,7 @@ impl SeenPeers {
     pub(super) fn new(own: DiscoveryPacket) -> Self {
         Self {
             own,
-            members: BTreeMap::new(),
+            peers: BTreeMap::new(),
         }
     }
 
@@ -66,16 +66,16 @@ impl SeenPeers {
         let (should_report, answer) = self.note(address, now)?;
         if should_report && discovered.try_send(peer).is_err() {
             // The channel is full; the peer's next broadcast reports it.
-            self.members.remove(&address);
+            self.peers.remove(&address);
         }
         is_member.then_some(answer)
     }
 
-    /// Returns whether to report a member and whether to reply to it, or `None` if too many members
+    /// Returns whether to report a peer and whether to reply to it, or `None` if too many peers
     /// are remembered.
     fn note(&mut self, address: SocketAddr, now: Instant) -> Option<(bool, bool)> {
         let age = |at: Instant| now.saturating_duration_since(at);
-        if let Some(times) = self.members.get_mut(&address) {
+        if let Some(times) = self.peers.get_mut(&address) {
             let (should_report, answer) = (
                 age(times.reported) >= REPORT_INTERVAL,
                 age(times.answered) >= REPLY_INTERVAL,
@@ -88,16 +88,16 @@ impl SeenPeers {
             }
             return Some((should_report, answer));
         }
-        if self.members.len() >= MAX_REMEMBERED {
-            self.members
+        if self.peers.len() >= MAX_REMEMBERED {
+            self.peers
                 .retain(|_, times| age(times.reported) < REPLY_INTERVAL);
         }
-        (self.members.len() < MAX_REMEMBERED).then(|| {
+        (self.peers.len() < MAX_REMEMBERED).then(|| {
             let times = PeerDiscoveryTimes {
                 reported: now,
                 answered: now,
             };
-            self.members.insert(address, times);
+            self.peers.insert(address, times);
             (true, true)
         })
     }
@@ -177,7 +177,7 @@ mod tests {
             let joyride = format!(r#"{{"m":"COREDNS-CLUSTER","n":"a","p":{n}}}"#);
             peers.on_datagram(joyride.as_bytes(), from(1), now, &discovered);
         }
-        assert!(peers.members.len() <= MAX_REMEMBERED);
+        assert!(peers.peers.len() <= MAX_REMEMBERED);
     }
 
     fn fixture() -> (

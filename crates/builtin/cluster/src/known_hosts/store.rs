@@ -183,7 +183,7 @@ mod tests {
     use crate::testing::view;
 
     #[test]
-    fn a_restart_neither_ends_nor_prolongs_the_time_for_the_names_of_an_absent_host() {
+    fn the_time_for_the_names_of_an_absent_host_survives_a_restart_rounded_up() {
         let start = now();
         let mut hosts = KnownHosts::default();
         hosts.update(&[view("b", 1, 2, MemberState::Failed)], None, start);

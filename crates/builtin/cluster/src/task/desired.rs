@@ -20,7 +20,7 @@ pub(super) struct LocalDesiredRecords {
     /// The records as the sources report them.
     wanted: watch::Receiver<DesiredRecords>,
     /// The records when all sources were last complete. A reload must not withdraw those of a source that
-    /// has yet to load again, so none of them is withdrawn until then.
+    /// has yet to load again.
     last_complete: DesiredRecordsBySource,
     /// The cached form that is sent to other members, or `None` after a change.
     announced: Option<OwnDesiredRecords>,

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
 
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
@@ -11,6 +10,7 @@ use portolan_replication::{
     ReplicationState, TOO_MANY_RECORDS,
 };
 
+use super::joyride::JoyrideHosts;
 use super::shared_address::SharedAddressDetector;
 use super::{ClusterTask, now};
 use crate::gossip::{JoinError, PeerMismatch};
@@ -28,8 +28,7 @@ pub(super) struct ClusterHealth {
     /// Whether records have changed since the last search for shared names.
     pub(super) have_records_changed: bool,
     pub(super) shared_address: SharedAddressDetector,
-    /// The hosts on which Joyride announces itself, each with the time of its last broadcast.
-    joyrides: BTreeMap<IpAddr, Instant>,
+    pub(super) joyrides: JoyrideHosts,
     /// Members whose record sets exceed the limit, with the number of their records.
     oversized: BTreeMap<MemberId, usize>,
     /// Members with records that fail validation.
@@ -56,11 +55,6 @@ struct InvalidRecordCounts {
 /// The peers with which a connection fails because of different settings.
 type PeerConfigMismatches = BTreeMap<IpAddr, PeerMismatch>;
 
-/// The time for which a broadcast of Joyride counts. It sends one every five seconds.
-const JOYRIDE_LIFETIME: Duration = Duration::from_secs(15);
-
-const MAX_JOYRIDES: usize = 256;
-
 impl ClusterTask {
     /// Handles the replication notices that raise or clear a problem.
     pub(super) fn note_problems(&mut self, notices: &[ReplicationNotice]) {
@@ -69,7 +63,7 @@ impl ClusterTask {
             match notice {
                 ReplicationNotice::Joined(id, address) => {
                     self.gossip.forget_mismatch(address.ip());
-                    health.joyrides.remove(&address.ip());
+                    health.joyrides.remove(address.ip());
                     // A member that returns does not send its records again.
                     health.invalid.entry(id.clone()).or_default();
                 }
@@ -116,7 +110,7 @@ impl ClusterTask {
         // One member has to start first, so this is logged as a warning.
         reporter.replace_with(problems::ALONE, alone, portolan_problems::log_as_warning);
         self.health.report_failures(&self.hosts, views, &mismatches);
-        self.report_refusals(&mismatches, is_alone);
+        self.report_refusals(&mismatches, isolation.as_ref());
         self.report_unresolved(&seeds, isolation.as_ref());
         self.report_absences(&seeds, &mismatches, isolation.as_ref());
         let unreachable = seeds.iter().filter(|_| !knows_nobody);
@@ -131,18 +125,23 @@ impl ClusterTask {
         self.report_exposure();
     }
 
-    fn report_refusals(&self, mismatches: &PeerConfigMismatches, is_alone: bool) {
+    fn report_refusals(
+        &self,
+        mismatches: &PeerConfigMismatches,
+        isolation: Option<&MemberIsolationCause<'_>>,
+    ) {
         let refused = mismatches.iter().map(|(ip, mismatch)| {
             // Either of these problems gives the mismatch as its cause.
             let has_failed = self.hosts.failed().any(|host| host.address.ip() == *ip);
-            problems::member_refused(*ip, *mismatch).duplicate_if(is_alone || has_failed)
+            let isolates = isolation.is_some_and(|cause| cause.is_mismatch(*mismatch));
+            problems::member_refused(*ip, *mismatch).duplicate_if(isolates || has_failed)
         });
         self.health
             .reporter
             .replace(problems::MEMBER_REFUSED, refused);
     }
 
-    /// Names the absent hosts that no other problem names.
+    /// Reports the absent hosts.
     fn report_absences(
         &self,
         seeds: &[SeedLookup],
@@ -156,20 +155,22 @@ impl ClusterTask {
         }
         // A member that is alone for another reason does not report its seeds.
         let are_seeds_reported = isolation.is_none_or(MemberIsolationCause::concerns_seed);
-        let is_failing_seed = |host: &KnownHost| {
-            seeds.iter().any(|seed| match &seed.addresses[..] {
-                [] => seed.failure.is_some() && host.was_seed(),
-                addresses => addresses.contains(&host.address) && self.join_error(seed).is_some(),
-            })
-        };
         let problems = absent.into_values().map(|host| {
             let is_refused = mismatches.contains_key(&host.address.ip());
-            problems::member_absent(host)
-                .duplicate_if(is_refused || are_seeds_reported && is_failing_seed(host))
+            let is_reported_seed = are_seeds_reported && self.is_failing_seed(host, seeds);
+            problems::member_absent(host).duplicate_if(is_refused || is_reported_seed)
         });
         self.health
             .reporter
             .replace(problems::MEMBER_ABSENT, problems);
+    }
+
+    /// Returns whether a seed that leads to `host`, or that used to, cannot be joined.
+    fn is_failing_seed(&self, host: &KnownHost, seeds: &[SeedLookup]) -> bool {
+        seeds.iter().any(|seed| match &seed.addresses[..] {
+            [] => seed.failure.is_some() && host.was_seed(),
+            addresses => addresses.contains(&host.address) && self.join_error(seed).is_some(),
+        })
     }
 
     fn report_out_of_sync(&self, views: &[MemberReplicationStatus]) {
@@ -220,7 +221,8 @@ impl ClusterTask {
     /// Returns the peers whose differing cluster settings indicate a configuration error.
     ///
     /// A different label or an excluded network is the normal way for separate clusters to share a
-    /// network, so those are reported only for a peer that is expected to be a member.
+    /// network, so those are reported only for a peer that is expected to be a member. A Joyride
+    /// that broadcasts is looking for members, so it is always reported.
     fn mismatches(&self, seeds: &[SeedLookup], is_alone: bool) -> PeerConfigMismatches {
         let failed = self.hosts.failed().map(|host| &host.address);
         let expected = seeds.iter().flat_map(|it| &it.addresses).chain(failed);
@@ -233,6 +235,10 @@ impl ClusterTask {
         }
         for (address, error) in self.join_errors.failures() {
             let ip = address.ip();
+            // To memberlist, the response of Joyride only lacks the label.
+            if all.get(&ip) == Some(&PeerMismatch::Joyride) {
+                continue;
+            }
             let mismatch = match error {
                 JoinError::Foreign(mismatch, _) => *mismatch,
                 _ if !self.gossip.allows(ip) => PeerMismatch::Network,
@@ -242,16 +248,12 @@ impl ClusterTask {
                 Some(seed) => self.join_error(seed).is_some(),
                 None => is_expected(ip) || is_alone && seeds.is_empty(),
             };
-            // To memberlist, the response of Joyride only lacks the label.
-            let is_joyride = all.get(&ip) == Some(&PeerMismatch::Joyride);
-            if (mismatch.concerns_secret() || is_needed) && !is_joyride {
+            if mismatch.concerns_secret() || is_needed {
                 all.insert(ip, mismatch);
             }
         }
-        for (ip, heard_at) in &self.health.joyrides {
-            if now() < *heard_at + JOYRIDE_LIFETIME {
-                all.insert(*ip, PeerMismatch::Joyride);
-            }
+        for ip in self.health.joyrides.current(now()) {
+            all.insert(ip, PeerMismatch::Joyride);
         }
         all
     }
@@ -340,7 +342,7 @@ impl ClusterTask {
             let seed = &lookup.seed;
             // The name of a host that is switched off may disappear with it.
             let is_duplicate = self.join_error(lookup).is_some()
-                || matches!(isolation, Some(MemberIsolationCause::SeedUnresolved(named)) if *named == seed);
+                || isolation.is_some_and(|cause| cause.is_unresolved(seed));
             reporter.raise_with(
                 problems::seed_unresolved(seed, reason).duplicate_if(is_duplicate),
                 |problem| {
@@ -398,14 +400,6 @@ impl ClusterTask {
 }
 
 impl ClusterHealth {
-    /// Records a broadcast of Joyride, and returns whether that host is new.
-    pub(super) fn note_joyride(&mut self, ip: IpAddr, now: Instant) -> bool {
-        self.joyrides
-            .retain(|_, heard_at| now < *heard_at + JOYRIDE_LIFETIME);
-        let has_room = self.joyrides.len() < MAX_JOYRIDES || self.joyrides.contains_key(&ip);
-        has_room && self.joyrides.insert(ip, now).is_none()
-    }
-
     fn report_failures(
         &self,
         hosts: &KnownHosts,

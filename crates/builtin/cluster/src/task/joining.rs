@@ -96,7 +96,7 @@ impl ClusterTask {
                 self.join().await;
             }
             DiscoveredPeer::Joyride { address, name } => {
-                if self.health.note_joyride(address.ip(), now()) {
+                if self.health.joyrides.insert(address.ip(), now()) {
                     tracing::info!(
                         plugin = "docker-cluster",
                         %address,

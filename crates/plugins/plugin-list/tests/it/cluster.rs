@@ -97,8 +97,7 @@ fn every_property_is_kept() {
                 port: Some(1)
             }],
             node_name: Some("one".to_owned()),
-            bind_address: "127.0.0.1".parse().expect("an address"),
-            is_bind_written: true,
+            bind_address: Some("127.0.0.1".parse().expect("an address")),
             advertise: Some(ClusterAddress {
                 address: "10.0.0.1".parse().expect("an address"),
                 port: None

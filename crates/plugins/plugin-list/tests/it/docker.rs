@@ -39,7 +39,7 @@ fn an_empty_block_has_every_default() {
     assert_eq!(docker.linger, Duration::from_secs(5));
     assert!(!cluster.enabled);
     assert_eq!((cluster.port, cluster.discovery_port), (7946, 8889));
-    assert_eq!(cluster.bind_address.to_string(), "0.0.0.0");
+    assert_eq!(cluster.bind_ip().to_string(), "0.0.0.0");
 }
 
 #[test]

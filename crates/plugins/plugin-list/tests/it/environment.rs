@@ -352,7 +352,7 @@ fn lines(config: &ValidatedConfig, block: &ServerBlock) -> Option<Vec<String>> {
         format!("discovery {}", cluster.discovery_port),
         format!("seeds {}", cluster.seeds.len()),
         format!("node {}", cluster.node_name.as_deref().unwrap_or_default()),
-        format!("bind {}", cluster.bind_address),
+        format!("bind {}", cluster.bind_ip()),
         format!("secrets {}", cluster.secrets.len()),
         format!(
             "version {}",
