@@ -5,7 +5,7 @@ use portolan_testkit::cluster::TestNode;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use super::fixture::{command, with_one_seed};
+use super::fixture::{await_stored_host, command, with_one_seed};
 
 #[test]
 #[ignore = "needs namespaces, ip, iptables"]
@@ -26,8 +26,9 @@ fn a_wrong_secret_is_one_problem() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs namespaces, ip, iptables"]
 fn an_absent_seed_is_one_problem() -> anyhow::Result<()> {
-    let (mut cluster, _state) = with_one_seed(3)?;
+    let (mut cluster, state) = with_one_seed(3)?;
     cluster.start()?;
+    await_stored_host(state.path(), cluster.node(1), "node1")?;
     cluster.node_mut(0).stop()?;
     // A member that starts tries its seed at once.
     cluster.node_mut(1).stop()?;

@@ -1,5 +1,6 @@
 //! Constructors, timeouts and checks for test clusters.
 
+use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -45,6 +46,17 @@ pub(super) fn with_one_seed(count: usize) -> anyhow::Result<(TestCluster, TempDi
         );
     }
     Ok((cluster, state))
+}
+
+/// Waits until `node` has stored the host `other` in its directory below `state`.
+pub(super) fn await_stored_host(state: &Path, node: &TestNode, other: &str) -> anyhow::Result<()> {
+    let file = state
+        .join(&node.settings.name)
+        .join("recovery/cluster-7946.hosts");
+    eventually(|| {
+        ensure!(fs::read_to_string(&file)?.contains(other));
+        Ok(())
+    })
 }
 
 pub(super) fn advertised_address(node: &TestNode) -> anyhow::Result<String> {

@@ -7,7 +7,8 @@ use portolan_testkit::cluster::TestNode;
 use portolan_testkit::wait::{clock, eventually, pause, time_limit};
 
 use super::fixture::{
-    advertised_address, await_held, await_status, command, share_new_name, with_one_seed,
+    advertised_address, await_held, await_status, await_stored_host, command, share_new_name,
+    with_one_seed,
 };
 
 /// Gives a host a default route that leads to no member. Its `eth0` then stands for a tunnel.
@@ -154,6 +155,24 @@ fn a_host_can_be_forgotten_after_it_is_taken_out_of_the_seeds() -> anyhow::Resul
     command(cluster.node(0), "members forget node3")?.ensure_code(0)?;
     share_new_name(&mut cluster, &[0, 1], "forgotten")?;
     await_status(&cluster, &[0, 1], "All is well.")
+}
+
+#[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn forgetting_a_seed_asks_for_its_removal_and_not_for_its_reply() -> anyhow::Result<()> {
+    let (mut cluster, state) = with_one_seed(2)?;
+    cluster.start()?;
+    await_stored_host(state.path(), cluster.node(1), "node1")?;
+    cluster.node_mut(0).stop()?;
+    // A member that starts tries its seed at once.
+    cluster.node_mut(1).stop()?;
+    cluster.node_mut(1).start()?;
+    await_status(&cluster, &[1], "cannot be joined")?;
+
+    let output = command(cluster.node(1), "members forget node1")?.stdout;
+    ensure!(output.contains("take it out of cluster_seeds"), "{output}");
+    ensure!(!output.contains("not confirmed"), "{output}");
+    Ok(())
 }
 
 #[test]

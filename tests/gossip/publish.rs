@@ -6,7 +6,9 @@ use anyhow::ensure;
 use portolan_testkit::cluster::{TestCluster, TestNode};
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, eventually, pause};
 
-use super::fixture::{await_held, await_status, command, on_hosts, on_loopback, with_one_seed};
+use super::fixture::{
+    await_held, await_status, await_stored_host, command, on_hosts, on_loopback, with_one_seed,
+};
 use crate::publish::fixture::{container, soak_time};
 use crate::publish::mock::MockProviders;
 
@@ -230,11 +232,7 @@ fn an_absent_host_keeps_its_names_across_a_restart_until_it_is_forgotten() -> an
     }
     cluster.start()?;
     await_values("n2", "A 10.0.0.2")?;
-    let known_hosts = state.path().join("node1/recovery/cluster-7946.hosts");
-    eventually(|| {
-        ensure!(fs::read_to_string(&known_hosts)?.contains("node2"));
-        Ok(())
-    })?;
+    await_stored_host(state.path(), cluster.node(0), "node2")?;
 
     // After a power cut, only the first host boots.
     cluster
@@ -247,6 +245,14 @@ fn an_absent_host_keeps_its_names_across_a_restart_until_it_is_forgotten() -> an
         .node(0)
         .await_line(&["n2.example.org", "node2 is missing"])?;
     await_status(&cluster, &[0], "node2")?;
+    await_values("n2", "A 10.0.0.2")?;
+
+    // Other seeds do not mean that the host is gone.
+    let node = cluster.node_mut(0);
+    node.stop()?;
+    node.settings.seeds = vec![node.seed()];
+    node.start()?;
+    node.await_line(&["n2.example.org", "node2 is missing"])?;
     await_values("n2", "A 10.0.0.2")?;
 
     command(cluster.node(0), "members forget node2")?.ensure_code(0)?;

@@ -1,5 +1,8 @@
 //! Makes all members forget an absent host.
 
+use std::net::SocketAddr;
+
+use portolan_cluster::MemberStatus;
 use portolan_inspection::MAX_NAMED_MEMBERS;
 use portolan_inspection::text::join_abridged;
 use portolan_state::MemberReply;
@@ -18,6 +21,7 @@ impl MemberReporter {
     /// Fails if no member knows such a host.
     pub async fn forget_host(&self, name: &str) -> Result<String, String> {
         let clusters = &self.view.clusters;
+        let seed_names = seed_names_of(name, &clusters.hosts());
         let was_absent = clusters.forget(name).await;
         if !was_absent && clusters.members().iter().any(|member| member.name == name) {
             return Err(format!(
@@ -37,15 +41,30 @@ impl MemberReporter {
         }
         let mut members = vec![self.view.host()];
         members.extend(outcome.replies.into_iter().map(|reply| reply.member.name));
-        let result = format!(
-            "{name} is forgotten on {}.",
-            join_abridged(&members, MAX_NAMED_MEMBERS)
-        );
-        Ok(match unreached_members(&outcome.failures) {
-            Some(warning) => {
-                format!("{result} {warning} Repeat the command on a member that still lists it.")
-            }
-            None => result,
-        })
+        let members = join_abridged(&members, MAX_NAMED_MEMBERS);
+        let mut sentences = vec![format!("{name} is forgotten on {members}.")];
+        // A seed that cannot be joined counts as a member that has not replied.
+        let (seeds, others): (Vec<_>, Vec<_>) = outcome
+            .failures
+            .into_iter()
+            .partition(|failure| seed_names.contains(&failure.member.name));
+        if !seeds.is_empty() {
+            sentences.push("Now take it out of cluster_seeds on each host.".to_owned());
+        }
+        if let Some(warning) = unreached_members(&others) {
+            sentences.push(warning);
+            sentences.push("Repeat the command on a member that still lists it.".to_owned());
+        }
+        Ok(sentences.join(" "))
     }
+}
+
+/// Returns the ways in which a seed may be written for the host `name`: as that name, or as its address.
+fn seed_names_of(name: &str, hosts: &[MemberStatus]) -> Vec<String> {
+    let addresses = hosts
+        .iter()
+        .filter(|host| host.name == name)
+        .filter_map(|host| host.address.as_ref()?.parse::<SocketAddr>().ok())
+        .map(|address| address.ip().to_string());
+    addresses.chain([name.to_owned()]).collect()
 }

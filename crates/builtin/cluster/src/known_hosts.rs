@@ -242,6 +242,15 @@ impl KnownHost {
         self.was_seed
     }
 
+    /// Returns the host as one that is not joined, and that expires as soon as its names may be deleted.
+    fn for_names_only(self) -> Self {
+        Self {
+            presence: HostPresence::Stopped,
+            absent_for: MAX_ABSENCE.saturating_sub(self.keeps_names_for),
+            ..self
+        }
+    }
+
     /// Returns why the host is to be taken off the list, if it is.
     fn removal_reason(
         &self,

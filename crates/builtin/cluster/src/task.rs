@@ -92,6 +92,7 @@ pub(crate) struct ClusterTask {
     local_desired: LocalDesiredRecords,
     hosts: KnownHosts,
     /// Whether no host was known at the start, so that only the seeds tell which may have published names.
+    /// Forgetting a host ends that.
     awaits_seeds: bool,
     host_store: KnownHostStore,
     joiner: JoinScheduler,
@@ -207,7 +208,7 @@ impl ClusterTask {
             known: Vec::new(),
             published: None,
             local_desired: LocalDesiredRecords::new(),
-            awaits_seeds: hosts.addresses().is_empty(),
+            awaits_seeds: !host_store.knew_cluster,
             hosts,
             host_store,
             joiner: JoinScheduler::new(advertised.address, rand::random()),

@@ -23,6 +23,8 @@ pub(crate) struct KnownHostStore {
     pub(crate) seeds: Vec<SeedAddress>,
     /// The key that encrypts, if there is one.
     pub(crate) key: Option<Vec<u8>>,
+    /// Whether the file had hosts at the start, and was written with the present settings.
+    pub(crate) knew_cluster: bool,
     content: watch::Sender<StoredHosts>,
     _writer: AbortOnDropHandle<()>,
 }
@@ -56,7 +58,8 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 impl KnownHostStore {
-    /// Returns the store and its hosts. Those of a cluster with other settings are ignored.
+    /// Returns the store and its hosts. Those that were stored with other settings may belong to another
+    /// cluster, so they only keep their names at providers.
     pub(crate) async fn open(
         directory: &StateDirectory,
         config: &ClusterConfig,
@@ -69,17 +72,25 @@ impl KnownHostStore {
         let stored = spawn_blocking(move || reader.read()).await.ok().flatten();
         let (label, seeds) = (config.label.clone(), config.settings.seeds.clone());
         let cluster = fingerprint(&label, &seeds, key.as_deref());
-        let stored = stored.filter(|stored| stored.cluster == cluster);
-        let hosts = stored.unwrap_or_default().hosts;
+        let stored = stored.unwrap_or_default();
+        let is_same_cluster = stored.cluster == cluster;
+        let knew_cluster = is_same_cluster && !stored.hosts.is_empty();
         let known = (0..)
-            .zip(&hosts)
+            .zip(&stored.hosts)
             .take(MAX_KNOWN_HOSTS)
-            .map(|(number, host)| host.restore(number, now));
+            .map(|(number, host)| {
+                let host = host.restore(number, now);
+                if is_same_cluster {
+                    host
+                } else {
+                    host.for_names_only()
+                }
+            });
         let known = KnownHosts {
             hosts: known.map(|host| (host.id.clone(), host)).collect(),
             ..KnownHosts::default()
         };
-        let (content, changes) = watch::channel(StoredHosts { cluster, hosts });
+        let (content, changes) = watch::channel(stored);
         let writer = tokio::runtime::Handle::current().spawn(write_changes(
             directory.clone(),
             file,
@@ -89,6 +100,7 @@ impl KnownHostStore {
             label,
             seeds,
             key,
+            knew_cluster,
             content,
             _writer: AbortOnDropHandle::new(writer),
         };

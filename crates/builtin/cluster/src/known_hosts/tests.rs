@@ -138,13 +138,13 @@ fn a_full_list_loses_the_hosts_that_have_been_absent_longest() {
 }
 
 #[tokio::test]
-async fn the_file_of_version_1_is_used_only_with_the_same_seeds_secret_and_label() {
+async fn the_hosts_of_version_1_are_joined_only_with_the_same_seeds_secret_and_label() {
     let samples = StateDirectory::new(Some(Path::new(env!("CARGO_MANIFEST_DIR")).join("samples")));
     for (seed, key, label, expected) in [
         ("192.0.2.1", "0123456789abcdef", "", [2, 0, 1]),
-        ("192.0.2.2", "0123456789abcdef", "", [0; 3]),
-        ("192.0.2.1", "fedcba9876543210", "", [0; 3]),
-        ("192.0.2.1", "0123456789abcdef", "lab", [0; 3]),
+        ("192.0.2.2", "0123456789abcdef", "", [1, 0, 0]),
+        ("192.0.2.1", "fedcba9876543210", "", [1, 0, 0]),
+        ("192.0.2.1", "0123456789abcdef", "lab", [1, 0, 0]),
     ] {
         let mut config = config("0.0.0.0:7946", seed);
         config.label = label.to_owned();

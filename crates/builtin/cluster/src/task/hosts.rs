@@ -39,6 +39,7 @@ impl ClusterTask {
             self.perform(actions).await;
             self.refresh();
             // The publishers may now delete its names.
+            self.awaits_seeds = false;
             self.is_dirty = true;
         }
         // The requester may have given up.
