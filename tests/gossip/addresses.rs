@@ -36,7 +36,7 @@ fn ipv6_seeds_need_no_other_setting_and_a_host_without_ipv6_still_starts() -> an
     cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
     ensure!(advertised_address(cluster.node(1))? == "[fd00:99::2]:7946");
     cluster.settle(&[2], &cluster.expected(&[2]), TEST_TIMEOUT)?;
-    Ok(())
+    await_status(&cluster, &[2], "Give this host an IPv6 address")
 }
 
 #[test]
@@ -84,7 +84,40 @@ fn a_copied_advertised_address_is_a_problem_until_it_is_removed() -> anyhow::Res
     node.settings.environment.clear();
     node.start()?;
     cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
-    await_status(&cluster, &[1], "All is well.")
+    await_status(&cluster, &[0, 1], "All is well.")
+}
+
+#[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn a_copied_advertised_address_is_named_if_it_is_also_the_only_seed() -> anyhow::Result<()> {
+    let mut cluster = on_hosts(2)?;
+    let copied = cluster.node(0).host().ip.to_string();
+    set_seeds(&mut cluster, &[&copied]);
+    let node = cluster.node_mut(1);
+    node.settings.set("CLUSTER_ADVERTISE_ADDR", &copied);
+    node.start()?;
+    await_status(&cluster, &[1], "remove CLUSTER_ADVERTISE_ADDR")
+}
+
+#[test]
+#[ignore = "needs namespaces, ip, iptables"]
+fn a_host_whose_only_seed_is_its_name_uses_loopback_until_it_has_a_network() -> anyhow::Result<()> {
+    let mut cluster = on_hosts(2)?;
+    set_seeds(&mut cluster, &["node1"]);
+    let namespace = cluster.network()?.namespace(0);
+    let routes = namespace.run(&["ip", "route", "show", "default"], "")?;
+    namespace.run(&["ip", "address", "flush", "dev", "eth0"], "")?;
+    cluster.node_mut(0).start()?;
+    cluster
+        .node(0)
+        .await_line(&["Cluster started", "127.0.0.1:7946"])?;
+
+    let ip = cluster.node(0).host().ip;
+    let restore = format!("address add {ip}/24 dev eth0\nroute add {routes}");
+    namespace.run(&["ip", "-batch", "-"], &restore)?;
+    cluster.node_mut(1).start()?;
+    cluster.settle(&[1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
+    Ok(())
 }
 
 /// Gives the first host the address `fd00:99::1`, and so on.

@@ -87,11 +87,17 @@ pub(crate) async fn decide(
     seeds: &SeedResolver,
 ) -> Result<AdvertisedAddress, AdvertiseError> {
     let facts = AdvertiseInputs::read(config);
-    match facts.without_seeds() {
-        Some(known) => known,
-        None => facts
-            .with_routes(&seeds.resolve(&config.settings.seeds).await, &[], None)
+    if let Some(known) = facts.without_seeds() {
+        return known;
+    }
+    let addresses = seeds.resolve(&config.settings.seeds).await;
+    let chosen = facts.with_routes(&addresses, &[], None).choose();
+    match seeds.loopback_addresses_of_own_names() {
+        // On a machine without a network, all members may be local. This one moves if a network appears.
+        Some(loopback) if chosen.is_err() => AdvertiseInputs::read(config)
+            .with_routes(&loopback, &[], None)
             .choose(),
+        _ => chosen,
     }
 }
 
@@ -112,6 +118,18 @@ pub(crate) fn reconsider(
 pub(crate) fn is_exposed(config: &ClusterConfig, advertised: &AdvertisedAddress) -> bool {
     let configured = config.advertise.is_some() || !config.bind.ip().is_unspecified();
     !configured && is_public(advertised.address.ip())
+}
+
+/// Returns the configured address to advertise, if no interface of this host has it.
+pub(crate) fn foreign_address(config: &ClusterConfig) -> Option<IpAddr> {
+    let configured = config.advertise?.address;
+    let is_own = interfaces().ok()?.iter().any(|it| it.address == configured);
+    (!is_own && !configured.is_loopback()).then_some(configured)
+}
+
+/// Returns whether this host can send packets to `ip`.
+pub(crate) fn has_route_to(ip: IpAddr) -> bool {
+    source_address_for(ip).is_ok()
 }
 
 /// Returns the address that has replaced the lost address `current` on its interface.

@@ -54,6 +54,8 @@ pub(crate) enum MemberIsolationCause<'a> {
     SeedUnresolved(&'a SeedAddress),
     /// The seeds lead only to this member.
     NoOtherSeed,
+    /// The only seed is the configured address to advertise, which no interface of this host has.
+    SeedIsAdvertised(IpAddr),
     /// There are no seeds, and no member was found by broadcast.
     NothingDiscovered { port: u16, discovery_port: u16 },
 }
@@ -65,6 +67,8 @@ pub(crate) enum JoinObstacle {
     Closed,
     /// The seed has an IPv6 address, and this server listens only on IPv4, as the seed may too.
     Ipv6Unbound,
+    /// The seed has an IPv6 address, to which this host has no route.
+    NoIpv6Route,
     Unknown,
 }
 
@@ -98,6 +102,10 @@ impl JoinObstacle {
                 "Set cluster_bind_addr (CLUSTER_BIND_ADDR) to :: on this host and on {place}, and \
                  restart the servers, so that they listen on IPv6."
             ),
+            Self::NoIpv6Route => format!(
+                "This host cannot reach {place} over IPv6. Give this host an IPv6 address, or list \
+                 only IPv4 addresses in its cluster_seeds."
+            ),
             Self::Closed | Self::Unknown => format!("On {place}, {}.", checks(port)),
         }
     }
@@ -128,6 +136,13 @@ pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>, is_held: b
         MemberIsolationCause::NoOtherSeed => (
             "No seed leads to another member.".to_owned(),
             "Add the other hosts to cluster_seeds.".to_owned(),
+        ),
+        MemberIsolationCause::SeedIsAdvertised(ip) => (
+            format!("Its only seed is {ip}, which is also the address that it advertises."),
+            "If that is the address of another host, remove CLUSTER_ADVERTISE_ADDR \
+             (cluster_advertise_addr) here, and restart. Otherwise add the other hosts to \
+             cluster_seeds."
+                .to_owned(),
         ),
         MemberIsolationCause::NothingDiscovered {
             port,

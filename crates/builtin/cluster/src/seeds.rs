@@ -122,6 +122,16 @@ impl SeedResolver {
         addresses.into_iter().collect()
     }
 
+    /// Returns the addresses to which the seeds resolve, if each of them is this host's own name.
+    pub(crate) fn loopback_addresses_of_own_names(&self) -> Option<Vec<SocketAddr>> {
+        let seeds = self.known.lock();
+        let are_all_own = seeds
+            .iter()
+            .all(|(seed, known)| self.is_own_name(seed, known));
+        let addresses = seeds.values().flat_map(|known| &known.addresses);
+        are_all_own.then(|| addresses.copied().collect())
+    }
+
     /// Returns the addresses of a seed as the other hosts see them.
     fn addresses_of(&self, seed: &SeedAddress, known: &SeedResolutionState) -> Vec<SocketAddr> {
         if self.is_own_name(seed, known) {

@@ -174,23 +174,25 @@ impl ClusterTask {
     }
 
     fn report_out_of_sync(&self, views: &[MemberReplicationStatus]) {
-        // What is sent to one of the two members goes to the other, which explains any missing changes.
-        if let Some(twin) = self.health.shared_address.other_member(now()) {
-            let problem =
-                problems::shared_address(&self.config.name, twin.name(), self.advertised.address);
-            return self
-                .health
-                .reporter
-                .replace(problems::OUT_OF_SYNC, [problem]);
-        }
+        let own = self.advertised.address;
         let behind = views
             .iter()
             .filter(|view| view.state.is_live() && !view.in_sync);
-        let behind = behind.filter_map(|view| {
+        let twin = self.health.shared_address.other_member(now()).or_else(|| {
+            let view = behind.clone().find(|view| view.address == Some(own))?;
+            Some(&view.id)
+        });
+        let reporter = &self.health.reporter;
+        // What is sent to one of the two members goes to the other, which explains any missing changes.
+        if let Some(twin) = twin {
+            let problem = problems::shared_address(&self.config.name, twin.name(), own);
+            return reporter.replace(problems::OUT_OF_SYNC, [problem]);
+        }
+        let problems = behind.filter_map(|view| {
             let link = self.gossip.broken_link(view.id.name(), view.address?);
             Some(problems::out_of_sync(link, view.served))
         });
-        self.health.reporter.replace(problems::OUT_OF_SYNC, behind);
+        reporter.replace(problems::OUT_OF_SYNC, problems);
     }
 
     /// Raises and clears the problems that concern members' records. This can read whole record
@@ -282,7 +284,10 @@ impl ClusterTask {
                 JoinObstacle::Unknown,
             )
         } else if self.discovered.is_none() {
-            MemberIsolationCause::NoOtherSeed
+            match advertise::foreign_address(&self.config) {
+                Some(ip) => MemberIsolationCause::SeedIsAdvertised(ip),
+                None => MemberIsolationCause::NoOtherSeed,
+            }
         } else {
             MemberIsolationCause::NothingDiscovered {
                 port: self.config.bind.port(),
@@ -320,7 +325,9 @@ impl ClusterTask {
     fn obstacle(&self, address: SocketAddr, error: &JoinError) -> JoinObstacle {
         match error {
             JoinError::Closed => JoinObstacle::Closed,
-            _ if address.is_ipv6() && self.config.bind.is_ipv4() => JoinObstacle::Ipv6Unbound,
+            _ if address.is_ipv4() => JoinObstacle::Unknown,
+            _ if !advertise::has_route_to(address.ip()) => JoinObstacle::NoIpv6Route,
+            _ if self.config.bind.is_ipv4() => JoinObstacle::Ipv6Unbound,
             _ => JoinObstacle::Unknown,
         }
     }

@@ -39,6 +39,11 @@ impl SharedAddressDetector {
                 self.candidates.push_front(id.clone());
                 self.candidates.truncate(MAX_CANDIDATES);
             }
+            // The other host has been given its own address, and has restarted.
+            GossipEvent::Joined(id, ..) => {
+                self.running
+                    .take_if(|(other, _)| other.name() == id.name() && id != me);
+            }
             GossipEvent::Exchange(octets) if !self.candidates.is_empty() => {
                 if let Some(sender) = wire::exchange_sender(octets)
                     && self.candidates.contains(&sender)
@@ -54,5 +59,30 @@ impl SharedAddressDetector {
     pub(super) fn other_member(&self, now: Instant) -> Option<&MemberId> {
         let (id, heard_at) = self.running.as_ref()?;
         (now < *heard_at + EVIDENCE_LIFETIME).then_some(id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_replication::ProtocolFeatures;
+    use portolan_runtime::clock::now;
+
+    use super::*;
+
+    #[test]
+    fn the_report_ends_when_the_other_host_joins_with_its_own_address() {
+        let me = MemberId::new("a", 1);
+        let own = "192.0.2.1:7946".parse().unwrap();
+        let mut detector = SharedAddressDetector {
+            running: Some((MemberId::new("b", 1), now())),
+            ..SharedAddressDetector::default()
+        };
+        for (name, is_reported) in [("c", true), ("b", false)] {
+            let address = "192.0.2.2:7946".parse().unwrap();
+            let id = MemberId::new(name, 2);
+            let event = GossipEvent::Joined(id, address, ProtocolFeatures::default());
+            detector.observe(&event, &me, own, now());
+            assert_eq!(detector.other_member(now()).is_some(), is_reported);
+        }
     }
 }
