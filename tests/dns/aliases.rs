@@ -107,6 +107,23 @@ fn a_template_s_alias_is_followed_in_the_same_way() -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_block_with_a_zone_leaves_a_target_in_no_block_to_the_client() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(300)?;
+    let engine = engine_with_aliases(["www.example.net"])?;
+    let site = start(&format!(
+        "home.arpa:@dns {{; zone; {}; forward . {}; }}",
+        docker_cluster(&engine),
+        upstream.addr()
+    ))?;
+    eventually(|| {
+        let response = ask(&site, OWNER, &alias_of("www.example.net"))?;
+        ensure!(response.answers.len() == 1, "{response}");
+        ensure!(addresses(&response).is_empty(), "{response}");
+        Ok(())
+    })
+}
+
+#[test]
 fn a_target_in_no_block_is_forwarded_unless_a_view_keeps_it_from_the_client() -> anyhow::Result<()>
 {
     let upstream = ScriptedUpstream::answering(300)?;

@@ -386,8 +386,8 @@ impl RuntimeServerBlock {
     }
 
     /// Returns the block of the same listener that handles `request`, a follow-up query such as one
-    /// for a CNAME target. This block also stands in for a name that is in no block's zones. Returns `None`
-    /// if views keep the query from all blocks that have the name.
+    /// for a CNAME target. Unless this block serves zones, it also stands in for a name that no block has.
+    /// Returns `None` if views keep the query from all blocks that have the name.
     pub(crate) fn block_for_target(
         self: &Arc<Self>,
         request: &DnsRequest<'_>,
@@ -401,7 +401,7 @@ impl RuntimeServerBlock {
         }
         let Query { qname, qtype, .. } = request.query;
         let is_in_no_zone = routes.closest(qname, *qtype, None, |_| true).is_none();
-        is_in_no_zone.then(|| Arc::clone(self))
+        (is_in_no_zone && self.zones().is_empty()).then(|| Arc::clone(self))
     }
 
     /// Returns whether `request` has come to this block because of a zone other than the root.
