@@ -39,6 +39,8 @@ pub struct DockerConfig {
     /// The current addresses of this host. Names point to them unless a container sets its own
     /// target.
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
+    /// Whether those addresses resolve back to the host's own name, and so not to its containers.
+    pub is_host_named: bool,
     /// The second addresses of this host. The names of a container whose ports are published only
     /// there point to them.
     pub second_ips: watch::Receiver<Vec<IpAddr>>,
@@ -81,6 +83,7 @@ impl DockerConfig {
             has_final_user: watch::channel(true).1,
             derived: None,
             host_ips: watch::channel(host_ips).1,
+            is_host_named: false,
             second_ips: watch::channel(Vec::new()).1,
             host_users: watch::Sender::default(),
             public: watch::channel(PublicAddresses::default()).1,

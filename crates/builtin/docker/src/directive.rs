@@ -93,7 +93,9 @@ pub struct DockerSettings {
     pub max_names: usize,
     /// A name for the host itself, from `JOYRIDE_HOSTNAME` if `JOYRIDE_HOSTNAME_DNS_ENTRY` is true.
     /// Default none.
-    pub host_name: Option<Name>,
+    pub joyride_host_name: Option<Name>,
+    /// The pattern of the host's own name, whose only placeholder is `{node}`. Default none.
+    pub host_name: Option<NamePattern>,
 }
 
 /// The value of `docker_socket` for a host without containers.
@@ -128,6 +130,7 @@ impl Default for DockerSettings {
             negative_ttl: 30,
             localise_queries: None,
             max_names: 100,
+            joyride_host_name: None,
             host_name: None,
         }
     }
@@ -260,7 +263,7 @@ impl DockerSettingsParser {
                 return read_property(words, &mut self.docker, other);
             }
             "label" => self.docker.labels.extend(read_labels(words, scope)?),
-            "names" | "names_of" | "only" | "target" => {
+            "names" | "names_of" | "only" | "target" | "host_name" => {
                 return names::read_property(words, scope, &mut self.docker);
             }
             tool if names::is_tool(tool) => {

@@ -44,6 +44,6 @@ pub use snapshot::{ContainerPort, EngineSnapshot};
 pub use source::DockerHandle;
 pub use source::container_warning::warn_of_container_address;
 pub use source::failing_check::FailingContainerCheck;
-pub use source::host_name::serve_host_names;
+pub use source::host_name::HostNames;
 pub use source::metrics::DockerMetrics;
 pub use source::store::NameStore;

@@ -13,6 +13,7 @@ use portolan_docker::directive::{DockerSettings, DockerSettingsParser, by_engine
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("docker-cluster").properties(&[
     PropertySyntax::words("docker_socket URL..."),
     PropertySyntax::words("host_ip ADDRESS...").single(),
+    PropertySyntax::word("host_name NAME"),
     PropertySyntax::words("label LABEL...").with_key("labels"),
     PropertySyntax::flag("traefik_labels"),
     PropertySyntax::words("names PATTERN..."),

@@ -168,12 +168,12 @@ impl DockerSourceConfig {
         name.unwrap_or_else(portolan_server::host_name)
     }
 
-    /// Returns whether container names generated from name patterns can exist, on this host or on
+    /// Returns whether names that are generated from patterns can exist, on this host or on
     /// other cluster members.
     fn has_derived(&self) -> bool {
         self.directive
             .engine_sets()
-            .any(|set| !set.names.is_empty())
+            .any(|set| !set.names.is_empty() || set.host_name.is_some())
             || self.directive.cluster.enabled
     }
 
@@ -223,13 +223,18 @@ impl DockerSourceConfig {
         let (mut loads, mut gates, mut engines) = (Vec::new(), Vec::new(), Vec::new());
         let mut store = self.store(context);
         for (index, (settings, endpoints)) in sets.into_iter().enumerate() {
-            let (host_ips, host_users) = self.follow_host(settings, index == 0, context).await;
+            // The first set of engines is the one on this host.
+            let host_names = (index == 0)
+                .then(|| docker::HostNames::new(settings, &self.node_name(), &self.servers));
+            let is_host_named = host_names.as_ref().is_some_and(docker::HostNames::has_own);
+            let (host_ips, host_users) = follow_host(settings, host_names, context).await;
             for (name, endpoint) in endpoints {
                 let config = docker::DockerConfig {
                     settings: settings.clone(),
                     has_final_user: context.parts.has_final_user.subscribe(),
                     derived: self.derived_names(settings, context.layer),
                     host_ips: host_ips.clone(),
+                    is_host_named,
                     second_ips: context.parts.network.second_addresses(),
                     host_users: host_users.clone(),
                     public: context.parts.wan.public(),
@@ -283,29 +288,30 @@ impl DockerSourceConfig {
             builder: context.parts.builder.clone(),
         }
     }
+}
 
-    /// Follows the host addresses of one set of engines, and returns them with the number of their
-    /// users. If they are those of this host, also serves the host's own names.
-    async fn follow_host(
-        &self,
-        settings: &DockerSettings,
-        is_this_host: bool,
-        context: &RecordSourceContext<'_>,
-    ) -> (watch::Receiver<Vec<IpAddr>>, watch::Sender<usize>) {
-        let has_own_names =
-            is_this_host && (settings.host_name.is_some() || !self.servers.is_empty());
-        // With `target container`, only the engines know whether any name points to this host.
-        let is_used = settings.own_networks.is_none() && !settings.is_engine_off || has_own_names;
-        let users = watch::Sender::new(usize::from(is_used));
-        let (report, host) = (HostAddressReporter::new(users.subscribe()), context.host());
-        let addresses = REQUESTER.follow_with(&settings.host, report, &host);
-        if has_own_names {
-            let (ips, table) = (addresses.clone(), context.parts.builder.batches());
-            docker::serve_host_names(settings, &self.servers, ips, context.layer, table, &host)
-                .await;
-        }
-        (addresses, users)
+/// Follows the host addresses of one set of engines, and returns them with the number of their users.
+/// Also serves `host_names` with these addresses.
+async fn follow_host(
+    settings: &DockerSettings,
+    host_names: Option<docker::HostNames>,
+    context: &RecordSourceContext<'_>,
+) -> (watch::Receiver<Vec<IpAddr>>, watch::Sender<usize>) {
+    // With `target container`, only the engines know whether any name points to this host.
+    let serves_containers = settings.own_networks.is_none() && !settings.is_engine_off;
+    let serves_host = host_names
+        .as_ref()
+        .is_some_and(docker::HostNames::needs_address);
+    let users = watch::Sender::new(usize::from(serves_containers || serves_host));
+    let report = HostAddressReporter::new(users.subscribe());
+    let host = context.host();
+    let addresses = REQUESTER.follow_with(&settings.host, report, &host);
+    if let Some(names) = host_names {
+        let layers = [context.layer, derived(context.layer)];
+        let table = context.parts.builder.batches();
+        names.serve(addresses.clone(), layers, table, &host).await;
     }
+    (addresses, users)
 }
 
 /// Adds a layer to the record table, and subscribes the cluster to its records if they are shared

@@ -71,7 +71,7 @@ fn apply_host_name(
         return;
     }
     match Name::from_ascii_or_idn(&text) {
-        Ok(name) if !name.is_root() && !name.is_wildcard() => docker.host_name = Some(name),
+        Ok(name) if !name.is_root() && !name.is_wildcard() => docker.joyride_host_name = Some(name),
         // An invalid host name is not worth refusing to start.
         _ => scope.sink.warn(
             position,

@@ -11,7 +11,7 @@ use portolan_text::{LabelSelector, NamePattern, NamePatternPlaceholder, NamePatt
 
 use super::DockerSettings;
 
-/// Parses a `names`, `names_of`, `only` or `target` property.
+/// Parses a `names`, `names_of`, `only`, `target` or `host_name` property.
 pub(super) fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveParseContext<'_>,
@@ -28,6 +28,13 @@ pub(super) fn read_property(
                 }
                 docker.names.push(pattern);
             }
+        }
+        "host_name" => {
+            let token = words.expect()?;
+            let pattern = read_host_name(&token.text)
+                .map_err(|problem| error(words, token, "host_name", &problem))?;
+            docker.host_name = Some(pattern);
+            words.end()?;
         }
         "target" => {
             let token = words.expect()?;
@@ -126,13 +133,38 @@ fn selector_warning(text: &str, selector: &LabelSelector) -> Option<String> {
     })
 }
 
-/// Parses and validates a name pattern.
+/// Parses the argument of `host_name`.
+fn read_host_name(text: &str) -> Result<NamePattern, String> {
+    let pattern = parse_pattern(text)?;
+    let is_of_container =
+        |placeholder: &NamePatternPlaceholder| *placeholder != NamePatternPlaceholder::Node;
+    if pattern.placeholders().any(is_of_container) || text.contains('*') {
+        return Err(
+            "write one name whose only placeholder is {node}, such as {node}.home.arpa".to_owned(),
+        );
+    }
+    Ok(pattern)
+}
+
+/// Parses an argument of `names`.
 fn read_pattern(text: &str) -> Result<NamePattern, String> {
     if is_tool(text) {
         return Err(format!(
             "to use the host names from that tool's labels, write 'names_of {text}'"
         ));
     }
+    let pattern = parse_pattern(text)?;
+    if pattern.placeholders().next().is_none() {
+        return Err(
+            "it has no placeholder, such as {service}: every container would have this name"
+                .to_owned(),
+        );
+    }
+    Ok(pattern)
+}
+
+/// Parses a name pattern, and checks that it can give a valid name.
+fn parse_pattern(text: &str) -> Result<NamePattern, String> {
     let mut parts = Vec::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('{') {
@@ -149,13 +181,6 @@ fn read_pattern(text: &str) -> Result<NamePattern, String> {
         parts.push(NamePatternSegment::Text(rest.to_owned()));
     }
     let pattern = NamePattern(parts);
-    if pattern.placeholders().next().is_none() {
-        return Err(
-            "it has no placeholder, such as {service}: every container would \
-                    have this name"
-                .to_owned(),
-        );
-    }
     // Validate a sample name in which each placeholder is one label.
     let sample = pattern.0.iter().map(|part| match part {
         NamePatternSegment::Text(text) => text.as_str(),

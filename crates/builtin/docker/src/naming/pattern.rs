@@ -98,6 +98,20 @@ pub(crate) fn expand(
     expand_with(pattern, facts, node, limit, |value| value)
 }
 
+/// Expands the pattern of `host_name`. Returns `None` if `node` gives no valid name.
+pub(crate) fn expand_host_name(pattern: &NamePattern, node: &str) -> Option<Name> {
+    let node = label(node);
+    let text: String = pattern
+        .0
+        .iter()
+        .map(|part| match part {
+            NamePatternSegment::Text(text) => text.as_str(),
+            NamePatternSegment::Value(_) => &node,
+        })
+        .collect();
+    Name::from_host(&text).ok()
+}
+
 /// Expands a pattern into alternative spellings: with `-` for `_`, which many programs
 /// reject in a URL, and without the prefix that Quadlet gives its containers.
 pub(crate) fn expand_alternatives(

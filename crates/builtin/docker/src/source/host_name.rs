@@ -10,55 +10,127 @@ use portolan_table::{
 use tokio::sync::{mpsc, watch};
 
 use crate::directive::DockerSettings;
+use crate::naming::pattern::expand_host_name;
+use crate::reports::problems::PLUGIN;
 
-/// Serves address records for this host under the directive's host name and under its name server
-/// names, and updates them when the host's addresses change.
-pub async fn serve_host_names(
-    directive: &DockerSettings,
-    servers: &[Name],
-    mut host_ips: watch::Receiver<Vec<IpAddr>>,
-    layer: TableLayerId,
-    batches: mpsc::Sender<RecordChangeBatch>,
-    context: &HostAddressContext,
-) {
-    let (name, servers) = (directive.host_name.clone(), servers.to_vec());
-    if name.is_none() && servers.is_empty() {
-        return;
+/// The names of this host, which point to its addresses.
+#[derive(Clone, Debug)]
+pub struct HostNames {
+    /// The name from `host_name`. It yields to every other source.
+    own: Option<Name>,
+    /// The name from `JOYRIDE_HOSTNAME`.
+    joyride: Option<Name>,
+    /// The names under which the host is a name server of its zones.
+    servers: Vec<Name>,
+    ttl: u32,
+    has_reverse: bool,
+    /// Whether the addresses are the public ones, which may be unknown.
+    is_public: bool,
+}
+
+impl HostNames {
+    /// Collects the names of the host that is called `node`.
+    pub fn new(settings: &DockerSettings, node: &str, servers: &[Name]) -> Self {
+        let own = settings.host_name.as_ref().and_then(|pattern| {
+            let name = expand_host_name(pattern, node);
+            if name.is_none() {
+                tracing::warn!(
+                    plugin = PLUGIN,
+                    node,
+                    "host_name gives no valid name: set a node_name of 1 to 63 letters and digits"
+                );
+            }
+            name
+        });
+        Self {
+            own,
+            joyride: settings.joyride_host_name.clone(),
+            servers: servers.to_vec(),
+            ttl: settings.ttl,
+            has_reverse: settings.reverse,
+            is_public: settings.host_is_public(),
+        }
     }
-    let (ttl, has_reverse) = (directive.ttl, directive.reverse);
-    let is_public = directive.host_is_public();
-    let batch = move |addresses: &[IpAddr]| RecordChangeBatch {
-        changes: vec![SourceRecordsUpdate {
+
+    /// Returns whether the host has a name from `host_name`.
+    pub fn has_own(&self) -> bool {
+        self.own.is_some()
+    }
+
+    /// Returns whether the host has a name that others rely on, so that it needs an address.
+    pub fn needs_address(&self) -> bool {
+        self.joyride.is_some() || !self.servers.is_empty()
+    }
+
+    /// Serves the names, and updates them when the host's addresses change. `layers` are those of the
+    /// explicit and of the derived names.
+    pub async fn serve(
+        self,
+        mut host_ips: watch::Receiver<Vec<IpAddr>>,
+        layers: [TableLayerId; 2],
+        batches: mpsc::Sender<RecordChangeBatch>,
+        context: &HostAddressContext,
+    ) {
+        if !self.has_own() && !self.needs_address() {
+            return;
+        }
+        let first = self.batch(&host_ips.borrow_and_update(), layers);
+        // If the table builder has stopped, the process is exiting anyway.
+        drop(batches.send(first).await);
+        let follow = async move {
+            while host_ips.changed().await.is_ok() {
+                let next = self.batch(&host_ips.borrow_and_update(), layers);
+                drop(batches.send(next).await);
+            }
+        };
+        context.tasks.spawn(follow);
+    }
+
+    fn batch(
+        &self,
+        addresses: &[IpAddr],
+        [explicit, derived]: [TableLayerId; 2],
+    ) -> RecordChangeBatch {
+        let update = |layer, rows| SourceRecordsUpdate {
             layer,
             source: RecordSource::Inline,
-            rows: if is_public && addresses.is_empty() {
-                name.iter()
-                    .chain(&servers)
-                    .cloned()
-                    .map(RecordRow::placeholder)
-                    .collect()
-            } else {
-                // The host's addresses resolve back only to its host name.
-                let own = name
-                    .iter()
-                    .flat_map(|name| rows(name, addresses, ttl, has_reverse));
-                let servers = servers.iter();
-                let servers = servers.flat_map(|name| rows(name, addresses, ttl, false));
-                own.chain(servers).collect()
-            },
-        }],
-        ..RecordChangeBatch::default()
-    };
-    let first = batch(&host_ips.borrow_and_update());
-    // If the table builder has stopped, the process is exiting anyway.
-    drop(batches.send(first).await);
-    let follow = async move {
-        while host_ips.changed().await.is_ok() {
-            let next = batch(&host_ips.borrow_and_update());
-            drop(batches.send(next).await);
+            rows,
+        };
+        let mut changes = vec![update(explicit, self.explicit_rows(addresses))];
+        if let Some(name) = &self.own {
+            let rows = rows(name, addresses, self.ttl, self.has_reverse)
+                .into_iter()
+                .map(RecordRow::standby)
+                .collect();
+            changes.push(update(derived, rows));
         }
-    };
-    context.tasks.spawn(follow);
+        RecordChangeBatch {
+            changes,
+            ..RecordChangeBatch::default()
+        }
+    }
+
+    fn explicit_rows(&self, addresses: &[IpAddr]) -> Vec<RecordRow> {
+        if self.is_public && addresses.is_empty() {
+            return self
+                .joyride
+                .iter()
+                .chain(&self.servers)
+                .cloned()
+                .map(RecordRow::placeholder)
+                .collect();
+        }
+        // The host's addresses resolve back only to its host name.
+        let own = self
+            .joyride
+            .iter()
+            .flat_map(|name| rows(name, addresses, self.ttl, self.has_reverse));
+        let servers = self
+            .servers
+            .iter()
+            .flat_map(|name| rows(name, addresses, self.ttl, false));
+        own.chain(servers).collect()
+    }
 }
 
 /// Returns the address rows of a host name, and their PTR rows if `has_reverse` is set.

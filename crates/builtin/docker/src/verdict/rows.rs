@@ -74,6 +74,11 @@ impl WorkloadRows {
                 }
             }
         }
+        if config.is_host_named {
+            let of_host: Vec<_> = host.addresses.iter().copied().map(Name::reverse).collect();
+            rows.explicit.retain(|row| !of_host.contains(&row.owner));
+            rows.derived.retain(|row| !of_host.contains(&row.owner));
+        }
         rows.explicit.shrink_to_fit();
         rows.derived.shrink_to_fit();
         rows

@@ -225,7 +225,7 @@ fn hosts() {
 #[test]
 fn docker_cluster_and_traefik_externals() {
     assert_equivalent(
-        ". {\n docker-cluster {\n docker_socket unix:///a tcp://b:1\n host_ip 192.0.2.1 2001:db8::1\n label a b\n swarm\n traefik_labels\n names {service}.{project}.lan *.{container}.lan\n names_of caddy nginx-proxy\n only a=b !c\n label_allowed_zones lan example.org\n target container lan\n ttl 5\n fallthrough\n fallthrough_unsupported\n unknown_action refused\n linger 1s\n healthy_only\n no_reverse\n negative_ttl 3\n max_names 7\n cluster_enabled true\n cluster_port 7000\n cluster_seeds x:1 y:2\n node_name n\n cluster_bind_addr 192.0.2.9\n cluster_advertise_addr 192.0.2.8:7\n discovery_port 9\n cluster_label home\n cluster_networks 192.0.2.0/24 2001:db8::1\n cluster_allowed_zones example.org\n cluster_dead_hold 1s\n cluster_leave_hold 2s\n cluster_max_records 9\n }\n traefik-externals {\n directory /d\n env_file /e\n host_ip 192.0.2.1\n ttl 3\n fallthrough example.org\n }\n}\n.:54 {\n docker-cluster {\n linger until-removed\n }\n}",
+        ". {\n docker-cluster {\n docker_socket unix:///a tcp://b:1\n host_ip 192.0.2.1 2001:db8::1\n label a b\n swarm\n traefik_labels\n names {service}.{project}.lan *.{container}.lan\n names_of caddy nginx-proxy\n host_name {node}.lan\n only a=b !c\n label_allowed_zones lan example.org\n target container lan\n ttl 5\n fallthrough\n fallthrough_unsupported\n unknown_action refused\n linger 1s\n healthy_only\n no_reverse\n negative_ttl 3\n max_names 7\n cluster_enabled true\n cluster_port 7000\n cluster_seeds x:1 y:2\n node_name n\n cluster_bind_addr 192.0.2.9\n cluster_advertise_addr 192.0.2.8:7\n discovery_port 9\n cluster_label home\n cluster_networks 192.0.2.0/24 2001:db8::1\n cluster_allowed_zones example.org\n cluster_dead_hold 1s\n cluster_leave_hold 2s\n cluster_max_records 9\n }\n traefik-externals {\n directory /d\n env_file /e\n host_ip 192.0.2.1\n ttl 3\n fallthrough example.org\n }\n}\n.:54 {\n docker-cluster {\n linger until-removed\n }\n}",
         r#"
         [[server]]
         zones = ["."]
@@ -237,6 +237,7 @@ fn docker_cluster_and_traefik_externals() {
         traefik-labels = true
         names = ["{service}.{project}.lan", "*.{container}.lan"]
         names-of = ["caddy", "nginx-proxy"]
+        host-name = "{node}.lan"
         only = ["a=b", "!c"]
         label-allowed-zones = ["lan", "example.org"]
         target = ["container", "lan"]
