@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_clients::Sighting;
+use portolan_cluster::{MemberState, MemberStatus};
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::{now, tick};
 use portolan_state::RecoveryFile;
@@ -29,6 +30,8 @@ struct SightingsReply {
     sightings: Vec<Sighting>,
     /// The addresses of its host and its containers.
     servers: Vec<IpAddr>,
+    /// The addresses of its host alone.
+    host: Vec<IpAddr>,
 }
 
 /// The addresses of the host and the containers of each other member, by its name.
@@ -56,14 +59,17 @@ const MAX_SERVERS: usize = 1_024;
 
 impl MemberReporter {
     pub(crate) fn answer_sightings(&self) -> Vec<u8> {
-        let (mut sightings, servers) = (
-            self.view.clients.sightings().0,
-            self.view.clients.own_addresses(),
-        );
+        let clients = &self.view.clients;
+        let (mut sightings, _) = clients.sightings();
         for sighting in &mut sightings {
             sighting.is_local = false;
         }
-        json(&SightingsReply { sightings, servers }).into_bytes()
+        let reply = SightingsReply {
+            sightings,
+            servers: clients.own_addresses(),
+            host: clients.host_addresses(),
+        };
+        json(&reply).into_bytes()
     }
 }
 
@@ -100,13 +106,16 @@ pub(crate) async fn compare(reporter: Arc<MemberReporter>) {
     let mut servers = read(&file).await;
     let (mut saved, mut last_seen, started) = (servers.clone(), BTreeMap::new(), now());
     let mut schedule = RequestSchedule::new(TOPIC, REFRESH_INTERVAL, started);
+    let mut hosts = MemberAddresses::new();
     loop {
         clients.set_member_addresses(servers.values().flatten().copied().collect());
         tick(CHECK_INTERVAL).await;
         last_seen.retain(|_, time: &mut Instant| now() < *time + ABSENCE_TIME);
         servers.retain(|name, _| last_seen.contains_key(name) || now() < started + ABSENCE_TIME);
-        // Only members with the secret report. Otherwise any device could pose as one to stay online.
         let mut members = reporter.view.clusters.members();
+        hosts.retain(|name, _| members.iter().any(|member| member.name == *name));
+        clients.set_member_hosts(host_names(&members, &hosts));
+        // Only members with the secret report. Otherwise any device could pose as one to stay online.
         members
             .retain(|member| clients.is_maintained() && reporter.reports.is_reporting(&member.id));
         let mut revisions = reporter.reports.revisions(TOPIC);
@@ -116,7 +125,7 @@ pub(crate) async fn compare(reporter: Arc<MemberReporter>) {
             .await;
         for member in members {
             last_seen.insert(member.name.clone(), now());
-            let addresses = servers.entry(member.name).or_default();
+            let addresses = servers.entry(member.name.clone()).or_default();
             for reply in outcome
                 .replies
                 .iter()
@@ -125,19 +134,39 @@ pub(crate) async fn compare(reporter: Arc<MemberReporter>) {
             {
                 clients.add_sightings(reply.sightings);
                 *addresses = reply.servers.into_iter().take(MAX_SERVERS).collect();
+                let host = reply.host.into_iter().take(MAX_SERVERS).collect();
+                hosts.insert(member.name.clone(), host);
             }
             // This is all that is known of an earlier release.
-            addresses.extend(
-                member
-                    .address
-                    .and_then(|text| Some(text.parse::<SocketAddr>().ok()?.ip())),
-            );
+            addresses.extend(advertised_ip(&member));
         }
         if servers != saved {
             saved.clone_from(&servers);
             write(&file, servers.clone()).await;
         }
     }
+}
+
+/// Iterates over the addresses of the other members' hosts, each with the member's name. `reported` has
+/// those that a member does not advertise.
+fn host_names<'a>(
+    members: &'a [MemberStatus],
+    reported: &'a MemberAddresses,
+) -> impl Iterator<Item = (IpAddr, &'a str)> {
+    members
+        .iter()
+        .filter(|member| member.state != MemberState::Local)
+        .flat_map(|member| {
+            let others = reported.get(&member.name).into_iter().flatten().copied();
+            others
+                .chain(advertised_ip(member))
+                .map(|address| (address, member.name.as_str()))
+        })
+}
+
+fn advertised_ip(member: &MemberStatus) -> Option<IpAddr> {
+    let address: SocketAddr = member.address.as_ref()?.parse().ok()?;
+    Some(address.ip())
 }
 
 /// Loads the sightings, and keeps their file current until `tasks` are cancelled.

@@ -14,6 +14,11 @@ pub struct ClientName {
 }
 
 impl ClientName {
+    /// Returns the first label of a host's name.
+    pub(crate) fn of_host(name: &str) -> Option<Self> {
+        Self::sanitized(name.split('.').next()?.as_bytes())
+    }
+
     /// Parses a name in any letter case. Returns `None` if it is empty, too long or contains other
     /// characters.
     pub fn parse(text: &str) -> Option<Self> {

@@ -52,16 +52,16 @@ pub(crate) struct UpstreamReverseQuery {
 const LOCALHOST: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 impl ReverseLookups {
-    /// Searches the record table and the zones for the name of `address`. `is_own` is whether it is
-    /// an address of this host, to which the names of its containers point.
-    pub(crate) fn local(&self, address: IpAddr, is_own: bool) -> LocalReverseResult {
+    /// Searches the record table and the zones for the name of `address`. `is_host` is whether it is
+    /// an address of a member's host, to which the names of its containers point.
+    pub(crate) fn local(&self, address: IpAddr, is_host: bool) -> LocalReverseResult {
         let (reverse, snapshot) = (Name::reverse(address), self.table.load());
         let mut result = LocalReverseResult::Unknown;
         for block in self.routed_blocks(&reverse) {
             let found = block.instance.local_answer(&snapshot, &reverse, Rtype::PTR);
             let is_service =
                 |plugin| matches!(plugin, Some("docker-cluster" | "traefik-externals"));
-            if is_own
+            if is_host
                 && found.is_some_and(|(layer, _)| is_service(block.instance.layer_plugin(layer)))
             {
                 continue;

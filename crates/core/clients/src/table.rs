@@ -32,6 +32,8 @@ pub(crate) struct ClientTable {
     pub(crate) host: HostNetworkState,
     /// The addresses of the other members and their containers.
     pub(crate) members: BTreeSet<IpAddr>,
+    /// The names of the other members, by the addresses of their hosts.
+    pub(crate) member_hosts: BTreeMap<IpAddr, ClientName>,
     /// The clients that have a group or rules of their own.
     pub(crate) restricted: BTreeSet<ClientName>,
     /// The IPv6 addresses of the routers. A gateway's address is link-local, but it sends its queries

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use portolan_problems::ProblemReporter;
 use portolan_runtime::clock::{next_tick, time_of_day};
-use portolan_server::host_name;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -30,6 +29,8 @@ use crate::{neighbors, problems, routes};
 pub struct ClientSources {
     /// The local records and the upstreams.
     pub reverse: ReverseLookups,
+    /// The name of this host as a member of a cluster, which is its host name by default.
+    pub node_name: String,
     /// The runtime on which queries to upstreams run.
     pub queries: Handle,
     /// Whether the server runs in a container on a bridge network, so that its default gateway is
@@ -103,13 +104,13 @@ impl ClientTracker {
 
     /// Replaces the sources. Without sources, forgets all clients and problems.
     pub(crate) fn set_sources(&mut self, sources: Option<ClientSources>) {
-        if sources.is_none() {
+        if let Some(sources) = &sources {
+            // Queries need the networks before the first update.
+            self.table.host = read_host(&sources.node_name);
+        } else {
             self.table = ClientTable::default();
             self.restricted = RestrictedDevices::default();
             self.reporter = ProblemReporter::new();
-        } else {
-            // Queries need the networks before the first update.
-            self.table.host = read_host();
         }
         self.table.abandon_lookups();
         self.sources = sources;
@@ -127,8 +128,8 @@ impl ClientTracker {
             self.table.record_query(origin, now);
         }
         let is_full = take_if_due(&mut self.next_full_update, FULL_UPDATE_INTERVAL, now);
-        if is_full {
-            self.table.host = read_host();
+        if is_full && let Some(sources) = &self.sources {
+            self.table.host = read_host(&sources.node_name);
         }
         let is_new_period = take_if_due(&mut self.next_period, PERIOD, now);
         if is_new_period {
@@ -149,8 +150,11 @@ impl ClientTracker {
         table.enforce_limits();
         update.released = self.held.take_finished(table);
         if let Some(sources) = &self.sources {
-            let own = table.host.addresses.clone();
-            table.update_local_names(is_full, |it| sources.reverse.local(it, own.contains(&it)));
+            let mut hosts = table.host.addresses.clone();
+            hosts.extend(table.member_hosts.keys());
+            table.update_local_names(is_full, |address| {
+                sources.reverse.local(address, hosts.contains(&address))
+            });
         }
         let naming = table.name_clients(now);
         for &address in &naming.lookups {
@@ -260,12 +264,10 @@ fn take_if_due(deadline: &mut Option<Instant>, interval: Duration, now: Instant)
     is_due
 }
 
-fn read_host() -> HostNetworkState {
-    let name = host_name();
-    let label = name.split('.').next().unwrap_or_default();
+fn read_host(name: &str) -> HostNetworkState {
     let interfaces = portolan_host_network::interfaces().unwrap_or_default();
     HostNetworkState {
-        name: ClientName::sanitized(label.as_bytes()),
+        name: ClientName::of_host(name),
         addresses: interfaces.iter().map(|it| it.address).collect(),
         gateways: routes::default_gateways(),
         links: Arc::new(HostLinks::new(&interfaces)),

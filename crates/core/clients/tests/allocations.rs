@@ -30,6 +30,7 @@ async fn identifying_a_client_allocates_nothing() {
             blocks: Vec::new(),
             context: ForwardContext::new(&Tasks::default(), metrics),
         },
+        node_name: "host".to_owned(),
         queries: Handle::current(),
         is_in_bridged_container: false,
     };

@@ -21,6 +21,8 @@ pub(super) struct ClientDirectoryPlan {
     settings: Option<ClientSettings>,
     /// Whether any directive uses the directory.
     is_needed: bool,
+    /// The configured name of this host.
+    node_name: Option<String>,
     blocks: Vec<ReverseLookupBlock>,
 }
 
@@ -29,6 +31,10 @@ impl ClientDirectoryPlan {
         Self {
             settings: config.clients.as_ref().map(|it| it.value.clone()),
             is_needed: config.blocks.iter().any(|block| uses_clients(block)),
+            node_name: config
+                .blocks
+                .iter()
+                .find_map(|block| block.docker_cluster.as_ref()?.cluster.node_name.clone()),
             blocks: Vec::new(),
         }
     }
@@ -80,6 +86,7 @@ impl ClientDirectoryPlan {
                 blocks: self.blocks,
                 context,
             },
+            node_name: self.node_name.unwrap_or_else(portolan_server::host_name),
             queries: services.queries.clone(),
             is_in_bridged_container: container::has_marker_file()
                 && portolan_host_network::is_default_route_veth(),

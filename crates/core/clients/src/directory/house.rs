@@ -7,6 +7,7 @@ use portolan_runtime::clock::{now, time_of_day};
 
 use super::ClientDirectory;
 use crate::mac::MacAddress;
+use crate::name::ClientName;
 use crate::pattern::ClientPattern;
 use crate::sightings::{Sighting, SightingPolicy};
 
@@ -55,6 +56,25 @@ impl ClientDirectory {
     /// Returns the addresses of this host and its containers.
     pub fn own_addresses(&self) -> Vec<IpAddr> {
         self.0.tracker().table.own_addresses().collect()
+    }
+
+    /// Returns the addresses of this host, without those of its containers.
+    pub fn host_addresses(&self) -> Vec<IpAddr> {
+        self.0
+            .tracker()
+            .table
+            .host
+            .addresses
+            .iter()
+            .copied()
+            .collect()
+    }
+
+    /// Replaces the names of the other members, each with an address of its host.
+    pub fn set_member_hosts<'a>(&self, hosts: impl Iterator<Item = (IpAddr, &'a str)>) {
+        self.0.tracker().table.member_hosts = hosts
+            .filter_map(|(address, name)| Some((address, ClientName::of_host(name)?)))
+            .collect();
     }
 
     /// Replaces the addresses of the other members and their containers.

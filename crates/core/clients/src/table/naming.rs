@@ -150,6 +150,9 @@ impl ClientTable {
                 (Some(name), ClientNameSource::LocalRecord)
             }
             _ if self.host.addresses.contains(&address) => (self.host.name, ClientNameSource::Host),
+            _ if let Some(name) = self.member_hosts.get(&address) => {
+                (Some(*name), ClientNameSource::Host)
+            }
             (_, Some(LocalReverseResult::Unknown)) => return client,
             _ => (tracked.upstream.name, ClientNameSource::Upstream),
         };
