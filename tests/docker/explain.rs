@@ -158,7 +158,8 @@ fn near_misses_are_explained() -> anyhow::Result<()> {
             &ruled,
             "rule_not_read",
             "Container @ has this name in a Traefik rule, but Traefik labels are not read. \
-             Clients get NXDOMAIN. -> Add traefik_labels to docker-cluster (Corefile:7).",
+             Clients get NXDOMAIN. -> Add traefik to NAMES_OF, or add \"names_of traefik\" to \
+             docker-cluster (Corefile:7).",
         ),
         (
             "sick",

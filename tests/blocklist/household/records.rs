@@ -60,7 +60,11 @@ fn a_custom_record_overrides_only_its_own_name_and_ranks_after_hosts() -> anyhow
     site.ensure_output("record set b.lan CNAME a.lan", 1, "leads back to itself")?;
     site.change(&["record delete nas.example.org A"])?;
     ensure!(values(&site, "nas.example.org", RecordType::A)? == "192.0.2.1");
-    site.ensure_output("record set nas.example.org TXT hello", 1, "add dynupdate")
+    site.ensure_output(
+        "record set nas.example.org TXT hello",
+        1,
+        "follow the manual's recipe",
+    )
 }
 
 #[test]

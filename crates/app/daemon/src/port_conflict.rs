@@ -69,7 +69,8 @@ pub(crate) fn dns_error(
         return anyhow::anyhow!(
             "{described}\nThe port is used by systemd-resolved, which listens only on {}. To run both, \
              add `bind ADDRESS` to the server block, with the address of this host that clients \
-             query (see `ip -brief address`){CorefileAdvice}",
+             query (see `ip -brief address`). With deploy/home, set the variable BIND to that address \
+             instead{CorefileAdvice}",
             RESOLVED_STUB_ADDRS[0]
         );
     }

@@ -65,15 +65,16 @@ impl AdminAccessPolicy {
         };
         if !(self.networks)(client) {
             let detail = format!(
-                "{client} is not allowed to use the console: add it to allow_from in the console \
-                 directive{CorefileAdvice}"
+                "{client} is not allowed to use the console: list it in allow_from of the console \
+                 directive, or if there is none, add 'console {{ allow_from local {client} }}' to the \
+                 server block{CorefileAdvice}"
             );
             return Err(AdminAccessDenied::new(StatusCode::FORBIDDEN, detail));
         }
         if (self.is_restricted)(client) {
             let detail = format!(
                 "acl restricts the queries of {client}, and the console shows all names: to allow \
-                 access anyway, add its address to allow_from in the console directive"
+                 access anyway, list its address in the console directive, as in 'allow_from local {client}'"
             );
             return Err(AdminAccessDenied::new(StatusCode::FORBIDDEN, detail));
         }
@@ -86,7 +87,7 @@ impl AdminAccessPolicy {
         }
         let detail = format!(
             "the host name {host:?} is not allowed for the console: add 'console {{ host NAME }}' \
-             with that name, use a local name that points to this host, or connect by IP address"
+             to the server block with that name, use a local name that points to this host, or connect by IP address"
         );
         Err(AdminAccessDenied::new(
             StatusCode::MISDIRECTED_REQUEST,

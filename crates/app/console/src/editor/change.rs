@@ -39,7 +39,7 @@ impl<'l> RrsetTarget<'l> {
             (Some(zone), _) => RrsetStore::Zone(zone),
             (None, Some(custom)) => RrsetStore::Custom(custom.for_type(rtype)?),
             (None, None) => {
-                let remedy = "add custom-records to the server block, add dynupdate to its zone";
+                let remedy = "add custom-records to the server block";
                 return Err(no_zone(
                     &stores.editable_zones(layout),
                     &name,

@@ -40,13 +40,15 @@ impl<'l> CustomRecords<'l> {
     pub(super) fn for_type(self, rtype: Rtype) -> Result<Self, RequestError> {
         let detail = match rtype {
             _ if CustomRrset::TYPES.contains(&rtype) => return Ok(self),
-            Rtype::PTR => "each custom A and AAAA record already has a PTR record",
-            _ => "custom records are A, AAAA or CNAME records",
+            Rtype::PTR => "each custom A and AAAA record already has a PTR record: give the name \
+                           such a record instead"
+                .to_owned(),
+            _ => format!(
+                "custom records are A, AAAA or CNAME records: for {} records, follow the manual's \
+                 recipe \"Override part of a public zone\"{CorefileAdvice}",
+                type_name(rtype)
+            ),
         };
-        let detail = format!(
-            "{detail}: for {} records, add dynupdate for their zone{CorefileAdvice}",
-            type_name(rtype)
-        );
         Err(failure(404, detail))
     }
 

@@ -31,15 +31,20 @@ const DEFAULT_VERSION_ADDRESS: &str = ":8081";
 /// line.
 const LOG_STALL_LIFETIME: Duration = Duration::from_secs(30);
 
+const RUN_CHECK: &str = "Run portolan check and fix what it reports.";
+
 const HOW_TO_RELOAD: &str = "run portolan reload, or send SIGHUP to the server";
 
 /// The root zone, used as the scope of problem reports that can affect the answer for any name.
 const ALL_NAMES: &str = ".";
 
 pub(super) fn reload_failed(file: &str, error: &anyhow::Error) -> Problem {
-    let cause = match error.downcast_ref::<ConfigLoadError>() {
-        Some(error) => describe(error),
-        None => "The configuration is valid, but could not be applied.".to_owned(),
+    let (cause, fix) = match error.downcast_ref::<ConfigLoadError>() {
+        Some(error) => (describe(error), RUN_CHECK),
+        None => (
+            "The configuration is valid, but could not be applied.".to_owned(),
+            "Fix the error, which is in the log.",
+        ),
     };
     Problem::new(
         RELOAD_FAILED,
@@ -49,9 +54,7 @@ pub(super) fn reload_failed(file: &str, error: &anyhow::Error) -> Problem {
     .with_detail(format!(
         "{cause} The previous configuration is still in use."
     ))
-    .with_remedy(format!(
-        "Fix the error, which is in the log. Then {HOW_TO_RELOAD}."
-    ))
+    .with_remedy(format!("{fix} Then {HOW_TO_RELOAD}."))
     .with_zone(&ALL_NAMES)
 }
 
@@ -69,9 +72,7 @@ pub(super) fn config_changed(file: &str, error: Option<&ConfigLoadError>) -> Pro
                 "{} A reload or a restart would fail.",
                 describe(error)
             ))
-            .with_remedy(format!(
-                "Run portolan check and fix what it reports. Then {HOW_TO_RELOAD}."
-            )),
+            .with_remedy(format!("{RUN_CHECK} Then {HOW_TO_RELOAD}.")),
     }
 }
 

@@ -246,7 +246,8 @@ impl QueryFacts {
             let client = &self.client;
             let text = format!("Queries from {client} are not forwarded, so it gets REFUSED.");
             let forward = config_ref("forward", &self.forward).phrase();
-            let remedy = format!("Add the client's network to allow_from of {forward}.");
+            let remedy =
+                format!("Add \"allow_from {client}\" to {forward}, or list its network there.");
             return QueryDiagnosis::new("client_refused", not_local, text).with_remedy(remedy);
         }
         if self.is_special {
@@ -403,7 +404,9 @@ impl QueryFacts {
             UnservedNameReason::RuleNotRead { written } => (
                 "rule_not_read",
                 format!("{has} this name in a Traefik rule, but Traefik labels are not read."),
-                format!("Add traefik_labels to docker-cluster ({written})."),
+                format!(
+                    "Add traefik to NAMES_OF, or add \"names_of traefik\" to docker-cluster ({written})."
+                ),
             ),
             UnservedNameReason::NotSelected { written, labels } => (
                 "not_selected",

@@ -90,6 +90,7 @@ impl ServerProblemItem {
                 .all(|member| cause.members.contains(member))
             && match &*self.code {
                 "failures" | "overloaded" => cause.stops_public_names(),
+                "dead_domain" => cause.code == "loop",
                 "querylog_not_stored" => cause.code == "state_directory_unusable",
                 _ => false,
             }

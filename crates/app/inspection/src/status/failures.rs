@@ -103,8 +103,8 @@ fn failures(answers: u64, failed: u64) -> Option<Problem> {
                 "{failed} of {answers} answers in the last minute were SERVFAIL."
             ))
             .with_remedy(
-                "Fix any other problem first. Then add the errors directive to log the \
-                 failing names, and run portolan explain for one of them.",
+                "Fix any other problem first. Then run portolan explain for one of the failing names, \
+                 which the errors directive logs.",
             )
     })
 }

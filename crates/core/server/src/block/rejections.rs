@@ -29,7 +29,10 @@ pub(super) fn unknown_zone(zone: &Name) -> Problem {
     );
     problem(format!("zone {zone}"), title)
         .with_detail("It is not a dynamic zone. The log names the client.")
-        .with_remedy("Add the zone to dynupdate, or correct the zone in the client's settings.")
+        .with_remedy(
+            "Correct the zone in the client's settings. If no other server has that zone, you can \
+             add dynupdate for it.",
+        )
 }
 
 /// Returns the problem of signed updates on a listener without `dynupdate`.
@@ -37,7 +40,8 @@ pub(crate) fn not_implemented(zone: &Name) -> Problem {
     unknown_zone(zone)
         .with_detail("This server has no dynupdate directive, and does not pass updates on.")
         .with_remedy(format!(
-            "Send the updates to the zone's primary, or add dynupdate{CorefileAdvice}."
+            "Send the updates to the zone's primary. Only if the zone has none, add dynupdate for it, \
+             which hides the names that other servers have there{CorefileAdvice}."
         ))
         .with_lifetime(LIFETIME)
 }

@@ -84,7 +84,8 @@ impl ZonesPart {
         let advice = match same.is_empty() {
             true => {
                 format!(
-                    "add dynupdate for it to the Corefile, or remove the zone from the file{CorefileAdvice}"
+                    "add dynupdate for it to the Corefile if no other server has names in it, or remove \
+                     the zone from the file{CorefileAdvice}"
                 )
             }
             false => format!(

@@ -93,7 +93,7 @@ impl<'l> ListedDynamicZone<'l> {
                 &Self::apexes(layout),
                 &apex,
                 "is not",
-                "add dynupdate to its zone",
+                "add dynupdate for it if no other server has names in it",
             )
         })
     }

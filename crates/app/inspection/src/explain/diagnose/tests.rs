@@ -236,7 +236,7 @@ fn near_misses_are_explained() {
             },
             "rule_not_read",
             "Container web has this name in a Traefik rule, but Traefik labels are not read. % -> \
-             Add traefik_labels to docker-cluster (Corefile:5).",
+             Add traefik to NAMES_OF, or add \"names_of traefik\" to docker-cluster (Corefile:5).",
         ),
         (
             line(4),

@@ -529,7 +529,7 @@ impl QueryFactCollector<'_> {
             ContainerMatchReason::SiteNotRead => UnservedNameReason::LeftOut {
                 cause: "wrong_label",
                 why: "the labels of Caddy are not read".to_owned(),
-                remedy: "Add \"names_of caddy\" to docker-cluster.",
+                remedy: "Add caddy to NAMES_OF, or add \"names_of caddy\" to docker-cluster.",
             },
             ContainerMatchReason::Pending => UnservedNameReason::LeftOut {
                 cause: "no_address",

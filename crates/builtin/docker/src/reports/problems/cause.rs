@@ -91,7 +91,8 @@ impl EngineOutageCause {
                 return format!(
                     "Run the server with the group of the socket: `group_add: [\"{group}\"]` in \
                      Compose, `--group-add {group}` with docker run, or \
-                     `SupplementaryGroups={group}` with systemd."
+                     `SupplementaryGroups={group}` with systemd. In a shell, run \
+                     `sudo usermod -aG {group} $USER`, and log in again."
                 );
             }
             Self::ModeDenied => {
