@@ -380,7 +380,7 @@ fn special_names_are_not_for_public_upstreams() -> anyhow::Result<()> {
         site.ports.health,
         "name=printer.local",
         "special",
-        "printer.local is reserved for local networks. It is not forwarded to public upstreams \
+        "No container or record has the name printer.local. It is not forwarded to public upstreams \
          (RFC 6762). Clients get NXDOMAIN.",
     )
 }

@@ -13,7 +13,7 @@ mod unsigned;
 
 use std::sync::Arc;
 
-use portolan_proto::Rtype;
+use portolan_proto::{Rcode, Rtype};
 use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
 
 use self::client::SimulatedClient;
@@ -68,7 +68,10 @@ impl Explainer {
             CollectedQueryFacts::collect(&self.view, self.view.host(), &trace_request, &trace)
                 .await;
         let (diagnosis, mut near) = diagnose(&collected.facts);
-        near.extend(self.missing_alias_target(&trace_request, &trace).await);
+        near.extend(
+            self.missing_alias_target(&trace_request, &trace, params.resolve)
+                .await,
+        );
         near.extend(client.note);
         near.extend(collected.incomplete_note());
         near.extend(collected.facts.dnssec_note());
@@ -141,6 +144,7 @@ impl Explainer {
         &self,
         request: &QueryTraceRequest,
         trace: &QueryTrace,
+        resolve: bool,
     ) -> Option<SecondaryAnswerCause> {
         let has_data = trace.answers().iter().any(|it| it.rtype == request.qtype);
         let target = trace.local.aliases.last().filter(|_| !has_data)?;
@@ -148,12 +152,19 @@ impl Explainer {
             qname: target.clone(),
             ..*request
         };
-        let trace = self.trace(&request, Some(trace.listener), false).await?;
+        let trace = self.trace(&request, Some(trace.listener), resolve).await?;
         let collected =
             CollectedQueryFacts::collect(&self.view, self.view.host(), &request, &trace).await;
         let (diagnosis, _) = diagnose(&collected.facts);
-        // A target that is merely forwarded has nothing to fix.
-        diagnosis.remedy.map(|remedy| SecondaryAnswerCause {
+        let remedy = match diagnosis.remedy {
+            Some(remedy) if trace.cached.is_none() => remedy,
+            _ if trace.rcode() == Some(Rcode::NXDOMAIN) => {
+                "Point the alias to the full name of something that exists.".to_owned()
+            }
+            // A target that is merely forwarded has nothing to fix.
+            _ => return None,
+        };
+        Some(SecondaryAnswerCause {
             cause: diagnosis.cause.to_owned(),
             text: format!(
                 "The name is an alias of {}. {} {}",

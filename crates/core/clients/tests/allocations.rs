@@ -95,6 +95,7 @@ fn event<'a>(request: &DnsRequest<'a>) -> QueryEvent<'a> {
         ede: None,
         blocked: None,
         has_policy_alias: false,
+        is_withheld: false,
         duration: Duration::ZERO,
     }
 }

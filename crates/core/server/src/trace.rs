@@ -270,8 +270,7 @@ impl QueryTrace {
         if outcome.rcode.is_some() {
             self.result = parse_result(out);
         }
-        // The traced blocks have no cache, so such an answer can only be for a special-use name.
-        self.is_special = outcome.kind == QueryOutcomeKind::Cached;
+        self.is_special = outcome.kind == QueryOutcomeKind::Withheld;
     }
 
     /// Records the reason if the answer of the cache or an upstream was blocked.

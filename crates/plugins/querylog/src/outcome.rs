@@ -64,6 +64,7 @@ impl RecordedOutcome {
         match (event.plugin, event.ede) {
             _ if event.upstream.is_some() => Self::Forwarded,
             (_, Some(ExtendedDnsError::STALE_ANSWER | STALE_NXDOMAIN)) => Self::Stale,
+            _ if event.is_withheld => Self::Local,
             ("cache", _) => Self::Cached,
             ("forward", _) => Self::Forwarded,
             // The `filter` action of `acl` refuses a query with an empty answer.

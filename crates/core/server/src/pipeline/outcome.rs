@@ -36,8 +36,8 @@ pub(crate) enum QueryOutcomeKind {
     Filtered,
     /// The client may not use the upstreams.
     RecursionRefused,
-    /// The resolver answered without an upstream: from its cache, or for a special-use name.
-    Cached,
+    /// The resolver answered for a name that it does not forward, such as a special-use name.
+    Withheld,
     /// The forward policy replaced the name with an alias.
     PolicyAlias,
 }
@@ -128,6 +128,7 @@ impl QueryOutcome {
             ede: self.extended_error().map(|(ede, _)| ede),
             blocked: self.blocked.as_ref(),
             has_policy_alias: self.kind == QueryOutcomeKind::PolicyAlias,
+            is_withheld: self.kind == QueryOutcomeKind::Withheld,
             duration: Duration::ZERO,
         }
     }

@@ -50,6 +50,8 @@ pub struct QueryEvent<'a> {
     pub blocked: Option<&'a BlockReason>,
     /// Whether the forward policy replaced the name with an alias, as safe search does.
     pub has_policy_alias: bool,
+    /// Whether the server itself answered for a name that it does not forward, such as a special-use name.
+    pub is_withheld: bool,
     /// The time from reading the query to handing off the response.
     pub duration: Duration,
 }

@@ -74,6 +74,7 @@ impl ServiceFixture {
             ede: None,
             blocked: None,
             has_policy_alias: false,
+            is_withheld: false,
             duration: Duration::ZERO,
         });
     }

@@ -20,16 +20,17 @@ pub(crate) fn reason(name: &str) -> (String, String) {
         let above = name.strip_suffix(zone);
         above.is_some_and(|above| above.is_empty() || above.ends_with('.'))
     };
+    let unknown = format!("No container or record has the name {name}.");
     let Some(&(_, is_local, source)) = ZONES.iter().find(|(zone, ..)| is_within(zone)) else {
         return (
-            format!("{name} is kept in the local network."),
+            unknown,
             "It is not forwarded, because it is in local_zones or private_zones of forward."
                 .to_owned(),
         );
     };
     if is_local {
         return (
-            format!("{name} is reserved for local networks."),
+            unknown,
             format!("It is not forwarded to public upstreams ({source})."),
         );
     }

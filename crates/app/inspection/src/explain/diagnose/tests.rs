@@ -422,7 +422,7 @@ fn the_handling_of_unknown_names_is_explained() {
                 ..facts()
             },
             "special",
-            "printer.local is reserved for local networks. It is not forwarded to public \
+            "No container or record has the name printer.local. It is not forwarded to public \
              upstreams (RFC 6762). Clients get NXDOMAIN.",
         ),
     ] {

@@ -92,6 +92,10 @@ impl QueryStageRunner<'_> {
             return Pending(self.pending("forward"));
         };
         let limit = |message: &Message| self.ttl_limit([], AnswerKind::forwarded(message));
+        let kind = match known {
+            ImmediateAnswer::Cached(_) => QueryOutcomeKind::Other,
+            ImmediateAnswer::Synthesized(_) => QueryOutcomeKind::Withheld,
+        };
         let (rcode, ede) = match known {
             ImmediateAnswer::Cached(kept) => {
                 let mut max_ttl = limit(kept.message());
@@ -115,7 +119,7 @@ impl QueryStageRunner<'_> {
             }
         };
         Done(QueryOutcome {
-            kind: QueryOutcomeKind::Cached,
+            kind,
             ..QueryOutcome::answered("cache", rcode).with_ede(ede)
         })
     }
