@@ -1,5 +1,7 @@
 //! `portolan record`: changes custom and dynamic records. Plugins may add subcommands.
 
+use std::net::IpAddr;
+
 use clap::Subcommand;
 use portolan_admin::RouteMethod;
 use portolan_admin::url::escaped;
@@ -33,7 +35,12 @@ enum RecordCommand {
     /// Add records, and keep the others of the name and type
     Add(NewRecordArgs),
     /// Delete the given records, or all of the name and type (exit code 5 if there are none)
-    #[command(aliases = ["remove", "forget", "rm"])]
+    ///
+    /// Without a type, deletes the addresses and the alias of the name.
+    #[command(
+        aliases = ["remove", "forget", "rm"],
+        mut_arg("rtype", |arg| arg.required(false))
+    )]
     Delete(RrsetArgs),
 }
 
@@ -42,8 +49,8 @@ struct RrsetArgs {
     /// Full domain name, or an IP address for a PTR record
     name: String,
     /// Record type, such as `A` or `TXT`; it can be left out before an address or a full name
-    #[arg(value_name = "TYPE")]
-    rtype: String,
+    #[arg(value_name = "TYPE", required = true)]
+    rtype: Option<String>,
     /// One argument for each record, such as `192.0.2.9` or `'10 mail.example.org'`
     #[arg(value_name = "VALUE")]
     values: Vec<String>,
@@ -64,10 +71,14 @@ pub(crate) fn run(options: &ServerOptions, args: &RecordArgs) -> anyhow::Result<
         RecordCommand::Set(new) | RecordCommand::Add(new) => &new.rrset,
         RecordCommand::Delete(rrset) => rrset,
     };
-    let (mut rtype, mut values) = (&*rrset.rtype, Vec::from_iter(&rrset.values));
+    let Some(second_word) = &rrset.rtype else {
+        return delete_name(options, &args.server, &rrset.name);
+    };
+    let mut rtype = second_word.as_str();
+    let mut values: Vec<_> = rrset.values.iter().collect();
     // No type has these characters, so a mistyped one does not become an alias.
     if rtype.contains(['.', ':']) {
-        values.insert(0, &rrset.rtype);
+        values.insert(0, second_word);
         rtype =
             inferred_type(&rrset.name, rtype).map_err(|error| anyhow::anyhow!(error.sentence))?;
     }
@@ -75,7 +86,8 @@ pub(crate) fn run(options: &ServerOptions, args: &RecordArgs) -> anyhow::Result<
         RecordCommand::Delete(_) if values.is_empty() => (RouteMethod::Delete, None),
         _ if values.is_empty() => {
             print_error(
-                "a value is missing: write NAME ADDRESS, or NAME TYPE VALUE, as in: www CNAME nas",
+                "a value is missing: write NAME ADDRESS, or NAME TYPE VALUE, as in: \
+                 www.home.arpa CNAME nas.home.arpa",
             );
             return Ok(EXIT_USAGE);
         }
@@ -91,12 +103,51 @@ pub(crate) fn run(options: &ServerOptions, args: &RecordArgs) -> anyhow::Result<
     };
     let request = request.map(|json| json.to_string()).unwrap_or_default();
     let server = AdminApiAddress::find(options, args.server.at.as_deref())?;
-    let (name, rtype) = (escaped(&rrset.name), escaped(rtype));
-    let path = format!("/api/v1/records/{name}/{rtype}");
-    let body = server.request_with_body(method, &path, &request)?;
+    let body = server.request_with_body(method, &rrset_path(&rrset.name, rtype), &request)?;
     let report: RecordChangeReport = parse_response(&body)?;
     show(&args.server, &body, vec![report.text]);
     // A mistyped name or value must not look like success.
     let is_missing = !report.changed && matches!(args.action, RecordCommand::Delete(_));
     Ok(if is_missing { EXIT_NO_RECORDS } else { 0 })
+}
+
+/// Deletes the records of `name` that `record set` makes without a type, and returns the exit code.
+fn delete_name(
+    options: &ServerOptions,
+    args: &ServerConnectionArgs,
+    name: &str,
+) -> anyhow::Result<u8> {
+    let types: &[&str] = match name.parse::<IpAddr>() {
+        Ok(_) => &["PTR"],
+        Err(_) => &["A", "AAAA", "CNAME"],
+    };
+    let server = AdminApiAddress::find(options, args.at.as_deref())?;
+    let mut deletions = Vec::new();
+    for rtype in types {
+        let body = server.request_with_body(RouteMethod::Delete, &rrset_path(name, rtype), "")?;
+        let report: RecordChangeReport = parse_response(&body)?;
+        if report.changed {
+            deletions.push(report.text);
+        }
+    }
+    let changed = !deletions.is_empty();
+    let text = if changed {
+        deletions.join(" ")
+    } else {
+        format!(
+            "Nothing was changed: {name} has no dynamic {} records.",
+            types.join(", ")
+        )
+    };
+    let report = RecordChangeReport {
+        changed,
+        text,
+        rrset: None,
+    };
+    show(args, &serde_json::to_string(&report)?, vec![report.text]);
+    Ok(if changed { 0 } else { EXIT_NO_RECORDS })
+}
+
+fn rrset_path(name: &str, rtype: &str) -> String {
+    format!("/api/v1/records/{}/{}", escaped(name), escaped(rtype))
 }

@@ -1,6 +1,6 @@
 //! Parses the names, types, values and TTLs of records as users write them.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use portolan_admin::AdminRequest;
 use portolan_admin::error::UrlParameterError;
@@ -17,6 +17,8 @@ pub const MAX_TTL: u32 = portolan_corefile::values::MAX_TTL;
 
 /// The maximum length of one string of a TXT record, in bytes (RFC 1035 §3.3).
 const MAX_STRING_LENGTH: usize = 255;
+
+const NO_PORT: &str = "a record has no port and no http://: enter only the address or the name";
 
 /// Parses the name and type of an RRset. For PTR records, an address stands for its reverse name.
 pub(crate) fn name_and_type(name: &str, rtype: &str) -> Result<(Name, Rtype), UrlParameterError> {
@@ -44,6 +46,7 @@ pub fn inferred_type(name: &str, value: &str) -> Result<&'static str, UrlParamet
         .chars()
         .all(|character| character.is_alphanumeric() || "-_.".contains(character));
     match value {
+        _ if has_scheme_or_port(value) => Err(UrlParameterError::new("value", NO_PORT)),
         _ if name.parse::<IpAddr>().is_ok() => Ok("PTR"),
         _ if value.matches(':').count() > 1 => Ok("AAAA"),
         _ if value.split('.').take(2).all(is_number)
@@ -61,6 +64,14 @@ pub fn inferred_type(name: &str, value: &str) -> Result<&'static str, UrlParamet
             "the value is no address or name: correct it, or enter a type such as TXT",
         )),
     }
+}
+
+/// Returns whether `value` is a URL, or a host with a port.
+fn has_scheme_or_port(value: &str) -> bool {
+    let has_port = value
+        .split_once(':')
+        .is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    has_port || value.contains("://") || value.parse::<SocketAddr>().is_ok()
 }
 
 /// Parses an absolute name, which may contain the escapes with which names are displayed.
@@ -91,6 +102,9 @@ pub(crate) fn values(
 ) -> Result<Vec<Vec<u8>>, UrlParameterError> {
     let parse = |text: &String| {
         value(rtype, text.trim()).map_err(|error| {
+            if matches!(rtype, Rtype::A | Rtype::AAAA) && has_scheme_or_port(text.trim()) {
+                return UrlParameterError::new(field, NO_PORT);
+            }
             let example = example(rtype).map(|it| format!("; one value looks like {it:?}"));
             let (text, rtype) = (excerpt(text), type_name(rtype));
             let detail = format!(
@@ -194,6 +208,23 @@ mod tests {
             assert_eq!(value_text(Rtype::TXT, &rdata), expected);
         }
         assert!(value(Rtype::TXT, &"x".repeat(65_535)).is_err());
+    }
+
+    #[test]
+    fn a_url_or_a_port_is_named_as_the_mistake() {
+        for text in [
+            "http://nas:8096",
+            "https://nas",
+            "nas:8096",
+            "192.0.2.1:80",
+            "[2001:db8::1]:80",
+        ] {
+            let inferred = inferred_type("a.example", text).unwrap_err();
+            let typed = values("value", Rtype::A, &[text.to_owned()]).unwrap_err();
+            assert!(inferred.sentence.contains("no port"), "{text}");
+            assert!(typed.sentence.contains("no port"), "{text}");
+        }
+        assert_eq!(inferred_type("a.example", "::80").ok(), Some("AAAA"));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use portolan_zone::type_name;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::shorthand::dead_short_target;
 use crate::Console;
 use crate::editor::change::RrsetTarget;
 use crate::editor::edit::{EditAction, VersionCondition};
@@ -81,7 +82,15 @@ pub(super) async fn change_rrset(
         request.if_match.as_deref(),
         request.if_none_match.as_deref(),
     )?;
-    let report = target.change(action, condition, request).await?;
+    let mut report = target.change(action, condition, request).await?;
+    if let Some(rrset) = report
+        .rrset
+        .as_ref()
+        .filter(|_| target.rtype == Rtype::CNAME)
+        && let Some(warning) = dead_short_target(console, rrset).await
+    {
+        report.text = format!("{} {warning}", report.text);
+    }
     let text = json(&report);
     Ok(match report.rrset {
         Some(DynamicRrsetItem { version: tag, .. }) => AdminResponse::Tagged { tag, text },

@@ -1,14 +1,18 @@
 //! Completes what people leave out of the form for a record: the domain and the type.
 
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 
 use portolan_admin::error::UrlParameterError;
 use portolan_custom_records::usual_domain;
 use portolan_inspection::text::{display_name, is_forward_name};
+use portolan_proto::{Rcode, Rtype};
+use portolan_server::QueryTraceRequest;
 
 use super::form::RecordForm;
 use crate::Console;
-use crate::editor::input::inferred_type;
+use crate::editor::DynamicRrsetItem;
+use crate::editor::input::{domain_name, inferred_type};
 
 /// The domain of home networks (RFC 8375).
 const HOME_DOMAIN: &str = "home.arpa";
@@ -28,6 +32,37 @@ pub(super) fn obvious_domain(console: &Console) -> Option<String> {
             .as_ref()
             .map_or_else(|| HOME_DOMAIN.to_owned(), display_name),
     )
+}
+
+/// Returns a warning if the target of `alias` is a short name that exists only as the form would complete it.
+/// The API leaves such a name as it is, because a router may know it.
+pub(super) async fn dead_short_target(
+    console: &Console,
+    alias: &DynamicRrsetItem,
+) -> Option<String> {
+    let short = alias.values.first()?.trim_end_matches('.');
+    if short.contains('.') {
+        return None;
+    }
+    let full = format!("{short}.{}", obvious_domain(console)?);
+    if !exists(console, &full).await? || exists(console, short).await? {
+        return None;
+    }
+    Some(format!(
+        "But {short} does not exist, so the alias leads nowhere. Did you mean {full}?"
+    ))
+}
+
+/// Returns whether a query for `name` from this host succeeds, or `None` if it cannot be made.
+async fn exists(console: &Console, name: &str) -> Option<bool> {
+    let request = QueryTraceRequest {
+        qname: domain_name(name).ok()?,
+        qtype: Rtype::A,
+        client: Ipv4Addr::LOCALHOST.into(),
+    };
+    let server = &console.view.server;
+    let trace = server.resolve(server.trace(&request, None)?).await?;
+    Some(trace.rcode() == Some(Rcode::NOERROR))
 }
 
 impl RecordForm {
