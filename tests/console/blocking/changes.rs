@@ -26,8 +26,8 @@ fn commands_add_list_and_forget_rules() -> anyhow::Result<()> {
 
     let listed = fixture.output("block")?;
     for text in [
-        "SOURCE RULES SKIPPED BLOCKED LAST-SUCCESS NAME ERROR",
-        "ads.txt 4 1 1 ",
+        "NAME RULES SKIPPED BLOCKED LAST-SUCCESS ERROR SOURCE",
+        "ads 4 1 1 ",
         "allow ads.example.org 127.0.0.7",
         "deny games.example.org all clients",
     ] {

@@ -167,17 +167,17 @@ fn audience_text(client: Option<&String>, group: Option<&String>) -> String {
 
 fn list_table(lists: &[BlockListItem]) -> Vec<String> {
     let head = [
-        "SOURCE",
+        "NAME",
         "RULES",
         "SKIPPED",
         "BLOCKED",
         "LAST-SUCCESS",
-        "NAME",
         "ERROR",
+        "SOURCE",
     ];
     let rows = lists.iter().map(|list| {
         [
-            list.label(),
+            list.name.clone(),
             list.rules.to_string(),
             list.skipped_lines.to_string(),
             if list.private {
@@ -186,8 +186,8 @@ fn list_table(lists: &[BlockListItem]) -> Vec<String> {
                 list.blocked_queries.to_string()
             },
             list.last_success_age(),
-            list.name.clone(),
             list.error.clone().unwrap_or_else(|| "-".to_owned()),
+            list.label(),
         ]
     });
     titled(head, rows)

@@ -78,6 +78,7 @@ impl ChangeRequest {
         &self,
         ListParameters { name }: ListParameters,
     ) -> ChangeResult<ChangeReport> {
+        let name = self.list_name(name);
         self.refuse_configured(&name)?;
         let (subject, loss) = (format!("list {name}"), self.describe_loss(&name));
         let existed = self
@@ -88,11 +89,21 @@ impl ChangeRequest {
         Ok(report)
     }
 
+    /// Returns the name of the list whose URL is `text`, in full or as it is displayed, or else `text`.
+    fn list_name(&self, text: String) -> String {
+        let lists = self.before.household.lists();
+        let found = lists
+            .iter()
+            .find(|list| list.url.as_str() == text || list.location().to_string() == text);
+        found.map_or(text, |list| list.name.clone())
+    }
+
     pub(super) async fn switch_list(
         &self,
         ListParameters { name }: ListParameters,
         is_disabled: bool,
     ) -> ChangeResult<ChangeReport> {
+        let name = self.list_name(name);
         self.refuse_configured(&name)?;
         let switched = name.clone();
         let exists = self
