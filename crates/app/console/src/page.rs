@@ -90,8 +90,6 @@ struct HomePage<'a> {
     /// The problems that are no malfunction.
     infos: Vec<&'a ServerProblemItem>,
     lost_changes: &'a [String],
-    /// The name that prefills the query field.
-    question: &'a str,
     /// The container label to suggest if there are no names yet.
     label: Option<&'a str>,
     /// The HTML of a plugin's account of past queries.
@@ -129,7 +127,6 @@ struct RecordsPage<'a> {
 /// Renders the home page as HTML.
 pub(crate) fn home_page(frame: PageLayout, status: &ServerStatus, home: &HomePageData) -> String {
     let history = home.history.as_ref();
-    let last = home.changes.iter().find(|change| change.came);
     let (worst, others) = status.split_headline();
     let remedy = worst.map(|problem| problem.remedy.as_str());
     let (malfunctions, infos) = others
@@ -148,7 +145,6 @@ pub(crate) fn home_page(frame: PageLayout, status: &ServerStatus, home: &HomePag
         unlisted: status.unlisted(),
         infos,
         lost_changes: &status.lost_changes,
-        question: last.map_or("", |change| &change.name),
         label: home.label.as_deref().filter(|_| status.title == NO_NAMES),
         history: history.map_or("", |history| &history.html),
         chart: history

@@ -218,6 +218,12 @@ impl ForwardStanza {
         self.may_fall_through() && self.withheld_zones.find_configured(qname, qtype).is_none()
     }
 
+    /// Returns the zones in `except`, unless `next` also passes other names on to a later directive.
+    pub fn only_exceptions(&self) -> Option<&[Name]> {
+        let passes_others = !self.config.next.is_empty() || self.config.next_on_nodata;
+        (!passes_others).then_some(&self.config.except)
+    }
+
     /// Returns the special-use zone of a name that this stanza matches, but does not forward.
     pub(crate) fn withholds<'q>(
         &self,

@@ -55,8 +55,8 @@ pub(crate) struct NameChangeLine {
 pub(crate) struct UpstreamStatusLine {
     /// The upstream's address.
     pub(crate) address: String,
-    /// The encrypted protocol used to query it; empty for plain DNS.
-    pub(crate) via: String,
+    /// The encrypted protocol used to query it, and the names for which it is used unless those are all.
+    pub(crate) note: String,
     /// The round-trip time, or a description of the failure.
     pub(crate) state: String,
 }

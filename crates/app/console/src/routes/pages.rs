@@ -11,10 +11,12 @@ use portolan_inspection::explain::query::ExplainClientParam;
 use portolan_inspection::records::owner::owner;
 use portolan_inspection::status::members::{is_member_unreachable, withdrawn};
 use portolan_inspection::status::traffic::CHART_SPAN;
-use portolan_inspection::status::upstreams::describe_state;
+use portolan_inspection::status::upstreams::{describe_state, zones_of};
 use portolan_inspection::text::age::age;
-use portolan_inspection::text::{count, display_name, elapsed_since, is_forward_name};
-use portolan_inspection::{RecordProvenance, ServerStatus};
+use portolan_inspection::text::{
+    count, display_name, elapsed_since, is_forward_name, join_abridged,
+};
+use portolan_inspection::{ActiveConfigSnapshot, RecordProvenance, ServerStatus};
 use portolan_table::change_history::ChangeLogEntry;
 use portolan_table::{NameCounts, RecordSource, RecordSourceGroup};
 
@@ -28,6 +30,9 @@ use crate::{Console, parameters};
 
 /// The maximum number of name additions and removals that are marked on the query chart.
 const MAX_MARKERS: usize = 64;
+
+/// The maximum number of zones that are named below an upstream.
+const MAX_UPSTREAM_ZONES: usize = 2;
 
 /// The maximum number of files and zones listed individually on the home page.
 const MAX_SOURCE_LINES: usize = 12;
@@ -62,7 +67,10 @@ pub async fn show_home(console: &Console, request: &AdminRequest) -> AdminRespon
             .blocks
             .iter()
             .any(|it| !it.zones.all().is_empty()),
-        upstreams: upstreams.iter().map(upstream_line).collect(),
+        upstreams: upstreams
+            .iter()
+            .map(|upstream| upstream_line(upstream, &console.view.active_config.load()))
+            .collect(),
         sections: console
             .plugins
             .overview
@@ -86,33 +94,59 @@ pub async fn show_home(console: &Console, request: &AdminRequest) -> AdminRespon
     AdminResponse::Page(home_page(frame, &status, &home))
 }
 
-/// Describes the first of `changes`.
+/// Describes the first of `changes`, with one line for all names that a container gains or loses.
 fn change_lines(console: &Console, changes: &[ChangeLogEntry], host: &str) -> Vec<NameChangeLine> {
-    let lines = changes
+    let mut groups: Vec<(RecordProvenance, Vec<&ChangeLogEntry>)> = Vec::new();
+    for entry in changes {
+        // The page lists changes by host, so this host is shown by name too.
+        let owner = RecordProvenance {
+            here: false,
+            ..owner(&entry.change.source, host)
+        };
+        let previous = groups
+            .iter_mut()
+            .rfind(|(other, _)| *other == owner && owner.kind == "container");
+        match previous {
+            Some((_, entries)) if entries[0].change.is_added == entry.change.is_added => {
+                entries.push(entry);
+            }
+            _ => groups.push((owner, vec![entry])),
+        }
+    }
+    groups
         .iter()
         .take(MAX_CHANGES)
-        .map(|ChangeLogEntry { change, time, .. }| {
-            // The page lists changes by host, so this host is shown by name too.
-            let owner = RecordProvenance {
-                here: false,
-                ..owner(&change.source, host)
-            };
-            let who = match change.is_added {
-                true => owner.phrase(),
-                false if is_member_unreachable(&console.view, &change.source) => {
-                    format!("{} is unreachable", owner.host)
-                }
-                false if owner.kind == "container" => "container stopped".to_owned(),
-                false => "removed".to_owned(),
-            };
-            NameChangeLine::new(
-                &display_name(&change.name),
-                change.is_added,
-                who,
-                age(elapsed_since(*time)),
-            )
-        });
-    lines.collect()
+        .filter_map(|(owner, entries)| change_line(console, owner, entries))
+        .collect()
+}
+
+/// Describes the same change to several names of `owner` by the shortest of them.
+fn change_line(
+    console: &Console,
+    owner: &RecordProvenance,
+    entries: &[&ChangeLogEntry],
+) -> Option<NameChangeLine> {
+    let ChangeLogEntry { change, time, .. } = entries
+        .iter()
+        .min_by_key(|entry| entry.change.name.as_wire().len())?;
+    let cause = match change.is_added {
+        true => owner.phrase(),
+        false if is_member_unreachable(&console.view, &change.source) => {
+            format!("{} is unreachable", owner.host)
+        }
+        false if owner.kind == "container" => "container stopped".to_owned(),
+        false => "removed".to_owned(),
+    };
+    let who = match entries.len() - 1 {
+        0 => cause,
+        others => format!("and {}: {cause}", count(others, "other name")),
+    };
+    Some(NameChangeLine::new(
+        &display_name(&change.name),
+        change.is_added,
+        who,
+        age(elapsed_since(*time)),
+    ))
 }
 
 /// Renders the explanation page, or a "bad request" response if the parameters are invalid.
@@ -261,14 +295,20 @@ fn source_lines(
 }
 
 /// Converts an upstream's state to its line on the home page.
-fn upstream_line(upstream: &UpstreamStatus) -> UpstreamStatusLine {
+fn upstream_line(upstream: &UpstreamStatus, config: &ActiveConfigSnapshot) -> UpstreamStatusLine {
+    let via = match upstream.via {
+        "tls" => Some("TLS".to_owned()),
+        "https" => Some("HTTPS".to_owned()),
+        _ => None,
+    };
+    let purpose = zones_of(&upstream.address, config).map(|zones| {
+        let zones: Vec<_> = zones.into_iter().map(display_name).collect();
+        format!("only for {}", join_abridged(&zones, MAX_UPSTREAM_ZONES))
+    });
+    let notes: Vec<_> = via.into_iter().chain(purpose).collect();
     UpstreamStatusLine {
         address: upstream.address.trim_end_matches(":53").to_owned(),
-        via: match upstream.via {
-            "tls" => "TLS".to_owned(),
-            "https" => "HTTPS".to_owned(),
-            _ => String::new(),
-        },
+        note: notes.join(", "),
         state: describe_state(upstream),
     }
 }

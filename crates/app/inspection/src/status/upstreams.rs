@@ -1,6 +1,7 @@
 //! The list of upstreams and their health.
 
 use portolan_forward::UpstreamStatus;
+use portolan_proto::Name;
 
 use super::StatusCollector;
 use crate::active::ActiveConfigSnapshot;
@@ -55,6 +56,29 @@ pub(crate) fn upstreams(layout: &ActiveConfigSnapshot) -> Vec<(UpstreamStatus, O
         }
     }
     all
+}
+
+/// Returns the zones whose names go to the upstream at `address`, or `None` if any name may.
+pub fn zones_of<'a>(address: &str, config: &'a ActiveConfigSnapshot) -> Option<Vec<&'a Name>> {
+    let mut all = Vec::new();
+    for resolver in config.resolvers() {
+        // The zones that the earlier directives for all names leave to the later ones.
+        let mut left: Option<&[Name]> = None;
+        for stanza in resolver.stanzas() {
+            let is_for_all = stanza.forwarded_zones().iter().any(Name::is_root);
+            if stanza.states().iter().any(|state| state.address == address) {
+                all.extend(if is_for_all {
+                    left?
+                } else {
+                    stanza.forwarded_zones()
+                });
+            }
+            if is_for_all && left.is_none() {
+                left = stanza.only_exceptions();
+            }
+        }
+    }
+    (!all.is_empty()).then_some(all)
 }
 
 fn rank(upstream: &UpstreamStatus) -> (bool, bool, bool) {
