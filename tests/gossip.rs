@@ -12,6 +12,7 @@ mod failover;
 mod failure;
 mod fixture;
 mod holds;
+mod host_names;
 mod hostile;
 mod hosts;
 mod joining;
