@@ -71,7 +71,8 @@ impl Default for ClusterOptions {
 impl ClusterOptions {
     /// Returns the address to bind. The default, `0.0.0.0`, later gives way to `::` for IPv6 seeds.
     pub fn bind_ip(&self) -> IpAddr {
-        self.bind_address.unwrap_or(Ipv4Addr::UNSPECIFIED.into())
+        self.bind_address
+            .unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
     }
 
     /// Returns the configuration of the member, with the defaults that depend on the host filled
