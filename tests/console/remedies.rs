@@ -1,7 +1,7 @@
 //! Follows the messages that advise a directive or a property, in the shipped Corefiles.
 //!
-//! The table has the advice that those files can give. Advice about the cluster is followed in `gossip`,
-//! and `swarm` and `wan-address` need more than one host's mocks. Each line is taken from the message.
+//! Each line is taken from the message. The table leaves out advice that needs a second host, a Swarm or a
+//! public server, such as that for `cluster_seeds`, `swarm`, `wan-address`, `resolver` and `tls`.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -47,7 +47,7 @@ const REMEDIES: [Remedy; 10] = [
     Remedy {
         problem: "the name of a Compose service",
         configs: &[BuiltIn],
-        message: |site| remedy_for(site, "name=db.shop.home.arpa"),
+        message: |site| remedy_for(site, "name=db"),
         check: |site| ensure_address(site, "db.shop.home.arpa", HOST),
     },
     Remedy {
@@ -185,7 +185,7 @@ fn follow(site: &ShippedServer, remedy: &Remedy) -> anyhow::Result<()> {
 /// Returns LINE and PLACE from the last "add LINE to PLACE" of a message. LINE is quoted, or one word.
 fn advised_line(message: &str) -> Option<(&str, &str)> {
     let start = message.rfind("add ").max(message.rfind("Add "))?;
-    let (line, place) = message[start + "add ".len()..].split_once(" to ")?;
+    let (line, place) = message.get(start + "add ".len()..)?.split_once(" to ")?;
     let line = line
         .trim_start_matches("the ")
         .trim_end_matches(" directive")
@@ -241,9 +241,7 @@ fn populate(site: &ShippedServer) -> anyhow::Result<()> {
 
 /// Checks the names and the console as a device in the LAN sees them.
 fn ensure_other_names_resolve(site: &ShippedServer) -> anyhow::Result<()> {
-    for domain in ["example.org", "example.com", "ntp.org"] {
-        site.command(&format!("flush {domain}"))?.ensure_code(0)?;
-    }
+    site.command("flush . --below")?.ensure_code(0)?;
     for (name, address) in [
         ("wiki.home.arpa", HOST),
         ("nas.home.arpa", [192, 168, 1, 20]),

@@ -184,7 +184,7 @@ fn a_refusal_is_attributed_to_the_upstream_or_the_directive_that_refused() -> an
     );
 
     let refused = api_get(&server, "explain?name=www.example.org&client=203.0.113.7")?;
-    let remedy = "Add the client's network to allow_from of forward (Corefile:11).";
+    let remedy = "Add \"allow_from local 203.0.113.7/32\" to forward (Corefile:11).";
     ensure!(refused["remedy"] == remedy, "{refused}");
     for (explanation, last) in [(relayed, "answers"), (refused, "decides")] {
         let results = [1, 2].map(|at| &explanation["steps"][at]["result"]);

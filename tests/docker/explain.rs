@@ -158,7 +158,8 @@ fn near_misses_are_explained() -> anyhow::Result<()> {
             &ruled,
             "rule_not_read",
             "Container @ has this name in a Traefik rule, but Traefik labels are not read. \
-             Clients get NXDOMAIN. -> Add traefik to NAMES_OF, or add \"names_of traefik\" to \
+             Clients get NXDOMAIN. -> Add traefik to the variable NAMES_OF. If that is not set, you can instead \
+             add \"names_of traefik\" to \
              docker-cluster (Corefile:7).",
         ),
         (

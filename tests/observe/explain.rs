@@ -286,7 +286,7 @@ fn forwarded_refused_and_cached_names_are_explained() -> anyhow::Result<()> {
         "name=www.example.net&client=203.0.113.7",
         "client_refused",
         "www.example.net is not a local name. Queries from 203.0.113.7 are not forwarded, so it \
-         gets REFUSED. -> Add the client's network to allow_from of forward (Corefile:5).",
+         gets REFUSED. -> Add \"allow_from local 203.0.113.7/32\" to forward (Corefile:5).",
     )?;
     for name in ["www.example.net", "none.example.net"] {
         site.ports.client().query(name, RecordType::A)?;

@@ -15,9 +15,11 @@ use std::sync::Arc;
 
 use portolan_proto::{Rcode, Rtype};
 use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
+use portolan_table::HoldReason;
 
 use self::client::SimulatedClient;
 use self::diagnose::diagnose;
+use self::facts::QueryFacts;
 use self::facts::collect::CollectedQueryFacts;
 use self::plugin::{ExplainContext, ExplainPlugin};
 use self::query::{ExplainError, ExplainQueryParams, Reader};
@@ -26,6 +28,8 @@ use crate::items::problem::ServerProblemItem;
 use crate::items::{ExplainedQuery, QueryExplanation};
 use crate::status::problems;
 use crate::view::ServerView;
+
+const DOCKER_AWAY: &str = "docker_away";
 
 /// The explainer of answers.
 pub struct Explainer {
@@ -67,11 +71,14 @@ impl Explainer {
         let collected =
             CollectedQueryFacts::collect(&self.view, self.view.host(), &trace_request, &trace)
                 .await;
-        let (diagnosis, mut near) = diagnose(&collected.facts);
-        near.extend(
-            self.missing_alias_target(&trace_request, &trace, params.resolve)
-                .await,
-        );
+        let (mut diagnosis, mut near) = diagnose(&collected.facts);
+        let missing_target = self
+            .missing_alias_target(&trace_request, &trace, params.resolve)
+            .await;
+        if let Some(target) = missing_target {
+            diagnosis.remedy = diagnosis.remedy.or_else(|| target.remedy.clone());
+            near.push(target);
+        }
         near.extend(client.note);
         near.extend(collected.incomplete_note());
         near.extend(collected.facts.dnssec_note());
@@ -88,12 +95,7 @@ impl Explainer {
             diagnosis.cause,
             self.view.redact,
         );
-        // The component that has raised the cause as a problem knows its remedy best. Of several zones,
-        // the closest has the name.
-        let raised = problems
-            .iter()
-            .filter(|problem| problem.code == diagnosis.cause)
-            .max_by_key(|problem| problem.subject.len());
+        let raised = raised_cause(&problems, &collected.facts, diagnosis.cause);
         let explanation = QueryExplanation {
             question: ExplainedQuery {
                 name: name.to_string(),
@@ -156,16 +158,17 @@ impl Explainer {
         let collected =
             CollectedQueryFacts::collect(&self.view, self.view.host(), &request, &trace).await;
         let (diagnosis, _) = diagnose(&collected.facts);
-        let remedy = match diagnosis.remedy {
-            Some(remedy) if trace.cached.is_none() => remedy,
-            _ if trace.rcode() == Some(Rcode::NXDOMAIN) => {
-                "Point the alias to the full name of something that exists.".to_owned()
-            }
+        let (cause, remedy) = match diagnosis.remedy {
+            Some(remedy) if trace.cached.is_none() => (diagnosis.cause, remedy),
+            _ if trace.rcode() == Some(Rcode::NXDOMAIN) => (
+                "denied",
+                "Point the alias to a full name that exists.".to_owned(),
+            ),
             // A target that is merely forwarded has nothing to fix.
             _ => return None,
         };
         Some(SecondaryAnswerCause {
-            cause: diagnosis.cause.to_owned(),
+            cause: cause.to_owned(),
             text: format!(
                 "The name is an alias of {}. {} {}",
                 crate::text::display_name(target),
@@ -226,12 +229,35 @@ impl Explainer {
     }
 }
 
+/// Returns the problem that stands for `cause`, whose component knows the remedy best.
+fn raised_cause<'a>(
+    problems: &'a [ServerProblemItem],
+    facts: &QueryFacts,
+    cause: &str,
+) -> Option<&'a ServerProblemItem> {
+    let code = match facts.hold {
+        Some((HoldReason::EngineAway, _)) if facts.owners.iter().any(|owner| owner.here) => {
+            DOCKER_AWAY
+        }
+        _ => cause,
+    };
+    // Of several zones, the closest has the name.
+    problems
+        .iter()
+        .filter(|problem| problem.code == code)
+        .max_by_key(|problem| problem.subject.len())
+}
+
 impl QueryExplanation {
-    /// Returns the related problems, without what the explanation says itself: its remedy, and the
-    /// upstreams that fail.
+    /// Returns the related problems, without what the explanation says itself: its remedy, the
+    /// upstreams that fail, and the engine whose names are held.
     pub fn other_problems(&self) -> Vec<ServerProblemItem> {
+        let is_cause_of_hold = |problem: &ServerProblemItem| {
+            self.cause == "held" && self.remedy.as_ref() == Some(&problem.remedy)
+        };
         let mut problems = self.problems.clone();
         problems.retain(|problem| problem.code != "no_upstream" || problem.code != self.cause);
+        problems.retain(|problem| problem.code != DOCKER_AWAY || !is_cause_of_hold(problem));
         for problem in &mut problems {
             if self.remedy.as_ref() == Some(&problem.remedy) {
                 problem.remedy.clear();

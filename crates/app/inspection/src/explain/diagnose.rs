@@ -242,12 +242,11 @@ impl QueryFacts {
             );
             return QueryDiagnosis::new("whoami", title, text);
         }
-        if self.is_refused {
+        if let Some(line) = &self.allow_line {
             let client = &self.client;
             let text = format!("Queries from {client} are not forwarded, so it gets REFUSED.");
             let forward = config_ref("forward", &self.forward).phrase();
-            let remedy =
-                format!("Add \"allow_from {client}\" to {forward}, or list its network there.");
+            let remedy = format!("Add \"{line}\" to {forward}.");
             return QueryDiagnosis::new("client_refused", not_local, text).with_remedy(remedy);
         }
         if self.is_special {
@@ -405,7 +404,8 @@ impl QueryFacts {
                 "rule_not_read",
                 format!("{has} this name in a Traefik rule, but Traefik labels are not read."),
                 format!(
-                    "Add traefik to NAMES_OF, or add \"names_of traefik\" to docker-cluster ({written})."
+                    "Add traefik to the variable NAMES_OF. If that is not set, you can instead add \
+                     \"names_of traefik\" to docker-cluster ({written})."
                 ),
             ),
             UnservedNameReason::NotSelected { written, labels } => (

@@ -81,8 +81,8 @@ pub struct QueryFacts {
     pub(crate) awaits_kubernetes: bool,
     /// Similar known names, each with whether it differs only by a likely typo.
     pub(crate) similar: Vec<(String, bool)>,
-    /// Whether the client may not use the upstreams.
-    pub(crate) is_refused: bool,
+    /// The `allow_from` line that would admit the client, if it may not use the upstreams.
+    pub(crate) allow_line: Option<String>,
     /// Whether there are local names in the domain of a name that is not local itself.
     pub(crate) has_siblings: bool,
     /// Whether the name is a special-use name, which is not forwarded.

@@ -236,7 +236,8 @@ fn near_misses_are_explained() {
             },
             "rule_not_read",
             "Container web has this name in a Traefik rule, but Traefik labels are not read. % -> \
-             Add traefik to NAMES_OF, or add \"names_of traefik\" to docker-cluster (Corefile:5).",
+             Add traefik to the variable NAMES_OF. If that is not set, you can instead \
+             add \"names_of traefik\" to docker-cluster (Corefile:5).",
         ),
         (
             line(4),
@@ -406,13 +407,13 @@ fn the_handling_of_unknown_names_is_explained() {
         (
             QueryFacts {
                 client: "203.0.113.7".to_owned(),
-                is_refused: true,
+                allow_line: Some("allow_from local 203.0.113.7/32".to_owned()),
                 forward: Some("Corefile:13".to_owned()),
                 ..decided("forward", response("REFUSED", &[]))
             },
             "client_refused",
             "@ is not a local name. Queries from 203.0.113.7 are not forwarded, so it gets \
-             REFUSED. -> Add the client's network to allow_from of forward (Corefile:13).",
+             REFUSED. -> Add \"allow_from local 203.0.113.7/32\" to forward (Corefile:13).",
         ),
         (
             QueryFacts {

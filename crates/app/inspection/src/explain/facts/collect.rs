@@ -216,7 +216,7 @@ impl QueryFactCollector<'_> {
             },
             unread: self.source_matches.unread_hints(self.block),
             known,
-            is_refused: trace.is_client_refused,
+            allow_line: self.allow_line(stanza),
             forward_failure: preview.and_then(|_| trace.error.clone()),
             hidden_types: self
                 .block
@@ -238,6 +238,20 @@ impl QueryFactCollector<'_> {
                 .and_then(|block| block.forward_location(stanza, &trace.effective_name)),
             ..QueryFacts::default()
         }
+    }
+
+    /// Returns the line that would admit a refused client to the `forward` directive number `stanza`.
+    fn allow_line(&self, stanza: usize) -> Option<String> {
+        if !self.trace.is_client_refused {
+            return None;
+        }
+        let client = self.trace_request.client;
+        let resolver = self.block.and_then(|block| block.resolver.as_ref());
+        Some(match resolver.and_then(|it| it.stanzas().get(stanza)) {
+            Some(stanza) => stanza.remedy(client),
+            // An alias has led to the `forward` of another block.
+            None => format!("allow_from local {client}"),
+        })
     }
 
     /// Returns the directives that would also end the query for lack of `fallthrough`, besides the
@@ -529,7 +543,8 @@ impl QueryFactCollector<'_> {
             ContainerMatchReason::SiteNotRead => UnservedNameReason::LeftOut {
                 cause: "wrong_label",
                 why: "the labels of Caddy are not read".to_owned(),
-                remedy: "Add caddy to NAMES_OF, or add \"names_of caddy\" to docker-cluster.",
+                remedy: "Add caddy to the variable NAMES_OF. If that is not set, you can instead add \
+                         \"names_of caddy\" to docker-cluster.",
             },
             ContainerMatchReason::Pending => UnservedNameReason::LeftOut {
                 cause: "no_address",
