@@ -179,6 +179,7 @@ fn a_conflict_with_systemd_resolved_suggests_another_address() -> anyhow::Result
     ] {
         ensure!(ended.stderr.contains(part), "{part}: {ended:?}");
     }
+    ensure!(!ended.stderr.contains("another port"), "{ended:?}");
     Ok(())
 }
 

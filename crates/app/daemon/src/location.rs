@@ -51,6 +51,25 @@ impl ListenerConfigLocations {
         )
     }
 
+    /// Builds the error for a DNS listener whose port systemd-resolved has at the address `stub`.
+    pub(crate) fn resolved_error(
+        &self,
+        error: &portolan_server::BindError,
+        stub: impl fmt::Display,
+    ) -> anyhow::Error {
+        let remedy = format!(
+            "\nThe port is used by systemd-resolved, which listens only on {stub}. To run both, listen \
+             only where clients query this host (see `ip -brief address`). With deploy/home, set the \
+             variable BIND, as in BIND=eth0 127.0.0.1. With another Corefile, add `bind ADDRESS` to the \
+             server block{CorefileAdvice}"
+        );
+        located_error(
+            self.listeners.get(&error.addr),
+            format_args!("Listen: {error}"),
+            &remedy,
+        )
+    }
+
     /// Builds the error for a listener with `bind`, whose port is held by the inherited socket for all
     /// addresses at `bound`.
     pub(crate) fn inherited_socket_error(

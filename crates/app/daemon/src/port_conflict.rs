@@ -6,7 +6,6 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use portolan_admin::{self, AdminBindError, AdminEndpoint, EndpointKind};
 use portolan_corefile::key::ServerBlockScheme;
-use portolan_problems::CorefileAdvice;
 use portolan_server::{BindError, ListenAddr, Server};
 
 use crate::location::ListenerConfigLocations;
@@ -62,19 +61,12 @@ pub(crate) fn dns_error(
     {
         return locations.inherited_socket_error(error, bound);
     }
-    let described = locations.dns_error(error);
     let is_taken = error.source.kind() == ErrorKind::AddrInUse && error.addr.port == DNS_PORT;
     let sockets = || std::fs::read_to_string(PROC_NET_UDP).unwrap_or_default();
     if is_taken && only_resolved_listens(&sockets()) {
-        return anyhow::anyhow!(
-            "{described}\nThe port is used by systemd-resolved, which listens only on {}. To run both, \
-             add `bind ADDRESS` to the server block, with the address of this host that clients \
-             query (see `ip -brief address`). With deploy/home, set the variable BIND to that address \
-             instead{CorefileAdvice}",
-            RESOLVED_STUB_ADDRS[0]
-        );
+        return locations.resolved_error(error, RESOLVED_STUB_ADDRS[0]);
     }
-    described
+    locations.dns_error(error)
 }
 
 /// Returns whether systemd-resolved is the only listener on port 53. `sockets` is the kernel's

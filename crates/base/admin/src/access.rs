@@ -87,7 +87,7 @@ impl AdminAccessPolicy {
         }
         let detail = format!(
             "the host name {host:?} is not allowed for the console: add 'console {{ host NAME }}' \
-             to the server block with that name, use a local name that points to this host, or connect by IP address"
+             to the server block, with that name as NAME, use a local name that points to this host, or connect by IP address"
         );
         Err(AdminAccessDenied::new(
             StatusCode::MISDIRECTED_REQUEST,

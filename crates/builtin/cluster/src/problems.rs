@@ -150,9 +150,9 @@ pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>, is_held: b
         } => (
             "No other member was found by broadcast.".to_owned(),
             format!(
-                "List the other hosts in cluster_seeds, or let broadcasts reach them on UDP port \
-                 {discovery_port}. On those hosts, {}.",
-                checks(*port)
+                "On each host, run the server with cluster_enabled, and open port {port} for TCP and UDP \
+                 and port {discovery_port} for UDP. Hosts in different networks need cluster_seeds \
+                 (CLUSTER_SEEDS)."
             ),
         ),
     };

@@ -54,6 +54,7 @@ pub(crate) fn find<'a>(
     let examples = examples.join("; ");
     let problem = Problem::new(problems::SHARED_NAME, "", title)
         .with_plugin(problems::PLUGIN)
+        .with_zone(&text(first))
         .with_detail(format!("Clients reach any one of them: {examples}."))
         .with_remedy(remedy(first, first_records, &names));
     Some(problem)

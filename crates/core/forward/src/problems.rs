@@ -255,7 +255,8 @@ pub(crate) fn forwarding_loop(address: &str) -> Problem {
         address,
         format!("{} sends queries back.", short(address)),
     )
-    .with_detail("The upstream forwards queries back to this server, so they fail with SERVFAIL.")
+    .with_detail("The upstream forwards queries back to this server, so they fail with SERVFAIL. After a fix, \
+         this report ends within 5 minutes.")
     .with_remedy(loop_remedy(address))
 }
 

@@ -30,10 +30,11 @@ pub(super) fn interface_missing(name: &str, bind: &SourcePosition) -> Problem {
     )
     .with_detail("Queries are answered on the interface as soon as it exists and has an address.")
     .with_remedy(format!(
-        "Start the service that creates the interface, or compare the bind directive at {bind} \
-         with `ip -brief link`."
+        "Unless the interface is still to come, replace {name} with a name from `ip -brief link`, in \
+         the variable BIND or else in the bind directive at {bind}."
     ))
     .with_plugin("bind")
+    .with_zone(&".")
 }
 
 /// Returns the problem report for a server block that cannot listen because the host has none of

@@ -31,8 +31,6 @@ const DEFAULT_VERSION_ADDRESS: &str = ":8081";
 /// line.
 const LOG_STALL_LIFETIME: Duration = Duration::from_secs(30);
 
-const RUN_CHECK: &str = "Run portolan check and fix what it reports.";
-
 const HOW_TO_RELOAD: &str = "run portolan reload, or send SIGHUP to the server";
 
 /// The root zone, used as the scope of problem reports that can affect the answer for any name.
@@ -40,10 +38,10 @@ const ALL_NAMES: &str = ".";
 
 pub(super) fn reload_failed(file: &str, error: &anyhow::Error) -> Problem {
     let (cause, fix) = match error.downcast_ref::<ConfigLoadError>() {
-        Some(error) => (describe(error), RUN_CHECK),
+        Some(error) => (describe(error), run_check(file)),
         None => (
             "The configuration is valid, but could not be applied.".to_owned(),
-            "Fix the error, which is in the log.",
+            "Fix the error, which is in the log.".to_owned(),
         ),
     };
     Problem::new(
@@ -72,8 +70,12 @@ pub(super) fn config_changed(file: &str, error: Option<&ConfigLoadError>) -> Pro
                 "{} A reload or a restart would fail.",
                 describe(error)
             ))
-            .with_remedy(format!("{RUN_CHECK} Then {HOW_TO_RELOAD}.")),
+            .with_remedy(format!("{} Then {HOW_TO_RELOAD}.", run_check(file))),
     }
+}
+
+fn run_check(file: &str) -> String {
+    format!("Run portolan check {file}, and fix what it reports.")
 }
 
 pub(super) fn reload_pending(file: &str, interval: Duration) -> Problem {

@@ -103,11 +103,12 @@ impl EngineSnapshot {
             .image
             .split(['/', ':', '@'])
             .any(|part| part == "nginx-proxy");
-        if name
+        let is_namesake = name
             .labels()
             .next()?
-            .eq_ignore_ascii_case(inputs.name.as_bytes())
-        {
+            .eq_ignore_ascii_case(inputs.name.as_bytes());
+        // With patterns, the container's real name is suggested as a similar one.
+        if is_namesake && self.config.derived.is_none() {
             Some(ContainerMatchReason::SameContainerName)
         } else if is_nginx_proxy && !self.config.settings.nginx_proxy {
             Some(ContainerMatchReason::VariablesNotRead)

@@ -52,10 +52,16 @@ pub(crate) fn docker_away(
         true => "The last known records are served, and changes are not seen.",
         false => "The containers of this engine are unknown, and may have no DNS names.",
     };
+    let remedy = match cause {
+        EngineOutageCause::NoSocket if was_synced => {
+            "Start the engine. Its socket was at this path before.".to_owned()
+        }
+        _ => cause.remedy(),
+    };
     let title = format!("Cannot get the containers from Docker at {endpoint}.");
     new(DOCKER_AWAY, endpoint.to_string(), title)
         .with_detail(format!("{effect} {}", last_error(error)))
-        .with_remedy(cause.remedy())
+        .with_remedy(remedy)
 }
 
 pub(crate) fn inspections_refused(endpoint: &EngineEndpoint) -> Problem {

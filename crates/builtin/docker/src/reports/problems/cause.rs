@@ -91,8 +91,8 @@ impl EngineOutageCause {
                 return format!(
                     "Run the server with the group of the socket: `group_add: [\"{group}\"]` in \
                      Compose, `--group-add {group}` with docker run, or \
-                     `SupplementaryGroups={group}` with systemd. In a shell, run \
-                     `sudo usermod -aG {group} $USER`, and log in again."
+                     `SupplementaryGroups={group}` with systemd. If you start it from a shell, join \
+                     the group with `sudo usermod -aG {group} $USER`, and log in again."
                 );
             }
             Self::ModeDenied => {
