@@ -32,6 +32,19 @@ fn the_host_has_its_name_until_a_container_or_a_record_takes_it() -> anyhow::Res
 
 #[test]
 #[ignore = "needs namespaces, ip"]
+fn a_record_for_a_service_does_not_rename_the_host_in_the_query_log() -> anyhow::Result<()> {
+    Home.run(|site| {
+        site.command("record set plex.home.arpa 127.0.0.1")?
+            .ensure_code(0)?;
+        site.server
+            .ports
+            .await_address("plex.home.arpa", [127, 0, 0, 1])?;
+        site.await_output("queries plex", " host-a ").map(drop)
+    })
+}
+
+#[test]
+#[ignore = "needs namespaces, ip"]
 fn the_built_in_configuration_does_not_name_the_host() -> anyhow::Result<()> {
     BuiltIn.run(|site| {
         site.engine.run("app", "app.example.org");

@@ -58,6 +58,13 @@ pub(crate) async fn add_member(
     Ok(())
 }
 
+/// Returns the name of this host in a cluster and in patterns, whether or not the cluster is enabled.
+pub(crate) fn node_name(directive: Option<&DockerClusterSettings>) -> String {
+    directive
+        .and_then(|directive| directive.cluster.node_name.clone())
+        .unwrap_or_else(portolan_server::host_name)
+}
+
 /// Returns the part of the member's configuration that identifies it across reloads, or `None` if
 /// clustering is disabled.
 pub(crate) fn identity(directive: &DockerClusterSettings) -> Option<cluster::ClusterConfig> {

@@ -114,6 +114,7 @@ pub(crate) async fn compare(reporter: Arc<MemberReporter>) {
         servers.retain(|name, _| last_seen.contains_key(name) || now() < started + ABSENCE_TIME);
         let mut members = reporter.view.clusters.members();
         hosts.retain(|name, _| members.iter().any(|member| member.name == *name));
+        // These names are only displayed, so they need no secret.
         clients.set_member_hosts(host_names(&members, &hosts));
         // Only members with the secret report. Otherwise any device could pose as one to stay online.
         members

@@ -22,6 +22,8 @@ pub struct ReverseLookups {
     pub table: Arc<RecordTable>,
     /// The blocks whose zones contain reverse names, in file order.
     pub blocks: Vec<ReverseLookupBlock>,
+    /// Whether hosts have names of their own, so that other records for their addresses are services.
+    pub has_host_names: bool,
     /// The context of the queries to upstreams.
     pub context: ForwardContext,
 }
@@ -55,7 +57,11 @@ impl ReverseLookups {
     /// Searches the record table and the zones for the name of `address`. `is_host` is whether it is
     /// an address of a member's host, to which the names of its containers point.
     pub(crate) fn local(&self, address: IpAddr, is_host: bool) -> LocalReverseResult {
-        let (reverse, snapshot) = (Name::reverse(address), self.table.load());
+        if is_host && self.has_host_names {
+            return LocalReverseResult::Unknown;
+        }
+        let reverse = Name::reverse(address);
+        let snapshot = self.table.load();
         let mut result = LocalReverseResult::Unknown;
         for block in self.routed_blocks(&reverse) {
             let found = block.instance.local_answer(&snapshot, &reverse, Rtype::PTR);

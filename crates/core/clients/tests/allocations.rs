@@ -28,6 +28,7 @@ async fn identifying_a_client_allocates_nothing() {
         reverse: ReverseLookups {
             table: Arc::new(RecordTable::new()),
             blocks: Vec::new(),
+            has_host_names: false,
             context: ForwardContext::new(&Tasks::default(), metrics),
         },
         node_name: "host".to_owned(),

@@ -105,7 +105,7 @@ fn container_name(source: &RecordSource) -> Option<String> {
             Some(OriginWorkload { name, id, .. }) => {
                 format!("{name} ({id}) on {}", source.remote_host()?)
             }
-            None => source.to_string(),
+            None => caption.0.workload().map(|_| source.to_string())?,
         }),
         _ => None,
     }

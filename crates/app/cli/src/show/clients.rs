@@ -27,7 +27,7 @@ fn cells(client: &ClientItem) -> [String; 5] {
     }
     let source = client.source.as_deref().map(|source| match source {
         "local_ptr" => "local PTR record",
-        "host" => "this host",
+        "host" => "host name",
         "same_mac" => "same MAC address",
         "upstream_ptr" => "upstream PTR record",
         other => other,

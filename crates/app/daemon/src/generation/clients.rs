@@ -11,6 +11,7 @@ use portolan_proto::Name;
 use portolan_runtime::Tasks;
 use portolan_server::{QueryStage, RuntimeServerBlock};
 
+use crate::clusters;
 use crate::privileges::container;
 use crate::services::SharedServices;
 
@@ -21,20 +22,22 @@ pub(super) struct ClientDirectoryPlan {
     settings: Option<ClientSettings>,
     /// Whether any directive uses the directory.
     is_needed: bool,
-    /// The configured name of this host.
-    node_name: Option<String>,
+    node_name: String,
+    has_host_names: bool,
     blocks: Vec<ReverseLookupBlock>,
 }
 
 impl ClientDirectoryPlan {
     pub(super) fn new(config: &ValidatedConfig) -> Self {
+        let docker = config
+            .blocks
+            .iter()
+            .find_map(|block| block.docker_cluster.as_deref());
         Self {
             settings: config.clients.as_ref().map(|it| it.value.clone()),
             is_needed: config.blocks.iter().any(|block| uses_clients(block)),
-            node_name: config
-                .blocks
-                .iter()
-                .find_map(|block| block.docker_cluster.as_ref()?.cluster.node_name.clone()),
+            node_name: clusters::node_name(docker),
+            has_host_names: docker.is_some_and(|it| it.docker.host_name.is_some()),
             blocks: Vec::new(),
         }
     }
@@ -84,9 +87,10 @@ impl ClientDirectoryPlan {
             reverse: ReverseLookups {
                 table: Arc::clone(&services.table),
                 blocks: self.blocks,
+                has_host_names: self.has_host_names,
                 context,
             },
-            node_name: self.node_name.unwrap_or_else(portolan_server::host_name),
+            node_name: self.node_name,
             queries: services.queries.clone(),
             is_in_bridged_container: container::has_marker_file()
                 && portolan_host_network::is_default_route_veth(),

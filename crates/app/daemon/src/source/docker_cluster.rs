@@ -57,6 +57,8 @@ struct DockerSourceConfig {
 struct DockerSourceKey {
     /// The directive without its cluster settings.
     engine_sets: Vec<DockerSettings>,
+    /// The value of `{node}`.
+    node_name: String,
     /// The host names under which this host is a name server (NS target) of the server block's
     /// zones.
     servers: Vec<Name>,
@@ -110,6 +112,7 @@ impl RecordSourceConfig for DockerSourceConfig {
             servers: self.servers.clone(),
             publishes: self.publishes,
             all_names: self.all_names.clone(),
+            node_name: self.node_name(),
             member: clusters::identity(&self.directive),
             engine_sets: self.directive.engine_sets().cloned().collect(),
         })
@@ -164,8 +167,7 @@ impl RecordSourceConfig for DockerSourceConfig {
 
 impl DockerSourceConfig {
     fn node_name(&self) -> String {
-        let name = self.directive.cluster.node_name.clone();
-        name.unwrap_or_else(portolan_server::host_name)
+        clusters::node_name(Some(&self.directive))
     }
 
     /// Returns whether names that are generated from patterns can exist, on this host or on
@@ -226,7 +228,8 @@ impl DockerSourceConfig {
             // The first set of engines is the one on this host.
             let host_names = (index == 0)
                 .then(|| docker::HostNames::new(settings, &self.node_name(), &self.servers));
-            let is_host_named = host_names.as_ref().is_some_and(docker::HostNames::has_own);
+            let is_host_named =
+                settings.host_name.is_some() && settings.host == self.directive.docker.host;
             let (host_ips, host_users) = follow_host(settings, host_names, context).await;
             for (name, endpoint) in endpoints {
                 let config = docker::DockerConfig {

@@ -5,7 +5,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_clients::{ClientDirectory, ClientIdentity, ClientName, ClientPattern};
+use portolan_clients::{
+    ClientDirectory, ClientIdentity, ClientName, ClientNameSource, ClientPattern,
+};
 use portolan_runtime::BoxFuture;
 
 use super::selection::{durable_client, name_of_label, typed_label};
@@ -144,6 +146,11 @@ impl Device {
     ) -> Vec<Self> {
         for counted in activity {
             let mut client = directory.recognize(counted.client);
+            // A member's host has a MAC address only in the eyes of the other members.
+            let here = directory.by_address(client.address);
+            if here.source == Some(ClientNameSource::Host) && here.name == client.name {
+                client = here;
+            }
             // Only the MAC address links an IPv6 address to a device named by its IPv4 address.
             if client.address.is_ipv6()
                 && client.mac.is_some()

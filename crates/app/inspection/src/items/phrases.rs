@@ -19,6 +19,7 @@ impl RecordItem {
             Some("no_address") => "it has no address",
             Some("too_many") => "the record limit is exceeded",
             Some("held") => "it is held, and another container has the name",
+            Some("down") if self.owner.kind == "config" => "a container has the name",
             Some("down") => "its container is not running",
             Some(reason) => reason,
         };

@@ -37,7 +37,7 @@ impl HostNames {
                 tracing::warn!(
                     plugin = PLUGIN,
                     node,
-                    "host_name gives no valid name: set a node_name of 1 to 63 letters and digits"
+                    "host_name gives no valid name: set a shorter node_name"
                 );
             }
             name
@@ -50,11 +50,6 @@ impl HostNames {
             has_reverse: settings.reverse,
             is_public: settings.host_is_public(),
         }
-    }
-
-    /// Returns whether the host has a name from `host_name`.
-    pub fn has_own(&self) -> bool {
-        self.own.is_some()
     }
 
     /// Returns whether the host has a name that others rely on, so that it needs an address.
@@ -71,7 +66,7 @@ impl HostNames {
         batches: mpsc::Sender<RecordChangeBatch>,
         context: &HostAddressContext,
     ) {
-        if !self.has_own() && !self.needs_address() {
+        if self.own.is_none() && !self.needs_address() {
             return;
         }
         let first = self.batch(&host_ips.borrow_and_update(), layers);
@@ -98,10 +93,13 @@ impl HostNames {
         };
         let mut changes = vec![update(explicit, self.explicit_rows(addresses))];
         if let Some(name) = &self.own {
-            let rows = rows(name, addresses, self.ttl, self.has_reverse)
+            let mut rows: Vec<_> = rows(name, addresses, self.ttl, self.has_reverse)
                 .into_iter()
                 .map(RecordRow::standby)
                 .collect();
+            if rows.is_empty() {
+                rows.push(RecordRow::placeholder(name.clone()));
+            }
             changes.push(update(derived, rows));
         }
         RecordChangeBatch {
@@ -121,7 +119,7 @@ impl HostNames {
                 .collect();
         }
         // The host's addresses resolve back only to its host name.
-        let own = self
+        let joyride = self
             .joyride
             .iter()
             .flat_map(|name| rows(name, addresses, self.ttl, self.has_reverse));
@@ -129,7 +127,7 @@ impl HostNames {
             .servers
             .iter()
             .flat_map(|name| rows(name, addresses, self.ttl, false));
-        own.chain(servers).collect()
+        joyride.chain(servers).collect()
     }
 }
 

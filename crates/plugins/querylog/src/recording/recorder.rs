@@ -57,7 +57,11 @@ impl QueryRecorder {
             is_authentic: event.flags.has(Flags::AUTHENTIC_DATA),
             rcode: event.rcode,
             ede: event.ede.map(|ede| ede.0),
-            directive: event.plugin,
+            directive: if event.is_withheld {
+                "forward"
+            } else {
+                event.plugin
+            },
             source: cause.or(event.upstream).unwrap_or_default(),
             target: target
                 .filter(|target| !contains(&self.except, target))
