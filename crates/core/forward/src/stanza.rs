@@ -219,7 +219,7 @@ impl ForwardStanza {
     }
 
     /// Returns the zones in `except`, unless `next` also passes other names on to a later directive.
-    pub fn only_exceptions(&self) -> Option<&[Name]> {
+    pub fn zones_passed_on(&self) -> Option<&[Name]> {
         let passes_others = !self.config.next.is_empty() || self.config.next_on_nodata;
         (!passes_others).then_some(&self.config.except)
     }

@@ -71,14 +71,14 @@ pub(crate) fn run(options: &ServerOptions, args: &RecordArgs) -> anyhow::Result<
         RecordCommand::Set(new) | RecordCommand::Add(new) => &new.rrset,
         RecordCommand::Delete(rrset) => rrset,
     };
-    let Some(second_word) = &rrset.rtype else {
+    let Some(type_or_value) = &rrset.rtype else {
         return delete_name(options, &args.server, &rrset.name);
     };
-    let mut rtype = second_word.as_str();
+    let mut rtype = type_or_value.as_str();
     let mut values: Vec<_> = rrset.values.iter().collect();
     // No type has these characters, so a mistyped one does not become an alias.
     if rtype.contains(['.', ':']) {
-        values.insert(0, second_word);
+        values.insert(0, type_or_value);
         rtype =
             inferred_type(&rrset.name, rtype).map_err(|error| anyhow::anyhow!(error.sentence))?;
     }
@@ -135,8 +135,7 @@ fn delete_name(
         deletions.join(" ")
     } else {
         format!(
-            "Nothing was changed: {name} has no dynamic {} records.",
-            types.join(", ")
+            "Nothing was changed: {name} has no dynamic address or alias. For other records, give the type."
         )
     };
     let report = RecordChangeReport {

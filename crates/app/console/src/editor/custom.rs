@@ -40,8 +40,8 @@ impl<'l> CustomRecords<'l> {
     pub(super) fn for_type(self, rtype: Rtype) -> Result<Self, RequestError> {
         let detail = match rtype {
             _ if CustomRrset::TYPES.contains(&rtype) => return Ok(self),
-            Rtype::PTR => "each custom A and AAAA record already has a PTR record: give the name \
-                           such a record instead"
+            Rtype::PTR => "PTR records follow the custom A and AAAA records: set or delete one of \
+                           those instead"
                 .to_owned(),
             _ => format!(
                 "custom records are A, AAAA or CNAME records: for {} records, follow the manual's \

@@ -18,8 +18,6 @@ pub const MAX_TTL: u32 = portolan_corefile::values::MAX_TTL;
 /// The maximum length of one string of a TXT record, in bytes (RFC 1035 §3.3).
 const MAX_STRING_LENGTH: usize = 255;
 
-const NO_PORT: &str = "a record has no port and no http://: enter only the address or the name";
-
 /// Parses the name and type of an RRset. For PTR records, an address stands for its reverse name.
 pub(crate) fn name_and_type(name: &str, rtype: &str) -> Result<(Name, Rtype), UrlParameterError> {
     let rtype = rtype_of(rtype.trim()).ok_or_else(|| {
@@ -46,7 +44,7 @@ pub fn inferred_type(name: &str, value: &str) -> Result<&'static str, UrlParamet
         .chars()
         .all(|character| character.is_alphanumeric() || "-_.".contains(character));
     match value {
-        _ if has_scheme_or_port(value) => Err(UrlParameterError::new("value", NO_PORT)),
+        _ if has_scheme_or_port(value) => Err(port_error("value", value)),
         _ if name.parse::<IpAddr>().is_ok() => Ok("PTR"),
         _ if value.matches(':').count() > 1 => Ok("AAAA"),
         _ if value.split('.').take(2).all(is_number)
@@ -72,6 +70,14 @@ fn has_scheme_or_port(value: &str) -> bool {
         .split_once(':')
         .is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     has_port || value.contains("://") || value.parse::<SocketAddr>().is_ok()
+}
+
+fn port_error(field: &str, value: &str) -> UrlParameterError {
+    let detail = format!(
+        "{:?}: a record has no port and no http://, so enter only the address or the name",
+        excerpt(value)
+    );
+    UrlParameterError::new(field, detail)
 }
 
 /// Parses an absolute name, which may contain the escapes with which names are displayed.
@@ -101,10 +107,11 @@ pub(crate) fn values(
     texts: &[String],
 ) -> Result<Vec<Vec<u8>>, UrlParameterError> {
     let parse = |text: &String| {
+        let points_to_host = matches!(rtype, Rtype::A | Rtype::AAAA | Rtype::CNAME);
+        if points_to_host && has_scheme_or_port(text.trim()) {
+            return Err(port_error(field, text));
+        }
         value(rtype, text.trim()).map_err(|error| {
-            if matches!(rtype, Rtype::A | Rtype::AAAA) && has_scheme_or_port(text.trim()) {
-                return UrlParameterError::new(field, NO_PORT);
-            }
             let example = example(rtype).map(|it| format!("; one value looks like {it:?}"));
             let (text, rtype) = (excerpt(text), type_name(rtype));
             let detail = format!(

@@ -55,7 +55,7 @@ pub(crate) struct NameChangeLine {
 pub(crate) struct UpstreamStatusLine {
     /// The upstream's address.
     pub(crate) address: String,
-    /// The encrypted protocol used to query it, and the names for which it is used unless those are all.
+    /// The encrypted protocol used to query it, and its zones if it is used only for some.
     pub(crate) note: String,
     /// The round-trip time, or a description of the failure.
     pub(crate) state: String,

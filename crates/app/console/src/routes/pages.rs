@@ -103,9 +103,11 @@ fn change_lines(console: &Console, changes: &[ChangeLogEntry], host: &str) -> Ve
             here: false,
             ..owner(&entry.change.source, host)
         };
-        let previous = groups
-            .iter_mut()
-            .rfind(|(other, _)| *other == owner && owner.kind == "container");
+        let previous = if owner.kind == "container" {
+            groups.iter_mut().rfind(|(other, _)| *other == owner)
+        } else {
+            None
+        };
         match previous {
             Some((_, entries)) if entries[0].change.is_added == entry.change.is_added => {
                 entries.push(entry);

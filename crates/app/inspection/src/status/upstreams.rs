@@ -63,18 +63,18 @@ pub fn zones_of<'a>(address: &str, config: &'a ActiveConfigSnapshot) -> Option<V
     let mut all = Vec::new();
     for resolver in config.resolvers() {
         // The zones that the earlier directives for all names leave to the later ones.
-        let mut left: Option<&[Name]> = None;
+        let mut excepted: Option<&[Name]> = None;
         for stanza in resolver.stanzas() {
             let is_for_all = stanza.forwarded_zones().iter().any(Name::is_root);
             if stanza.states().iter().any(|state| state.address == address) {
                 all.extend(if is_for_all {
-                    left?
+                    excepted?
                 } else {
                     stanza.forwarded_zones()
                 });
             }
-            if is_for_all && left.is_none() {
-                left = stanza.only_exceptions();
+            if is_for_all && excepted.is_none() {
+                excepted = stanza.zones_passed_on();
             }
         }
     }

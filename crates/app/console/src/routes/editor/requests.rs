@@ -83,10 +83,8 @@ pub(super) async fn change_rrset(
         request.if_none_match.as_deref(),
     )?;
     let mut report = target.change(action, condition, request).await?;
-    if let Some(rrset) = report
-        .rrset
-        .as_ref()
-        .filter(|_| target.rtype == Rtype::CNAME)
+    if target.rtype == Rtype::CNAME
+        && let Some(rrset) = &report.rrset
         && let Some(warning) = dead_short_target(console, rrset).await
     {
         report.text = format!("{} {warning}", report.text);

@@ -41,16 +41,20 @@ pub(super) async fn dead_short_target(
     alias: &DynamicRrsetItem,
 ) -> Option<String> {
     let short = alias.values.first()?.trim_end_matches('.');
-    if short.contains('.') {
-        return None;
-    }
-    let full = format!("{short}.{}", obvious_domain(console)?);
+    let full = completed_name(short, &obvious_domain(console)?)?;
     if !exists(console, &full).await? || exists(console, short).await? {
         return None;
     }
     Some(format!(
         "But {short} does not exist, so the alias leads nowhere. Did you mean {full}?"
     ))
+}
+
+/// Puts a name such as `nas` or `*.apps` into `domain`. Returns `None` for any other name.
+fn completed_name(name: &str, domain: &str) -> Option<String> {
+    let base = name.strip_prefix("*.").unwrap_or(name);
+    let is_short = !base.is_empty() && !base.contains(['.', ':']);
+    (is_short && !base.eq_ignore_ascii_case(domain)).then(|| format!("{name}.{domain}"))
 }
 
 /// Returns whether a query for `name` from this host succeeds, or `None` if it cannot be made.
@@ -70,12 +74,9 @@ impl RecordForm {
     pub(super) fn completed(mut self, domain: Option<&str>) -> Result<Self, UrlParameterError> {
         let qualified = |name: &str| {
             let name = name.trim();
-            let base = name.strip_prefix("*.").unwrap_or(name);
-            let is_short = !base.is_empty() && !base.contains(['.', ':']);
-            match domain.filter(|domain| is_short && !base.eq_ignore_ascii_case(domain)) {
-                Some(domain) => format!("{name}.{domain}"),
-                None => name.to_owned(),
-            }
+            domain
+                .and_then(|domain| completed_name(name, domain))
+                .unwrap_or_else(|| name.to_owned())
         };
         if self.rtype.trim().is_empty() {
             self.rtype = inferred_type(self.name.trim(), self.value.trim())?.to_owned();
