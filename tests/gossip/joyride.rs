@@ -153,6 +153,9 @@ impl JoyrideStandIn {
     /// Stops the stand-in, and waits until its ports are free.
     fn stop(self) -> anyhow::Result<()> {
         drop(self.stop);
-        self.thread.join().expect("the stand-in does not panic")
+        self.thread
+            .join()
+            .ok()
+            .context("the stand-in has panicked")?
     }
 }
