@@ -47,12 +47,13 @@ enum RecordCommand {
 #[derive(Debug, clap::Args)]
 struct RrsetArgs {
     /// Full domain name, or an IP address for a PTR record
+    #[arg(index = 1)]
     name: String,
     /// Record type, such as `A` or `TXT`; it can be left out before an address or a full name
-    #[arg(value_name = "TYPE", required = true)]
+    #[arg(index = 2, value_name = "TYPE", required = true)]
     rtype: Option<String>,
     /// One argument for each record, such as `192.0.2.9` or `'10 mail.example.org'`
-    #[arg(value_name = "VALUE")]
+    #[arg(index = 3, value_name = "VALUE")]
     values: Vec<String>,
 }
 
