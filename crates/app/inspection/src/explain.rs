@@ -76,7 +76,10 @@ impl Explainer {
             .missing_alias_target(&trace_request, &trace, params.resolve)
             .await;
         if let Some(target) = missing_target {
-            diagnosis.remedy = diagnosis.remedy.or_else(|| target.remedy.clone());
+            // Otherwise the client may still find the target elsewhere.
+            if trace.rcode() == Some(Rcode::NXDOMAIN) {
+                diagnosis.remedy = diagnosis.remedy.or_else(|| target.remedy.clone());
+            }
             near.push(target);
         }
         near.extend(client.note);
