@@ -286,6 +286,7 @@ def walk(browser, url):
             found = frame.eval_on_selector_all("a[href]", "all => all.map(link => link.getAttribute('href'))")
             links += [link for link in found if not link.startswith("#")]
     frame.goto(home)
+    frame.fill("#q", "immich.example.org")
     frame.click("button")
     frame.wait_for_selector(".route")
     # Pages that need a login have status 401, which the browser reports too.

@@ -27,7 +27,7 @@ fn commands_add_list_and_forget_rules() -> anyhow::Result<()> {
     let listed = fixture.output("block")?;
     for text in [
         "NAME RULES SKIPPED BLOCKED LAST-SUCCESS ERROR SOURCE",
-        "ads 4 1 1 ",
+        "ads.txt 4 1 1 ",
         "allow ads.example.org 127.0.0.7",
         "deny games.example.org all clients",
     ] {

@@ -150,8 +150,8 @@ pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>, is_held: b
         } => (
             "No other member was found by broadcast.".to_owned(),
             format!(
-                "On each host, run the server with cluster_enabled, and open port {port} for TCP and UDP \
-                 and port {discovery_port} for UDP. Hosts in different networks need cluster_seeds \
+                "On each host, run the server with cluster_enabled, and open port {port} for TCP and UDP, \
+                 and UDP port {discovery_port}. Hosts in different networks need cluster_seeds \
                  (CLUSTER_SEEDS)."
             ),
         ),

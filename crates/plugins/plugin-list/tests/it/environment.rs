@@ -343,7 +343,7 @@ fn lines(config: &ValidatedConfig, block: &ServerBlock) -> Option<Vec<String>> {
         format!(
             "named {}",
             docker
-                .host_name
+                .joyride_host_name
                 .as_ref()
                 .map_or_else(|| "none".to_owned(), ToString::to_string)
         ),
