@@ -30,6 +30,7 @@ use crate::status::problems;
 use crate::view::ServerView;
 
 const DOCKER_AWAY: &str = "docker_away";
+const MEMBER_FAILED: &str = "member_failed";
 
 /// The explainer of answers.
 pub struct Explainer {
@@ -238,29 +239,33 @@ fn raised_cause<'a>(
     facts: &QueryFacts,
     cause: &str,
 ) -> Option<&'a ServerProblemItem> {
-    let code = match facts.hold {
-        Some((HoldReason::EngineAway, _)) if facts.owners.iter().any(|owner| owner.here) => {
-            DOCKER_AWAY
+    let stands_for_cause = |problem: &&ServerProblemItem| match (&*problem.code, &facts.hold) {
+        (DOCKER_AWAY, Some((HoldReason::EngineAway, _))) => {
+            facts.owners.iter().any(|owner| owner.here)
         }
-        _ => cause,
+        (MEMBER_FAILED, Some((HoldReason::MemberDown, host))) => problem.subject == *host,
+        (MEMBER_FAILED, _) if cause == "member_away" => {
+            let former = facts.former_owner.as_ref();
+            former.is_some_and(|former| former.owner.host == problem.subject)
+        }
+        (code, _) => code == cause,
     };
     // Of several zones, the closest has the name.
     problems
         .iter()
-        .filter(|problem| problem.code == code)
+        .filter(stands_for_cause)
         .max_by_key(|problem| problem.subject.len())
 }
 
 impl QueryExplanation {
     /// Returns the related problems, without what the explanation says itself: its remedy, the
-    /// upstreams that fail, and the engine whose names are held.
+    /// upstreams that fail, and the engine or member that is away.
     pub fn other_problems(&self) -> Vec<ServerProblemItem> {
-        let is_cause_of_hold = |problem: &ServerProblemItem| {
-            self.cause == "held" && self.remedy.as_ref() == Some(&problem.remedy)
-        };
         let mut problems = self.problems.clone();
         problems.retain(|problem| problem.code != "no_upstream" || problem.code != self.cause);
-        problems.retain(|problem| problem.code != DOCKER_AWAY || !is_cause_of_hold(problem));
+        if matches!(&*self.cause, "held" | "member_away") {
+            problems.retain(|problem| self.remedy.as_ref() != Some(&problem.remedy));
+        }
         for problem in &mut problems {
             if self.remedy.as_ref() == Some(&problem.remedy) {
                 problem.remedy.clear();

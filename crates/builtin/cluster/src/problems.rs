@@ -208,9 +208,10 @@ pub(crate) fn member_failed(
         None => (
             format!("It stopped responding at {address}."),
             format!(
-                "On {name}, {}. If {} is not its address, correct cluster_advertise_addr there. \
-                 If the host was removed, run portolan members forget {name}.",
-                checks(address.port()),
+                "Check that {name} is on and runs Portolan, and that its firewall lets this host reach \
+                 port {} over TCP and UDP. If {} is not its address, correct cluster_advertise_addr \
+                 there. If the host was removed, run portolan members forget {name}.",
+                address.port(),
                 address.ip()
             ),
         ),

@@ -120,7 +120,6 @@ pub(super) fn directive_ignored(ignored: &IgnoredDirective) -> Problem {
 /// Returns a problem report for the configuration warnings that have no problem of their
 /// own, or `None` if there are none.
 pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Problem> {
-    let positions = loaded.warnings.iter().map(|warning| &warning.position);
     let stages = loaded.config.blocks.iter().flat_map(|block| block.stages());
     let mut covered =
         Vec::from_iter(stages.filter_map(|stage| stage.remedy.and(Some(stage.position))));
@@ -130,8 +129,12 @@ pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Probl
             .iter()
             .map(|ignored| ignored.position.clone()),
     );
-    let mut others = positions.filter(|at| !covered.contains(at));
-    let first = others.next()?;
+    let mut others = loaded
+        .warnings
+        .iter()
+        .filter(|warning| !covered.contains(&warning.position));
+    let warning = others.next()?;
+    let first = &warning.position;
     let detail = match others.count() + 1 {
         1 => format!("There is one warning, at {first}."),
         count => format!("There are {count} warnings; the first is at {first}."),
@@ -140,7 +143,11 @@ pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Probl
     Some(
         problem
             .with_detail(detail)
-            .with_remedy("Run portolan check to see them."),
+            .with_private_detail(format!("It says: {}", warning.message))
+            .with_remedy(
+                "Correct the Corefile or the variable. Run portolan check with the server's variables \
+                 to see all warnings.",
+            ),
     )
 }
 

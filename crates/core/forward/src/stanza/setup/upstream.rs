@@ -183,7 +183,7 @@ fn is_path(text: &str) -> bool {
 fn not_address(text: &str) -> String {
     let advice = match text.contains([';', '"']) {
         true => " (here and in UPSTREAMS, separate upstreams with spaces, and use no quotes)",
-        false => "",
+        false => " (correct the variable UPSTREAMS if it is set, or else this line)",
     };
     format!("failed to resolve {text:?}: not an IP address, host name or file{advice}")
 }
