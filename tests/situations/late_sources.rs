@@ -1,4 +1,4 @@
-//! A restart during which one source is late or broken for good, as a secondary and a provider see it.
+//! A restart during which one source is late or permanently broken, as a secondary and a provider see it.
 
 use std::net::SocketAddr;
 use std::panic::resume_unwind;
@@ -61,7 +61,7 @@ enum Column {
     Broken,
 }
 
-/// What a row expects of its source.
+/// The expected behavior of one source in the table of test cases.
 #[derive(Clone, Copy)]
 struct Expected {
     /// The words with which `status` names it.
