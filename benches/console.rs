@@ -62,8 +62,10 @@ pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()
 /// Times each page after a change, on a small server, a large one and a cluster member in turn.
 fn measure_pages(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
     let each = options.names.unwrap_or(100_000) / MEMBERS;
-    let (small, large) = (start(build, 0..10, "")?, start(build, 0..each, "")?);
-    let (seed, mut members) = (free_port(), Vec::new());
+    let small = start(build, 0..10, "")?;
+    let large = start(build, 0..each, "")?;
+    let seed = free_port();
+    let mut members = Vec::new();
     for number in 0..MEMBERS {
         let port = if number == 0 { seed } else { free_port() };
         let properties = format!(
@@ -96,7 +98,8 @@ fn measure_pages(build: &PortolanBuild, options: &Options) -> anyhow::Result<()>
         for round in 0..options.rounds.unwrap_or(21) {
             for ((server, engine), times) in servers.iter().zip(&mut times) {
                 // A change invalidates the counts that the server has cached.
-                let (id, name) = (format!("f{round}"), "new.example.org");
+                let id = format!("f{round}");
+                let name = "new.example.org";
                 engine.control().run(container(&id, name));
                 server.await_answer(name, HOST_ADDRESS)?;
                 engine.control().destroy(&id);
@@ -149,7 +152,9 @@ fn query_cost(
     is_watched: bool,
 ) -> anyhow::Result<f64> {
     let top = SocketAddr::from_abstract_name(format!("portolan/{}", server.address.port()))?;
-    let (socket, before, mut answered) = (server.connect()?, server.processor_time()?, 0);
+    let socket = server.connect()?;
+    let before = server.processor_time()?;
+    let mut answered = 0;
     // The events of one run fit in the socket buffer, so they need not be read.
     let open_page = || {
         server.get("/")?;

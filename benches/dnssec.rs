@@ -33,10 +33,8 @@ pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()
         .path()
         .join(str::from_utf8(&output.stdout)?.trim());
     let dnssec = format!("dnssec {{\n key file {}\n }}", key.display());
-    let (count, rounds) = (
-        options.names.unwrap_or(10_000),
-        options.rounds.unwrap_or(25),
-    );
+    let count = options.names.unwrap_or(10_000);
+    let rounds = options.rounds.unwrap_or(25);
     measure_responses(build, &dnssec, count / 10, rounds)?;
     measure_signing(build, &dnssec, count, rounds * 8)
 }
@@ -56,12 +54,14 @@ fn measure_responses(
         ("NXDOMAIN", "x", load::NXDOMAIN),
     ] {
         let name = |number| format!("host{:07}{suffix}.{ZONE}", number * 7 % count);
-        let queries = (0..count * REPETITIONS).map(|number| query(&name(number)).encode());
-        let queries = queries.collect::<anyhow::Result<Vec<_>>>()?;
+        let queries = (0..count * REPETITIONS)
+            .map(|number| query(&name(number)).encode())
+            .collect::<anyhow::Result<Vec<_>>>()?;
         let mut costs = [Vec::new(), Vec::new()];
         for _ in 0..rounds {
             for (server, costs) in servers.iter().zip(&mut costs) {
-                let (socket, before) = (server.connect()?, server.processor_time()?);
+                let socket = server.connect()?;
+                let before = server.processor_time()?;
                 for batch in queries.chunks(BATCH) {
                     load::send_all(&socket, batch)?;
                     load::receive_answers(&socket, batch.len(), code)?;
@@ -110,7 +110,8 @@ fn measure_signing(
         "from the start until {count} names are signed | {time:.0} | "
     ));
     pause(Duration::from_secs(2));
-    let (client, mut times) = (DnsClient::udp(server.address), Vec::new());
+    let client = DnsClient::udp(server.address);
+    let mut times = Vec::new();
     for number in 0..containers {
         let (name, started) = (format!("container{number}.{ZONE}"), clock());
         engine.control().run(container(&name, &name));

@@ -72,7 +72,8 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
             let worker = threads.iter().copied().fold(0.0, f64::max);
             let others = threads.iter().sum::<f64>() - worker;
             let ratio = worker / *first.get_or_insert(worker);
-            let (title, program) = (pattern.title(), &build.origin);
+            let title = pattern.title();
+            let program = &build.origin;
             table.row(format!(
                 "{title} | {program} | {worker:.0} | {ratio:.3} | {others:.0}"
             ));
@@ -136,8 +137,9 @@ impl QueryPattern {
             };
             Query::new(&name, RecordType::A).encode()
         };
-        let queries = (0..names * (1 + REPETITIONS)).map(query);
-        let queries = queries.collect::<anyhow::Result<Vec<_>>>()?;
+        let queries = (0..names * (1 + REPETITIONS))
+            .map(query)
+            .collect::<anyhow::Result<Vec<_>>>()?;
         let (warm_up, counted) = queries.split_at(names as usize);
         for (queries, command) in [(warm_up, "zero"), (counted, "dump")] {
             self.send(server, queries)?;
@@ -151,8 +153,11 @@ impl QueryPattern {
             let entry = entry?;
             if entry.file_name().to_string_lossy().starts_with("profile.") {
                 let profile = fs::read_to_string(entry.path())?;
-                let total = profile.lines().find_map(|it| it.strip_prefix("totals: "));
-                let total: f64 = total.context("a profile has no total")?.parse()?;
+                let total: f64 = profile
+                    .lines()
+                    .find_map(|it| it.strip_prefix("totals: "))
+                    .context("a profile has no total")?
+                    .parse()?;
                 threads.push(total / counted.len() as f64);
             }
         }
@@ -162,7 +167,8 @@ impl QueryPattern {
 
     /// Sends the queries. The server is stopped while a batch is sent, so that it reads it at once.
     fn send(self, server: &MeasuredServer, queries: &[Vec<u8>]) -> anyhow::Result<()> {
-        let (socket, is_batch) = (server.connect()?, self == Self::Batch);
+        let socket = server.connect()?;
+        let is_batch = self == Self::Batch;
         for queries in queries.chunks(if is_batch { 32 } else { 1 }) {
             if is_batch {
                 server.process.signal(Signal::SIGSTOP)?;

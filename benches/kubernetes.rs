@@ -18,7 +18,8 @@ const ADDRESSES: u32 = 32;
 
 /// Changes some objects one at a time, and then all objects in each round.
 pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
-    let (count, rounds) = (options.names.unwrap_or(5_000), options.rounds.unwrap_or(20));
+    let count = options.names.unwrap_or(5_000);
+    let rounds = options.rounds.unwrap_or(20);
     let api = FakeKubernetes::start()?;
     for version in 0..ADDRESSES {
         let address = address(version).to_string();
@@ -69,7 +70,8 @@ pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()
         put_all(version);
         await_all_kinds(version)?;
     }
-    let (added, events) = (settled_megabytes(&server)? - without, rounds * count);
+    let added = settled_megabytes(&server)? - without;
+    let events = rounds * count;
     table.row(format!(
         "added memory after {events} events | {added:.1} MB | 15 MB"
     ));
@@ -81,10 +83,8 @@ pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()
 /// Returns an Ingress, Service or route of 3 kB, which is typical with the metadata that tools add.
 fn object(number: u32, version: u32) -> Value {
     let name = format!("team-{}/application-{number}", number % 50);
-    let (host, address) = (
-        format!("n{number}.example.org"),
-        address(version).to_string(),
-    );
+    let host = format!("n{number}.example.org");
+    let address = address(version).to_string();
     let object = match number % 3 {
         0 => ingress(&name, &host, &address),
         1 => service(&name, &address).annotated("hostname", &host),

@@ -49,7 +49,9 @@ pub(crate) fn measure(
     server.await_deferred_work();
     let used = server.processor_time()?.saturating_sub(before);
     // Reject error responses, since refusing queries is cheap but useless.
-    let (good, bad, lost) = (counts.good, counts.bad, f64::from(counts.lost));
+    let good = counts.good;
+    let bad = counts.bad;
+    let lost = f64::from(counts.lost);
     let received = f64::from(good + bad);
     let min_good_share = match run.selection {
         NameSelection::Verified(_) => 1.0,

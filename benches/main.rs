@@ -74,8 +74,10 @@ const SCENARIOS: [Scenario; 10] = {
 
 fn main() -> anyhow::Result<()> {
     // `cargo bench` appends `--bench` to the arguments.
-    let arguments = std::env::args().skip(1);
-    let arguments: Vec<_> = arguments.filter(|word| word != "--bench").collect();
+    let arguments: Vec<_> = std::env::args()
+        .skip(1)
+        .filter(|word| word != "--bench")
+        .collect();
     match &arguments[..] {
         [] => {
             println!("{}", usage());

@@ -82,7 +82,8 @@ fn measure_under_load(build: &PortolanBuild, options: &Options) -> anyhow::Resul
         let results = phase.run(&server, names)?;
         let output = server.process.lines().join("\n");
         ensure!(!output.contains("panic"), "the server panicked:\n{output}");
-        let (tally, local) = (results.tally, results.watched.tally);
+        let tally = results.tally;
+        let local = results.watched.tally;
         let is_met = megabytes(results.peak) <= MAX_MEGABYTES
             && tally.wrong + tally.lost == 0
             && tally.refused == phase.refused()
@@ -94,7 +95,8 @@ fn measure_under_load(build: &PortolanBuild, options: &Options) -> anyhow::Resul
 }
 
 fn cells(load: &str, results: &PhaseResults) -> String {
-    let (tally, watched) = (results.tally, results.watched);
+    let tally = results.tally;
+    let watched = results.watched;
     let counts = [
         tally.right,
         tally.refused,

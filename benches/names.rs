@@ -48,7 +48,8 @@ impl NameSet {
     /// Formats the names as Unbound `local-data` lines.
     pub(crate) fn local_data(&self) -> String {
         self.lines(|text, number| {
-            let (owner, address) = (owner(number), address(number));
+            let owner = owner(number);
+            let address = address(number);
             writeln!(text, "local-data: \"{owner}. 60 A {address}\"")
         })
     }
@@ -106,8 +107,10 @@ pub(crate) fn write_listed(octets: &mut Vec<u8>, number: u32, count: u32) {
 /// in the question.
 pub(crate) fn has_own_address(response: &[u8]) -> bool {
     // The digits of the host's number follow the header, the length of the label and `host`.
-    let digits = response.get(17..24).and_then(|it| str::from_utf8(it).ok());
-    let number = digits.and_then(|it| it.parse().ok());
+    let number = response
+        .get(17..24)
+        .and_then(|it| str::from_utf8(it).ok())
+        .and_then(|it| it.parse().ok());
     response.get(6..12) == Some(&[0, 1, 0, 0, 0, 0])
         && number.is_some_and(|number| response.ends_with(&address(number).octets()))
 }

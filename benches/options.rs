@@ -50,15 +50,17 @@ pub(crate) struct PortolanBuild {
 impl Options {
     /// Parses the arguments that follow the name of a scenario with the given `parts`.
     pub(crate) fn parse(arguments: &[String], parts: &[&str]) -> anyhow::Result<Self> {
-        let (mut options, mut binaries) = (Self::default(), "dist/portolan");
+        let mut options = Self::default();
+        let mut binaries = "dist/portolan";
         let mut arguments = arguments.iter();
         while let Some(argument) = arguments.next() {
             if !argument.starts_with('-') {
                 options.parts.extend(list(argument, parts)?);
                 continue;
             }
-            let value = arguments.next();
-            let value = value.with_context(|| format!("{argument} has no value\n\n{USAGE}"))?;
+            let value = arguments
+                .next()
+                .with_context(|| format!("{argument} has no value\n\n{USAGE}"))?;
             let number = |range: RangeInclusive<u32>| {
                 let number = value.parse().ok().filter(|number| range.contains(number));
                 let (least, most) = range.into_inner();

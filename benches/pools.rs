@@ -41,7 +41,8 @@ pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()
         pause(PROBE_INTERVAL);
         let (started, before) = (clock(), server.processor_time()?);
         probes.store(0, Ordering::Relaxed);
-        let (client, mut latencies) = (DnsClient::udp(server.address), Vec::new());
+        let client = DnsClient::udp(server.address);
+        let mut latencies = Vec::new();
         while started.elapsed() < time {
             let sent = clock();
             client.query(LOCAL_NAME, RecordType::A)?;
@@ -63,10 +64,12 @@ pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()
 
 /// Accepts and counts connections on all addresses. Returns the port and the counter.
 fn listen() -> anyhow::Result<(u16, Arc<AtomicU32>)> {
-    let (socket, port) = (TcpSocket::new_v4()?, free_port());
+    let socket = TcpSocket::new_v4()?;
+    let port = free_port();
     socket.bind((Ipv4Addr::UNSPECIFIED, port).into())?;
     let probes = Arc::new(AtomicU32::new(0));
-    let (listener, count) = (socket.listen(4_096)?, Arc::clone(&probes));
+    let listener = socket.listen(4_096)?;
+    let count = Arc::clone(&probes);
     Handle::current().spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             count.fetch_add(1, Ordering::Relaxed);

@@ -75,16 +75,17 @@ fn many_names(
     peer: &UpdateServer,
 ) -> anyhow::Result<String> {
     let containers = options.names.unwrap_or(10_000) / NAMES_PER_CONTAINER;
-    let (engine, count) = (ContainerEngine::start()?, containers * NAMES_PER_CONTAINER);
+    let engine = ContainerEngine::start()?;
+    let count = containers * NAMES_PER_CONTAINER;
     for id in 0..containers {
-        let names = (0..NAMES_PER_CONTAINER).map(|number| format!("n{number}-{id}.example.org"));
-        let names = names.collect::<Vec<_>>().join(",");
+        let names = (0..NAMES_PER_CONTAINER)
+            .map(|number| format!("n{number}-{id}.example.org"))
+            .collect::<Vec<_>>()
+            .join(",");
         engine.control().put(container(&format!("c{id}"), &names));
     }
-    let (plain, server) = (
-        start(build, &engine, None)?,
-        start(build, &engine, Some(peer))?,
-    );
+    let plain = start(build, &engine, None)?;
+    let server = start(build, &engine, Some(peer))?;
     let await_line = |text: &str| {
         let is_logged = || {
             server
@@ -125,11 +126,10 @@ fn latency(
     peer: &UpdateServer,
 ) -> anyhow::Result<String> {
     let engine = ContainerEngine::start()?;
-    let (server, client) = (
-        start(build, &engine, Some(peer))?,
-        DnsClient::udp(peer.addr()),
-    );
-    let (mut starts, mut removals) = (Vec::new(), Vec::new());
+    let server = start(build, &engine, Some(peer))?;
+    let client = DnsClient::udp(peer.addr());
+    let mut starts = Vec::new();
+    let mut removals = Vec::new();
     for number in 0..options.rounds.unwrap_or(100) {
         let name = format!("n{number}.example.org");
         let seconds_until = |answers: usize| {
@@ -150,7 +150,8 @@ fn latency(
         }
     }
     // With 100 rounds, 99 would select the slowest time.
-    let ([median, p99], [removal]) = (percentiles(starts, [50, 98]), percentiles(removals, [100]));
+    let [median, p99] = percentiles(starts, [50, 98]);
+    let [removal] = percentiles(removals, [100]);
     Ok(format!("{median:.2} | {p99:.2} | {removal:.2}"))
 }
 

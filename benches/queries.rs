@@ -54,9 +54,11 @@ pub(crate) fn parts() -> Vec<&'static str> {
 
 /// Runs the selected parts, prints their results, and writes the report if that is wanted.
 pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
-    let (settings, load_before) = (describe(options), machine::load("before"));
+    let settings = describe(options);
+    let load_before = machine::load("before");
     println!("{}", settings.join("\n"));
-    let (mut all, mut resources) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut resources = Vec::new();
     let parts = QueryPart::ALL.map(|part| (part.word(), part));
     let queries_ran = options.run_parts(parts, |_, part| {
         let results = rounds::run(part, options)?;
@@ -70,7 +72,8 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         resources.push(results);
         Ok(())
     });
-    let (targets, load_after) = (targets::table(&all, &resources), machine::load("after"));
+    let targets = targets::table(&all, &resources);
+    let load_after = machine::load("after");
     println!("{}\n{targets}\n{load_after}", report::NOTES);
     if let Some(directory) = &options.write {
         let mut facts = vec![machine::describe()];

@@ -135,7 +135,8 @@ impl MeasuredServer {
 
     /// Returns whether the server resolves `name` to `address`.
     pub(crate) fn resolves(&self, name: &str, address: Ipv4Addr) -> bool {
-        let (answers, expected) = (self.look_up(name), RData::A(address.into()));
+        let answers = self.look_up(name);
+        let expected = RData::A(address.into());
         answers.is_some_and(|found| found.answers.iter().any(|record| record.data == expected))
     }
 

@@ -17,8 +17,11 @@ pub(crate) fn percentiles<const N: usize>(
 ) -> [f64; N] {
     let values = sorted(values);
     percentages.map(|percent| {
-        let value = values.get(values.len() * percent / 100);
-        value.or_else(|| values.last()).copied().unwrap_or(f64::NAN)
+        values
+            .get(values.len() * percent / 100)
+            .or_else(|| values.last())
+            .copied()
+            .unwrap_or(f64::NAN)
     })
 }
 

@@ -44,8 +44,10 @@ fn start_members(trial: Trial<'_>, report: &mut ExperimentReport) -> anyhow::Res
     pause(QUIET_PERIOD);
     let quiet = cpu_time(&cluster)?.saturating_sub(joining);
     report.add("processor time of all in the next 10 s", quiet, None);
-    let lines = cluster.nodes().iter().flat_map(TestNode::lines);
-    let failures: Vec<String> = lines
+    let failures: Vec<String> = cluster
+        .nodes()
+        .iter()
+        .flat_map(TestNode::lines)
         .filter(|line| line.contains("member failed"))
         .collect();
     let example = failures.first().map_or("", String::as_str);

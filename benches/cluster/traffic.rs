@@ -33,13 +33,12 @@ pub(super) fn run(
     let upstream = cluster.node_mut(size);
     upstream.settings.corefile = Some(".:53 {\nwhoami\n}\n".to_owned());
     upstream.start()?;
-    let (upstream, members) = (upstream.host().ip.to_string(), cluster.all_but(size));
+    let upstream = upstream.host().ip.to_string();
+    let members = cluster.all_but(size);
     for &number in &members {
         start_member(cluster.node_mut(number), &upstream)?;
-        let (name, address) = (
-            TestCluster::own_name(number),
-            cluster.node(number).settings.host_ip,
-        );
+        let name = TestCluster::own_name(number);
+        let address = cluster.node(number).settings.host_ip;
         cluster.await_propagation(&[0], &name, &[address], TEST_TIMEOUT)?;
     }
     pause(PERIOD);
@@ -57,10 +56,8 @@ pub(super) fn run(
         report.count("missed targets", is_missed.into(), "");
     }
     for round in 0..trial.rounds {
-        let (node, name) = (
-            cluster.node_mut(round % size),
-            format!("new{round}.cluster.test"),
-        );
+        let node = cluster.node_mut(round % size);
+        let name = format!("new{round}.cluster.test");
         node.run(&format!("new{round}"), &[&name]);
         let address = node.settings.host_ip;
         let mut times = cluster.await_propagation(&members, &name, &[address], TEST_TIMEOUT)?;
@@ -70,7 +67,8 @@ pub(super) fn run(
 }
 
 fn start_member(node: &mut TestNode, upstream: &str) -> anyhow::Result<()> {
-    let (name, seeds) = (node.settings.name.clone(), node.settings.seeds.join(","));
+    let name = node.settings.name.clone();
+    let seeds = node.settings.seeds.join(",");
     for number in 1..CONTAINERS {
         node.put(
             &format!("{name}-{number}"),

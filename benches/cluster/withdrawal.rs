@@ -83,7 +83,8 @@ pub(super) fn run(
     cluster.start()?;
     let all = cluster.all();
     let others = cluster.all_but(VICTIM);
-    let (apart, together) = (cluster.expected(&others), cluster.expected(&all));
+    let apart = cluster.expected(&others);
+    let together = cluster.expected(&all);
     for round in 0..trial.rounds {
         pause(Duration::from_secs(2));
         let bounds = AnswerBounds::exactly(together.clone());

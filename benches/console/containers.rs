@@ -14,7 +14,8 @@ use crate::table::Table;
 /// Times each page after a change, when the engine must be asked, and once more. Each container has
 /// three names, a project and a rule of Traefik.
 pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
-    let (count, engine) = (options.names.unwrap_or(1_000), ContainerEngine::start()?);
+    let count = options.names.unwrap_or(1_000);
+    let engine = ContainerEngine::start()?;
     for number in 0..count {
         let name = names::owner(number);
         engine.control().put(
@@ -41,7 +42,8 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
     ] {
         let mut times = [Vec::new(), Vec::new()];
         for round in 0..options.rounds.unwrap_or(21) {
-            let (id, name) = (format!("f{round}"), "new.example.org");
+            let id = format!("f{round}");
+            let name = "new.example.org";
             engine.control().run(container(&id, name));
             server.await_answer(name, HOST_ADDRESS)?;
             engine.control().destroy(&id);

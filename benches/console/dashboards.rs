@@ -151,10 +151,8 @@ fn round(
 
 /// Returns the path and the time of the last change of everything in the state directories.
 fn list_files(states: &[TempDir]) -> anyhow::Result<Vec<(PathBuf, SystemTime)>> {
-    let (mut files, mut next) = (
-        Vec::new(),
-        Vec::from_iter(states.iter().map(|state| state.path().to_owned())),
-    );
+    let mut files = Vec::new();
+    let mut next: Vec<_> = states.iter().map(|state| state.path().to_owned()).collect();
     while let Some(path) = next.pop() {
         if path.is_dir() {
             for entry in fs::read_dir(&path)? {

@@ -141,8 +141,9 @@ fn measure_changes(server: &MeasuredServer, rounds: u32) -> anyhow::Result<()> {
                 server.processor_time()?.saturating_sub(before),
             ))
         };
-        let (mut times, mut differences, mut longest_wait) =
-            (Vec::new(), Vec::new(), Duration::ZERO);
+        let mut times = Vec::new();
+        let mut differences = Vec::new();
+        let mut longest_wait = Duration::ZERO;
         for _ in 0..rounds {
             let time = timed(change)?;
             timed(reverse)?;
@@ -186,7 +187,8 @@ fn latency_during(
     server: &MeasuredServer,
     work: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<f64> {
-    let (socket, (running, stopped)) = (server.connect()?, std::sync::mpsc::sync_channel::<()>(0));
+    let socket = server.connect()?;
+    let (running, stopped) = std::sync::mpsc::sync_channel::<()>(0);
     let asking = std::thread::spawn(move || {
         let mut times = Vec::new();
         loop {
@@ -233,7 +235,8 @@ fn fill_log(server: &MeasuredServer) -> anyhow::Result<()> {
 }
 
 fn backup() -> Value {
-    let (mut settings, port) = (Vec::new(), free_port());
+    let mut settings = Vec::new();
+    let port = free_port();
     let mut add = |count, setting: &dyn Fn(u32) -> (String, String)| {
         settings.extend(
             (0..count)
@@ -277,22 +280,22 @@ pub(super) fn statistics_file(clients: u32) -> anyhow::Result<Vec<u8>> {
     for age in 0..HOURS {
         body.extend(leb128(&[now - age, 900, 4_000, 5, 2_000, 1_500, 1, 9, 0]));
     }
-    let ages = Vec::from_iter((0..24).chain((24..HOURS).step_by(24)));
+    let ages: Vec<_> = (0..24).chain((24..HOURS).step_by(24)).collect();
     body.extend(leb128(&[ages.len() as u64]));
     for age in ages {
         let time_ms = (now - age) * 3_600_000;
-        let names = (0..50).map(|number| {
-            Ok(format!("n{number}.h{age}.example.net")
-                .parse::<Name>()?
-                .as_wire()
-                .to_vec())
-        });
-        let names = names.collect::<anyhow::Result<Vec<_>>>()?;
+        let names = (0..50)
+            .map(|number| {
+                Ok(format!("n{number}.h{age}.example.net")
+                    .parse::<Name>()?
+                    .as_wire()
+                    .to_vec())
+            })
+            .collect::<anyhow::Result<Vec<_>>>()?;
         let first = u32::try_from(age)? * 83;
-        let clients = Vec::from_iter(
-            (first..first + clients.min(200))
-                .map(|number| [&[4][..], &address(number % clients).octets(), &[0, 0]].concat()),
-        );
+        let clients: Vec<_> = (first..first + clients.min(200))
+            .map(|number| [&[4][..], &address(number % clients).octets(), &[0, 0]].concat())
+            .collect();
         body.extend(leb128(&[now - age, time_ms]));
         for values in [&names, &names, &clients] {
             body.extend(leb128(&[values.len() as u64]));

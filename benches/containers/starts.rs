@@ -77,7 +77,9 @@ pub(super) fn run(options: &Options) -> anyhow::Result<()> {
 /// Prints the measurements, and fails if a target is missed.
 fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
     let count = options.names.unwrap_or(1_000);
-    let (mut rounds, mut startups, mut arrivals) = (Vec::new(), Vec::new(), Vec::new());
+    let mut rounds = Vec::new();
+    let mut startups = Vec::new();
+    let mut arrivals = Vec::new();
     for _ in 0..options.rounds.unwrap_or(15) {
         rounds.push(start_containers(build, count)?);
         startups.push(startup_milliseconds(build, count)?);
@@ -97,7 +99,8 @@ fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
     let result = table.print();
     let title =
         format!("from the server's start to the names in the variables of {count} containers");
-    let (mut table, time) = (Table::new(&title, "ms | target | "), median(startups));
+    let mut table = Table::new(&title, "ms | target | ");
+    let time = median(startups);
     let cells = format!("{time:.0} | {MAX_STARTUP_MILLISECONDS}");
     table.judged_row(&cells, time <= MAX_STARTUP_MILLISECONDS);
     let result = table.print().and(result);
@@ -199,7 +202,8 @@ fn start(
 
 /// Returns a container as Compose creates it, with its name in both a label and a variable.
 fn container(number: u32) -> FakeContainer {
-    let (id, service) = (format!("{number:064x}"), format!("service-{number}"));
+    let id = format!("{number:064x}");
+    let service = format!("service-{number}");
     let mut container = FakeContainer::new(&id, "app.name", &format!("{service}.label.test"));
     container.name = format!("shop-{service}-1");
     for (key, value) in [

@@ -23,7 +23,8 @@ pub(crate) fn run_load(
     }
     // The scheduled time of the outstanding query with each ID.
     let mut scheduled = vec![None; usize::from(u16::MAX) + 1];
-    let (mut counts, mut buffer) = (LoadResults::default(), [0; 1500]);
+    let mut counts = LoadResults::default();
+    let mut buffer = [0; 1500];
     let (start, mut due, mut sent) = (clock(), Duration::ZERO, 0);
     let mut turn = sockets.iter().cycle();
     while (due < length || counts.good + counts.bad < sent)

@@ -31,7 +31,8 @@ pub(crate) fn run_load(
     setsockopt(socket, ReceiveTimestampns, &true)?;
     let mut sent_at = vec![None; usize::from(u16::MAX) + 1];
     let mut counts = LoadResults::default();
-    let (mut buffer, mut control) = ([0; 1500], nix::cmsg_space!(TimeSpec));
+    let mut buffer = [0; 1500];
+    let mut control = nix::cmsg_space!(TimeSpec);
     let (start, mut due, mut sent) = (clock(), Duration::ZERO, 0);
     while (due < length || counts.good + counts.bad < sent)
         && start.elapsed() < length + QUERY_TIMEOUT
@@ -46,18 +47,19 @@ pub(crate) fn run_load(
             sent += 1;
         }
         let mut parts = [IoSliceMut::new(&mut buffer)];
-        let (descriptor, flags) = (socket.as_raw_fd(), MsgFlags::empty());
+        let descriptor = socket.as_raw_fd();
+        let flags = MsgFlags::empty();
         let Ok(message) = recvmsg::<()>(descriptor, &mut parts, Some(&mut control), flags) else {
             continue;
         };
-        let arrived = message.cmsgs()?.find_map(|control| match control {
-            ControlMessageOwned::ScmTimestampns(time) => Some(Duration::from(time)),
-            _ => None,
-        });
-        let (arrived, size) = (
-            arrived.context("the kernel gave no timestamp")?,
-            message.bytes,
-        );
+        let arrived = message
+            .cmsgs()?
+            .find_map(|control| match control {
+                ControlMessageOwned::ScmTimestampns(time) => Some(Duration::from(time)),
+                _ => None,
+            })
+            .context("the kernel gave no timestamp")?;
+        let size = message.bytes;
         let [i0, i1, ..] = buffer;
         if let Some(sent_at) = sent_at[usize::from(u16::from_be_bytes([i0, i1]))].take() {
             counts.latencies.push(arrived.saturating_sub(sent_at));

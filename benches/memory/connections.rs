@@ -72,8 +72,9 @@ pub(crate) fn query_large(
     }
     let part = streams.len().div_ceil(READERS).max(1);
     thread::scope(|scope| {
-        let parts = streams.chunks_mut(part).zip((0..).step_by(part));
-        let readers: Vec<_> = parts
+        let readers: Vec<_> = streams
+            .chunks_mut(part)
+            .zip((0..).step_by(part))
             .map(|(streams, skipped)| {
                 scope.spawn(move || {
                     let mut tally = OutcomeCounts::default();

@@ -71,8 +71,8 @@ pub(crate) fn silent(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<
         let socket = datagrams_from(address(client), server, Duration::from_millis(100))?;
         let asking = socket.try_clone()?;
         let mut left: BTreeMap<u16, u32> = (0..).zip(numbers).collect();
-        let queries = left.iter();
-        let queries: Vec<Vec<u8>> = queries
+        let queries: Vec<Vec<u8>> = left
+            .iter()
             .map(|(id, number)| QueryKind::Silent.query(*id, *number))
             .collect();
         thread::scope(|scope| {

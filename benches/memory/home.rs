@@ -29,11 +29,13 @@ impl HomeHost {
         corefile: &str,
         count: usize,
     ) -> anyhow::Result<Vec<Self>> {
-        let (upstream, seed) = (upstream::start()?.to_string(), free_port());
+        let upstream = upstream::start()?.to_string();
+        let seed = free_port();
         let corefile = corefile.replace("} 9.9.9.9 {", "} {");
         let mut hosts = Vec::new();
         for number in 0..count {
-            let (engine, port) = (ContainerEngine::start()?, free_port());
+            let engine = ContainerEngine::start()?;
+            let port = free_port();
             engine.control().put(container(
                 &format!("host{number}"),
                 &format!("host{number}.home.arpa"),

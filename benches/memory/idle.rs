@@ -28,7 +28,8 @@ pub(super) fn measure(build: &PortolanBuild, _: &Options) -> anyhow::Result<()> 
         hosts[0].command("group set kids --offline 21:00-07:00 --time-zone UTC")?;
         pause(SETTLE_TIME);
         let process = &hosts[0].process;
-        let (wake_ups, time) = (process.wake_ups()?, process.processor_time()?);
+        let wake_ups = process.wake_ups()?;
+        let time = process.processor_time()?;
         pause(MEASURED_TIME);
         let wake_ups = u32::try_from(process.wake_ups()?.saturating_sub(wake_ups))?;
         let rate = f64::from(wake_ups) / MEASURED_TIME.as_secs_f64();

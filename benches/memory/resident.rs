@@ -40,7 +40,8 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
         .names
         .map_or_else(|| vec![10, 10_000, 100_000], |count| vec![count])
     {
-        let (hosts, last) = (NameSet::new(count).hosts(), names::owner(count - 1));
+        let hosts = NameSet::new(count).hosts();
+        let last = names::owner(count - 1);
         let server = command("hosts hosts.txt")
             .file("hosts.txt", &hosts)
             .start()?;

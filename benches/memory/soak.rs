@@ -60,10 +60,8 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
 
 fn run_round(hosts: &[HomeHost], round: u32) -> anyhow::Result<()> {
     let hosts: &[HomeHost; 2] = hosts.try_into()?;
-    let (engine, numbers) = (
-        hosts[0].engine.control(),
-        round * ROUND_SIZE..(round + 1) * ROUND_SIZE,
-    );
+    let engine = hosts[0].engine.control();
+    let numbers = round * ROUND_SIZE..(round + 1) * ROUND_SIZE;
     let device = |number| Ipv4Addr::from_bits(Ipv4Addr::new(127, 1, 0, 0).to_bits() + number);
     for number in numbers.clone() {
         engine.run(container(
@@ -74,7 +72,8 @@ fn run_round(hosts: &[HomeHost], round: u32) -> anyhow::Result<()> {
         client.query(&format!("n{number}.example.com"), RecordType::A)?;
     }
     hosts[1].await_container(&format!("app{}.home.arpa", numbers.end - 1))?;
-    let (key, address) = (round % SETTINGS, device(numbers.start));
+    let key = round % SETTINGS;
+    let address = device(numbers.start);
     let lines = match (round / SETTINGS) % 2 {
         0 => [
             format!("block deny ads{key}.example.com"),

@@ -33,8 +33,11 @@ pub(crate) fn svg(all: &[PartResults]) -> String {
         y += LINE;
         let title = &group.title;
         text += &format!("<text x=\"{MARGIN}\" y=\"{y}\" font-weight=\"bold\">{title}</text>\n");
-        let lengths = group.bars.iter().map(|(_, length)| *length);
-        let most = lengths.fold(f64::MIN_POSITIVE, f64::max);
+        let most = group
+            .bars
+            .iter()
+            .map(|(_, length)| *length)
+            .fold(f64::MIN_POSITIVE, f64::max);
         for (name, length) in group.bars {
             y += LINE;
             let width = length / most * BAR;

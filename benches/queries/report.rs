@@ -28,8 +28,10 @@ pub(crate) fn page(
     all: &[PartResults],
     resources: &[ResourceResults],
 ) -> String {
-    let tables = all.iter().map(table);
-    let tables = tables.chain(resources.iter().map(ResourceResults::table));
+    let tables = all
+        .iter()
+        .map(table)
+        .chain(resources.iter().map(ResourceResults::table));
     format!(
         "# Peers\n\nWritten by `just bench-peers`; `internals/benchmarks.md` has the method.\n\n\
          - {}\n{targets}\n![Peers](peers.svg)\n{}\n```text{NOTES}\n```\n",
@@ -54,8 +56,9 @@ pub(crate) fn table(results: &PartResults) -> Table {
 /// Returns the table of a part that measures CPU time.
 fn cost_table(results: &PartResults) -> Table {
     // If the reference peer is not selected, compare with the first build.
-    let peer = results.row(results.part.peer());
-    let peer = peer.unwrap_or_else(|| &results.rows[0]);
+    let peer = results
+        .row(results.part.peer())
+        .unwrap_or_else(|| &results.rows[0]);
     let columns = format!(
         "server | us/query | quartiles | x {} | qps | {LAST_COLUMNS}",
         peer.name
@@ -112,8 +115,9 @@ pub(crate) fn ratios(
     peer: &ServerResults,
     metric: fn(&RoundSample) -> f64,
 ) -> Vec<f64> {
-    let pairs = own.samples.iter().zip(&peer.samples);
-    pairs
+    own.samples
+        .iter()
+        .zip(&peer.samples)
         .map(|(own, peer)| metric(peer) / metric(own))
         .collect()
 }

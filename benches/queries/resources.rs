@@ -93,7 +93,8 @@ impl ResourceResults {
         }
         let mut table = Table::new(&self.title, "server | quantity | value");
         for figure in &self.figures {
-            let (server, quantity) = (&figure.server, figure.quantity);
+            let server = &figure.server;
+            let quantity = figure.quantity;
             table.row(format!("{server} | {quantity} | {:.1}", figure.value));
         }
         table

@@ -171,8 +171,11 @@ pub(crate) fn run(part: QueryPart, options: &Options) -> anyhow::Result<PartResu
                 milliseconds,
             };
             let start = clock();
-            let churn = turn.server.churn.as_ref();
-            let churn = churn.filter(|_| turn.load == SeriesLoad::Churning);
+            let churn = turn
+                .server
+                .churn
+                .as_ref()
+                .filter(|_| turn.load == SeriesLoad::Churning);
             if let Some(churn) = churn {
                 churn.set(true);
             }
@@ -184,8 +187,10 @@ pub(crate) fn run(part: QueryPart, options: &Options) -> anyhow::Result<PartResu
             turn.samples.push(sample?);
         }
     }
-    let notes = turns.iter().filter_map(|turn| turn.note().transpose());
-    let notes = notes.collect::<anyhow::Result<_>>()?;
+    let notes = turns
+        .iter()
+        .filter_map(|turn| turn.note().transpose())
+        .collect::<anyhow::Result<_>>()?;
     let rows = turns.into_iter().map(|turn| {
         Ok(ServerResults {
             name: turn.name(),

@@ -59,8 +59,10 @@ pub(crate) fn table(all: &[PartResults], resources: &[ResourceResults]) -> Table
         }
     }
     let value = |server: &str, quantity: &str| {
-        let mut figures = resources.iter().flat_map(|results| &results.figures);
-        let figure = figures.find(|it| it.server == server && it.quantity == quantity);
+        let figure = resources
+            .iter()
+            .flat_map(|results| &results.figures)
+            .find(|it| it.server == server && it.quantity == quantity);
         figure.map(|figure| figure.value)
     };
     for &(own, quantity, limits) in RESOURCE_TARGETS {
@@ -93,7 +95,8 @@ impl QueryLimit {
             }
         };
         let ratios = ratios(row(peer)?, own, metric);
-        let (ratio, [lower, upper]) = (median(ratios.iter().copied()), quartiles(ratios));
+        let ratio = median(ratios.iter().copied());
+        let [lower, upper] = quartiles(ratios);
         let is_met = match self {
             Self::Responses(..) => ratio >= times,
             _ => ratio <= times,

@@ -83,7 +83,8 @@ fn echo<P: SockaddrLike + Copy>(socket: &UdpSocket) -> anyhow::Result<()> {
             let length = lengths.get(index).copied().unwrap_or_default();
             [IoSlice::new(buffer.get(..length).unwrap_or_default())]
         });
-        let (parts, clients) = (&parts[..count], &clients[..count]);
+        let parts = &parts[..count];
+        let clients = &clients[..count];
         let flags = MsgFlags::empty();
         // The client counts unsent responses as lost.
         sendmmsg(descriptor, &mut outgoing, parts, clients, [], flags)?.count();

@@ -30,8 +30,10 @@ impl ContainerEngine {
     pub(crate) fn with_names(numbers: Range<u32>) -> anyhow::Result<Self> {
         let engine = Self::start()?;
         for first in numbers.clone().step_by(10) {
-            let owners = (first..numbers.end.min(first + 10)).map(names::owner);
-            let owners = owners.collect::<Vec<_>>().join(",");
+            let owners = (first..numbers.end.min(first + 10))
+                .map(names::owner)
+                .collect::<Vec<_>>()
+                .join(",");
             engine
                 .control()
                 .put(container(&format!("{first:064x}"), &owners));

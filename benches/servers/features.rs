@@ -78,7 +78,8 @@ impl ForwarderFeature {
         let Self::ForwardBlocks(count) = self else {
             return String::new();
         };
-        let (ip, port) = (address.ip(), address.port());
+        let ip = address.ip();
+        let port = address.port();
         lines(count, |number| {
             let zone = names::listed(number);
             format!("{zone}:{port} {{\n bind {ip}\n forward . 127.0.0.1:{upstream}\n}}")
@@ -133,7 +134,10 @@ pub(crate) fn service_catalog() -> String {
             20..30 => Some(format!("service{service}.*")),
             _ => None,
         };
-        let rules = Vec::from_iter(domains.chain(wildcard).map(|name| format!("||{name}^")));
+        let rules: Vec<_> = domains
+            .chain(wildcard)
+            .map(|name| format!("||{name}^"))
+            .collect();
         json!({
             "id": format!("service{service}"),
             "name": format!("Service {service}"),
@@ -173,7 +177,8 @@ pub(crate) fn household_commands() -> Vec<String> {
         }
     });
     let timed = (0..100).map(|number| {
-        let (action, group) = (["allow", "deny"][number % 2], number % 5);
+        let action = ["allow", "deny"][number % 2];
+        let group = number % 5;
         let time = match number {
             0..50 => format!("--during {yesterday}13:00-18:00"),
             _ => "--for 24h".to_owned(),

@@ -130,7 +130,8 @@ pub(super) fn knot(
     placement: ServerPlacement,
 ) -> anyhow::Result<ServerCommand> {
     let command = ServerCommand::outside(KNOT, "knotd", placement)?.arguments("-c knot.conf");
-    let ((ip, port), workers) = (command.endpoint(), placement.workers);
+    let (ip, port) = command.endpoint();
+    let workers = placement.workers;
     let configuration = format!(
         "server:\n  rundir: .\n  listen: {ip}@{port}\n  udp-workers: {workers}\n  tcp-workers: 1\n  \
          background-workers: 1\nlog:\n- target: stderr\n  any: warning\ndatabase:\n  storage: .\n\
@@ -144,7 +145,8 @@ pub(super) fn knot(
 /// disabled, and so are the NS records that it adds to each response.
 fn nsd(names: &NameSet, placement: ServerPlacement) -> anyhow::Result<ServerCommand> {
     let command = ServerCommand::outside(NSD, "nsd", placement)?.arguments("-d -c nsd.conf");
-    let ((ip, port), workers) = (command.endpoint(), placement.workers);
+    let (ip, port) = command.endpoint();
+    let workers = placement.workers;
     let configuration = format!(
         "server:\n  server-count: {workers}\n  reuseport: yes\n  ip-address: {ip}@{port}\n  \
          username: \"\"\n  chroot: \"\"\n  zonesdir: \".\"\n  database: \"\"\n  pidfile: \"\"\n  \
@@ -159,7 +161,8 @@ fn nsd(names: &NameSet, placement: ServerPlacement) -> anyhow::Result<ServerComm
 /// Configures Unbound with local data or as a caching forwarder.
 fn unbound(role: ServerRole<'_>, placement: ServerPlacement) -> anyhow::Result<ServerCommand> {
     let command = ServerCommand::outside(UNBOUND, "unbound", placement)?;
-    let ((ip, port), workers) = (command.endpoint(), placement.workers);
+    let (ip, port) = command.endpoint();
+    let workers = placement.workers;
     let role = match role {
         ServerRole::Local(names) | ServerRole::Zone(names) => {
             format!("  local-zone: \"{ZONE}.\" static\n{}", names.local_data())
@@ -288,7 +291,8 @@ fn recursor(
 /// server or as a caching forwarder. `-q` turns off its query log.
 fn hickory(role: ServerRole<'_>, placement: ServerPlacement) -> anyhow::Result<ServerCommand> {
     let command = ServerCommand::outside(HICKORY, "hickory-dns", placement)?;
-    let ((ip, port), workers) = (command.endpoint(), placement.workers);
+    let (ip, port) = command.endpoint();
+    let workers = placement.workers;
     let (command, zone) = match role {
         ServerRole::Local(names) | ServerRole::Zone(names) => (
             command.file("zone.txt", &names.zone()),

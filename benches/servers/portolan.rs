@@ -82,8 +82,9 @@ pub(crate) fn start_portolan(
         Some(EncryptedTransport::Tls) => (format!("tls://.:{other}"), "tls cert.pem key.pem"),
         Some(EncryptedTransport::Https) => (format!("https://.:{other}"), "tls cert.pem key.pem"),
     };
-    let churn = (variant == PortolanVariant::Churn).then(ContainerChurn::start);
-    let churn = churn.transpose()?;
+    let churn = (variant == PortolanVariant::Churn)
+        .then(ContainerChurn::start)
+        .transpose()?;
     let mut blocks = String::new();
     let stage = match role {
         ServerRole::Local(names) => {

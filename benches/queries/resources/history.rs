@@ -32,7 +32,8 @@ pub(super) fn measure(options: &Options) -> anyhow::Result<ResourceResults> {
         query_from_each_client(&server, names)?;
         Ok(server)
     };
-    let (bare, mut server) = (start(None)?, start(Some(ForwarderFeature::QueryHistory))?);
+    let bare = start(None)?;
+    let mut server = start(Some(ForwarderFeature::QueryHistory))?;
     let growth = settled_bytes(&server)? - settled_bytes(&bare)?;
     results.add(&server, MEMORY_PER_QUERY, growth / queries);
     let entries = server.metric("portolan_querylog_entries")?;

@@ -47,7 +47,8 @@ pub(super) fn measure(options: &Options) -> anyhow::Result<ResourceResults> {
         "dnsperf needs real-time priority: run this as root"
     );
     let dnsperf = machine::find_program("dnsperf")?;
-    let (names, (rounds, milliseconds)) = (NameSet::new(NAMES), long_rounds(options));
+    let names = NameSet::new(NAMES);
+    let (rounds, milliseconds) = long_rounds(options);
     let servers = start_primaries(&names, ServerPlacement::on(CpuAffinity::First), options)?;
     let (name, address) = names.sample();
     for server in &servers {
@@ -82,7 +83,8 @@ pub(super) fn measure_memory(options: &Options) -> anyhow::Result<ResourceResult
     let names = NameSet::new(options.names.unwrap_or(100_000));
     let servers = start_primaries(&names, ServerPlacement::on(CpuAffinity::First), options)?;
     let mut results = ResourceResults::new(format!("a dynamic zone of {} names", names.count()));
-    let ((name, address), list) = (names.sample(), UpdateList::create(0)?);
+    let (name, address) = names.sample();
+    let list = UpdateList::create(0)?;
     for server in &servers {
         server.await_answer(&name, address)?;
         let sample = list.send(&dnsperf, server, 1, long_rounds(options).1)?;
@@ -195,11 +197,13 @@ impl UpdateList {
 impl UpdateSample {
     /// Parses the output of `dnsperf -u -v`.
     fn parse(text: &str) -> anyhow::Result<Self> {
-        let successes = text.lines().filter(|line| line.starts_with("> NOERROR "));
-        let latencies = successes.map(|line| {
-            let (_, seconds) = line.rsplit_once(' ').context("no latency")?;
-            Ok(seconds.parse::<f64>()? * 1e3)
-        });
+        let latencies = text
+            .lines()
+            .filter(|line| line.starts_with("> NOERROR "))
+            .map(|line| {
+                let (_, seconds) = line.rsplit_once(' ').context("no latency")?;
+                Ok(seconds.parse::<f64>()? * 1e3)
+            });
         Ok(Self {
             sent: statistic(text, "Updates sent:")?.parse()?,
             latencies: latencies.collect::<anyhow::Result<_>>()?,
@@ -231,8 +235,10 @@ fn real_time_command(program: &Path) -> Command {
 
 /// Returns the value that follows `label` in dnsperf's statistics.
 fn statistic<'a>(text: &'a str, label: &str) -> anyhow::Result<&'a str> {
-    let mut lines = text.lines().rev();
-    let value = lines.find_map(|line| line.trim_start().strip_prefix(label));
+    let value = text
+        .lines()
+        .rev()
+        .find_map(|line| line.trim_start().strip_prefix(label));
     value
         .map(str::trim)
         .with_context(|| format!("dnsperf printed no '{label}'"))
