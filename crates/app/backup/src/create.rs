@@ -81,8 +81,11 @@ impl Backups {
 
     pub(crate) fn backup_parts(&self) -> Vec<Box<dyn BackupPart>> {
         let config = Arc::clone(&self.view.active_config.load());
-        let mut parts =
-            Vec::from_iter(self.plugins.iter().filter_map(|it| it.backup_part(&config)));
+        let mut parts: Vec<_> = self
+            .plugins
+            .iter()
+            .filter_map(|it| it.backup_part(&config))
+            .collect();
         parts.push(Box::new(CustomRecordsPart(config)));
         parts
     }

@@ -249,7 +249,8 @@ fn parse<T: DeserializeOwned>(file: &[u8]) -> Result<T, BackupError> {
 
 /// Returns the error for an entry of a backup that cannot be restored.
 pub fn invalid_entry(entry: &str, cause: impl AsRef<str>) -> RequestError {
-    let (entry, cause) = (String::from_iter(entry.chars().take(200)), cause.as_ref());
+    let entry: String = entry.chars().take(200).collect();
+    let cause = cause.as_ref();
     failure(
         400,
         format!("cannot restore {entry:?}: {cause}. Correct the entry in the file, or remove it"),

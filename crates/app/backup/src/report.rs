@@ -36,14 +36,17 @@ const MAX_EXAMPLES: usize = 10;
 impl RestoreReport {
     /// Counts the change of the entry `name`, which exists before it, after it, or both.
     pub fn count(&mut self, subject: &str, name: &str, exists_before: bool, exists_after: bool) {
-        let known = self.changes.iter().rposition(|it| it.subject == subject);
-        let index = known.unwrap_or_else(|| {
-            self.changes.push(RestoreChange {
-                subject: subject.to_owned(),
-                ..RestoreChange::default()
+        let index = self
+            .changes
+            .iter()
+            .rposition(|it| it.subject == subject)
+            .unwrap_or_else(|| {
+                self.changes.push(RestoreChange {
+                    subject: subject.to_owned(),
+                    ..RestoreChange::default()
+                });
+                self.changes.len() - 1
             });
-            self.changes.len() - 1
-        });
         let change = &mut self.changes[index];
         let (verb, count) = match (exists_before, exists_after) {
             (false, _) => ("add", &mut change.added),

@@ -73,14 +73,11 @@ impl Backups {
                 backup,
                 notes: Vec::new(),
             }),
-            Err(BackupError::Foreign) => {
-                let converted = plugins
-                    .iter()
-                    .find_map(|plugin| plugin.convert_backup(&file));
-                converted
-                    .ok_or(BackupError::Foreign)?
-                    .map_err(|cause| failure(400, cause))
-            }
+            Err(BackupError::Foreign) => plugins
+                .iter()
+                .find_map(|plugin| plugin.convert_backup(&file))
+                .ok_or(BackupError::Foreign)?
+                .map_err(|cause| failure(400, cause)),
             Err(error) => Err(error.into()),
         });
         read.await.map(Arc::new)
@@ -100,7 +97,8 @@ impl Backups {
             true => wait_for_members(&self.view.settings).await?,
             false => wait_for_settings(&self.view.settings).await?,
         }
-        let (backups, request) = (self.clone(), request.clone());
+        let backups = self.clone();
+        let request = request.clone();
         let task = self.tasks.spawn_to_end(async move {
             let _turn = turn;
             let mut plan = backups.plan_restore(&file, &request).await?;
@@ -139,7 +137,9 @@ impl Backups {
         file: &Arc<ConvertedBackup>,
         request: &AdminRequest,
     ) -> Result<RestorePlan, RequestError> {
-        let (backups, file, request) = (self.clone(), Arc::clone(file), request.clone());
+        let backups = self.clone();
+        let file = Arc::clone(file);
+        let request = request.clone();
         blocking(move || backups.compare_with(&file, &request)).await
     }
 
@@ -148,13 +148,20 @@ impl Backups {
         file: &Arc<ConvertedBackup>,
         request: &AdminRequest,
     ) -> Result<RestorePlan, RequestError> {
-        let (parts, current) = (self.backup_parts(), self.view.settings.snapshot());
+        let parts = self.backup_parts();
+        let current = self.view.settings.snapshot();
         let mut report = RestoreReport::default();
         let settings = settings::check(file, &current, &mut report)?;
-        let records = file.backup.zones.iter().flat_map(|zone| &zone.records);
-        let zone_bytes: usize = records.map(|record| RECORD_BYTES + 4 * record.len()).sum();
+        let zone_bytes: usize = file
+            .backup
+            .zones
+            .iter()
+            .flat_map(|zone| &zone.records)
+            .map(|record| RECORD_BYTES + 4 * record.len())
+            .sum();
         ensure_room(settings.compare(&current, &mut report) + zone_bytes)?;
-        let (changes_settings, mut steps) = (!report.changes.is_empty(), Vec::new());
+        let changes_settings = !report.changes.is_empty();
+        let mut steps = Vec::new();
         for part in &parts {
             steps.extend(part.plan(&file.backup, request, &mut report)?);
         }
@@ -251,7 +258,13 @@ impl Backups {
             }
         }
         clear_stored_notices(self.view.settings.directory()).await;
-        let changes = Vec::from_iter(plan.report.changes.iter().map(|it| it.summary())).join("; ");
+        let changes = plan
+            .report
+            .changes
+            .iter()
+            .map(|it| it.summary())
+            .collect::<Vec<_>>()
+            .join("; ");
         let client = request.identity.client();
         tracing::info!(
             plugin = "console",

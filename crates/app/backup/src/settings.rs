@@ -45,7 +45,8 @@ const STORED_BYTES: usize = 250;
 pub(crate) fn for_backup(
     settings: &SettingsSnapshot,
 ) -> Result<Vec<BackupSetting>, NotEnoughMemory> {
-    let (now, mut memory) = (now(), MemoryBudget::default());
+    let now = now();
+    let mut memory = MemoryBudget::default();
     let time = time_of_day();
     // A doubt about the clock puts temporary allow rules out of effect, but must not lose them.
     let undoubted = time
@@ -59,17 +60,19 @@ pub(crate) fn for_backup(
         value: setting.value,
         ends: setting.expires,
     });
-    let saved = corrections.apply(stored, now).map(|setting| {
-        memory.spend(2 * size_of::<BackupSetting>() + text_bytes(&setting))?;
-        Ok(BackupSetting {
-            key: setting.key.to_owned(),
-            value: setting.value.to_owned(),
-            ends: setting
-                .ends
-                .map(|end| format_timestamp(time + end.saturating_duration_since(now))),
+    let mut saved = corrections
+        .apply(stored, now)
+        .map(|setting| {
+            memory.spend(2 * size_of::<BackupSetting>() + text_bytes(&setting))?;
+            Ok(BackupSetting {
+                key: setting.key.to_owned(),
+                value: setting.value.to_owned(),
+                ends: setting
+                    .ends
+                    .map(|end| format_timestamp(time + end.saturating_duration_since(now))),
+            })
         })
-    });
-    let mut saved = saved.collect::<Result<Vec<_>, _>>()?;
+        .collect::<Result<Vec<_>, _>>()?;
     saved.sort_unstable_by(|one, other| one.key.cmp(&other.key));
     Ok(saved)
 }
@@ -82,7 +85,8 @@ pub(crate) fn check(
     report: &mut RestoreReport,
 ) -> Result<RestoredSettings, RequestError> {
     // A wrong clock must neither lengthen a pause nor end a restriction.
-    let (now, time) = (now(), time_of_day());
+    let now = now();
+    let time = time_of_day();
     let [presumed, latest] = [time.presumed(), time.latest()].map(|time| {
         file.backup
             .created_at()
@@ -144,9 +148,11 @@ impl RestoredSettings {
     /// Counts the differences to the `current` settings in `report`, and returns the memory that the
     /// edits take.
     pub(crate) fn compare(&self, current: &SettingsSnapshot, report: &mut RestoreReport) -> usize {
-        let (now, mut bytes) = (now(), 0);
+        let now = now();
+        let mut bytes = 0;
         for (key, setting) in self.differences(current, now) {
-            let (before, after) = (current.get(key, now).is_some(), setting.is_some());
+            let before = current.get(key, now).is_some();
+            let after = setting.is_some();
             match SettingKind::of(key) {
                 Some((kind, name)) => report.count(kind.label(), name, before, after),
                 None => report.count("Other settings", key, before, after),
@@ -194,12 +200,17 @@ impl RestoredSettings {
     }
 
     fn iter(&self) -> impl Iterator<Item = SavedSetting<'_>> {
-        let settings = self.file.backup.settings.iter().zip(&self.ends);
-        let settings = settings.map(|(setting, &ends)| SavedSetting {
-            key: &setting.key,
-            value: &setting.value,
-            ends,
-        });
+        let settings = self
+            .file
+            .backup
+            .settings
+            .iter()
+            .zip(&self.ends)
+            .map(|(setting, &ends)| SavedSetting {
+                key: &setting.key,
+                value: &setting.value,
+                ends,
+            });
         self.corrections.apply(
             settings.filter(|setting| self.is_running(setting.ends)),
             self.checked_at,
