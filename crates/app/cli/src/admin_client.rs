@@ -203,8 +203,8 @@ impl AdminApiAddress {
                 )
             }
             Self::Port { address, hint } => {
-                let connected = connect(address);
-                let (stream, socket) = connected.map_err(|error| unreachable(&error, hint))?;
+                let (stream, socket) =
+                    connect(address).map_err(|error| unreachable(&error, hint))?;
                 send_over_tcp(
                     stream,
                     socket,
@@ -218,8 +218,9 @@ impl AdminApiAddress {
 
 /// Returns `at`, or else the value of `PORTOLAN_AT`.
 fn named_address(at: Option<&str>) -> Option<String> {
-    let variable = std::env::var("PORTOLAN_AT").ok();
-    let variable = variable.filter(|value| !value.is_empty());
+    let variable = std::env::var("PORTOLAN_AT")
+        .ok()
+        .filter(|value| !value.is_empty());
     at.map(str::to_owned).or(variable)
 }
 
@@ -330,17 +331,14 @@ fn targets(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
     let port: u16 = port
         .parse()
         .with_context(|| format!("{address}: invalid port number"))?;
-    let (v4, v6) = (
-        SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
-        SocketAddr::from((Ipv6Addr::LOCALHOST, port)),
-    );
+    let v4 = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    let v6 = SocketAddr::from((Ipv6Addr::LOCALHOST, port));
     Ok(match host {
         "" => vec![v4, v6],
         "0.0.0.0" => vec![v4],
         "[::]" => vec![v6],
         _ => {
-            let found = look_up_blocking(host.trim_matches(['[', ']']), port);
-            found
+            look_up_blocking(host.trim_matches(['[', ']']), port)
                 .with_context(|| format!("cannot resolve {address}"))?
                 .addresses
         }
@@ -393,25 +391,26 @@ fn send<S: ByteStream + 'static>(
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let response =
-        runtime.block_on(async { exchange(stream()?, request, MAX_RESPONSE_SIZE, timeout).await });
-    let response = response.map_err(|error| {
-        let context = match &error {
-            HttpError::Http(error) if error.is_parse() => {
-                format!("unexpected response from {server}")
-            }
-            HttpError::Http(error) if error.source().is_some() => {
-                format!("the response from {server} is incomplete")
-            }
-            _ => format!("no answer from {server}"),
-        };
-        anyhow::Error::new(error).context(context)
-    })?;
+    let response = runtime
+        .block_on(async { exchange(stream()?, request, MAX_RESPONSE_SIZE, timeout).await })
+        .map_err(|error| {
+            let context = match &error {
+                HttpError::Http(error) if error.is_parse() => {
+                    format!("unexpected response from {server}")
+                }
+                HttpError::Http(error) if error.source().is_some() => {
+                    format!("the response from {server} is incomplete")
+                }
+                _ => format!("no answer from {server}"),
+            };
+            anyhow::Error::new(error).context(context)
+        })?;
     anyhow::ensure!(
         response.body().len() < MAX_RESPONSE_SIZE,
         "the response from {server} is too long"
     );
-    let (status, body) = (response.status(), String::from_utf8_lossy(response.body()));
+    let status = response.status();
+    let body = String::from_utf8_lossy(response.body());
     let is_about_records = ["/api/v1/records/", "/api/v1/zones/"]
         .iter()
         .any(|prefix| path.starts_with(prefix));

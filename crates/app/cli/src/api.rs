@@ -99,10 +99,11 @@ pub fn parse_response<T: DeserializeOwned>(body: &str) -> anyhow::Result<T> {
 
 /// Builds an API path with a query string of the parameters that have a value.
 pub fn api_path(endpoint: &str, parameters: &[(&str, Option<&String>)]) -> String {
-    let given = parameters
+    let query = parameters
         .iter()
-        .filter_map(|(key, value)| Some(format!("{key}={}", escaped((*value)?))));
-    let query = given.collect::<Vec<_>>().join("&");
+        .filter_map(|(key, value)| Some(format!("{key}={}", escaped((*value)?))))
+        .collect::<Vec<_>>()
+        .join("&");
     format!(
         "/api/v1/{endpoint}{}{query}",
         if query.is_empty() { "" } else { "?" }

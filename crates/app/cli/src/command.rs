@@ -124,13 +124,17 @@ const CONFIGURED_COMMANDS: [&str; 3] = ["check", "convert", "dnssec"];
 /// its help lists only those that it needs.
 pub fn definition(plugins: &[PluginDefinition]) -> clap::Command {
     let root = help::with_groups(all_commands(plugins), plugins);
-    let commands = plugins.iter().flat_map(|plugin| plugin.commands);
-    let configured: Vec<_> = commands
+    let configured: Vec<_> = plugins
+        .iter()
+        .flat_map(|plugin| plugin.commands)
         .filter(|it| it.reads_config)
         .map(|it| (it.define)())
         .collect();
-    let globals = root.get_arguments().filter(|arg| arg.is_global_set());
-    let globals: Vec<Arg> = globals.cloned().collect();
+    let globals: Vec<Arg> = root
+        .get_arguments()
+        .filter(|arg| arg.is_global_set())
+        .cloned()
+        .collect();
     root.mut_subcommands(|command| {
         if command.get_name() == "serve" {
             return command;

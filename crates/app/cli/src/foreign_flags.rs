@@ -57,11 +57,10 @@ pub(crate) fn advice(
             "there is no flag --log-level: for a detailed log, add debug to the Corefile, or {advice}=debug"
         ));
     }
-    let lines = Vec::from_iter(
-        flags
-            .iter()
-            .map(|(name, advice)| format!("  --{name}: {advice}")),
-    );
+    let lines: Vec<_> = flags
+        .iter()
+        .map(|(name, advice)| format!("  --{name}: {advice}"))
+        .collect();
     (!lines.is_empty()).then(|| {
         format!(
             "these flags of external-dns-docker are not accepted; remove them from the command:\n\

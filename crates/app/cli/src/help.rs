@@ -51,7 +51,7 @@ pub(crate) fn with_groups(root: clap::Command, plugins: &[PluginDefinition]) -> 
         .iter()
         .flat_map(|plugin| plugin.commands)
         .filter_map(|command| command.example);
-    let examples = Vec::from_iter(EXAMPLES.iter().copied().chain(of_plugins));
+    let examples: Vec<_> = EXAMPLES.iter().copied().chain(of_plugins).collect();
     let mut commands = String::new();
     for (group, heading) in HEADINGS {
         commands += &format!("\n{heading}:\n");

@@ -95,10 +95,11 @@ pub fn show_member_problems(status: &ServerStatus) -> Vec<String> {
             problem.members.first().filter(|_| problem.remote),
         )
     });
-    let lines = problems
+    problems
         .into_iter()
-        .map(|problem| problem.with_host(&status.host).heading());
-    lines.chain(status.not_reporting.iter().cloned()).collect()
+        .map(|problem| problem.with_host(&status.host).heading())
+        .chain(status.not_reporting.iter().cloned())
+        .collect()
 }
 
 /// Formats the server's status as lines of text.
@@ -159,7 +160,8 @@ pub fn show_status(status: &ServerStatus) -> Vec<String> {
         ));
     }
     if status.dynamic_zones > 0 {
-        let (records, zones) = (status.dynamic_records, count(status.dynamic_zones, "zone"));
+        let records = status.dynamic_records;
+        let zones = count(status.dynamic_zones, "zone");
         lines.push(format!("Dynamic records: {records} in {zones}."));
     }
     for etcd in &status.etcd {

@@ -29,7 +29,11 @@ impl LocalServers {
     pub(super) fn list() -> Self {
         let mut names = [listening(STARTING_SOCKET_PREFIX), listening(SOCKET_PREFIX)].concat();
         if names.len() > 1 {
-            let visible = Vec::from_iter(names.iter().filter(|name| is_visible(name)).cloned());
+            let visible: Vec<_> = names
+                .iter()
+                .filter(|name| is_visible(name))
+                .cloned()
+                .collect();
             if !visible.is_empty() {
                 names = visible;
             }
@@ -143,13 +147,15 @@ fn listening(prefix: &str) -> Vec<String> {
 
 /// Returns the distinct names with `prefix` among the listening sockets in the kernel's list.
 fn names(list: &str, prefix: &str) -> Vec<String> {
-    let names = list.lines().filter_map(|line| {
-        let mut fields = line.split_whitespace();
-        let flags = fields.nth(3)?;
-        let name = fields.last()?.strip_prefix('@')?;
-        (flags == LISTENING_FLAGS && name.starts_with(prefix)).then(|| name.to_owned())
-    });
-    let mut names: Vec<String> = names.collect();
+    let mut names: Vec<String> = list
+        .lines()
+        .filter_map(|line| {
+            let mut fields = line.split_whitespace();
+            let flags = fields.nth(3)?;
+            let name = fields.last()?.strip_prefix('@')?;
+            (flags == LISTENING_FLAGS && name.starts_with(prefix)).then(|| name.to_owned())
+        })
+        .collect();
     names.sort_unstable();
     names.dedup();
     names

@@ -33,8 +33,9 @@ pub(super) fn run(options: &ServerOptions, args: &BackupArgs) -> anyhow::Result<
     let backup: Backup = parse_response(&text)?;
     if args.file == Path::new("-") {
         // There is no summary, because `docker exec -t` would mix it into the file.
-        let written = io::stdout().write_all(portolan_telemetry::escape::json(&text).as_bytes());
-        return written.context("cannot write the backup");
+        return io::stdout()
+            .write_all(portolan_telemetry::escape::json(&text).as_bytes())
+            .context("cannot write the backup");
     }
     let path = args.file.display();
     ensure_replaceable(&args.file, &backup)?;

@@ -120,8 +120,9 @@ fn format_stages(config: &ValidatedConfig) -> String {
 fn to_json(findings: &[ConfigCheckFinding]) -> String {
     let objects = findings
         .iter()
-        .map(|finding| to_json_object(finding).to_string());
-    let objects = objects.collect::<Vec<_>>().join(",\n ");
+        .map(|finding| to_json_object(finding).to_string())
+        .collect::<Vec<_>>()
+        .join(",\n ");
     format!("[{objects}]")
 }
 

@@ -31,9 +31,12 @@ pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Res
         "PORTS",
     ]
     .map(str::to_owned);
-    let mut lines = table(&Vec::from_iter(
-        [head].into_iter().chain(items.iter().map(cells)),
-    ));
+    let mut lines = table(
+        &[head]
+            .into_iter()
+            .chain(items.iter().map(cells))
+            .collect::<Vec<_>>(),
+    );
     let hints = items.iter().filter_map(describe_hint);
     for remark in items
         .iter()
@@ -55,7 +58,8 @@ fn cells(item: &ContainerItem) -> [String; 7] {
         [main, others @ ..] if !others.is_empty() => format!("{main} (+{})", others.len()),
         names => names.concat(),
     };
-    let (addresses, ports) = (item.addresses.join(" "), item.ports.join(" "));
+    let addresses = item.addresses.join(" ");
+    let ports = item.ports.join(" ");
     let project = item.project.as_deref().unwrap_or_default();
     [
         &*item.host,

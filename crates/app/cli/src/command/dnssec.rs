@@ -34,11 +34,11 @@ fn ds(options: &ServerOptions, zone: &str) -> anyhow::Result<String> {
         .with_context(|| format!("'{zone}' is not a valid zone name"))?;
     let origin = ConfigOrigin::find(options)?;
     let config = origin.load(options.port)?.config;
-    let blocks = config
+    let directives = config
         .blocks
         .iter()
-        .filter(|block| block.may_have_zone(&apex));
-    let directives = blocks.filter_map(|block| block.dnssec.as_ref());
+        .filter(|block| block.may_have_zone(&apex))
+        .filter_map(|block| block.dnssec.as_ref());
     let mut lines = BTreeSet::new();
     for dnssec in directives.filter(|dnssec| dnssec.covers(&apex)) {
         let mut keys = Vec::new();

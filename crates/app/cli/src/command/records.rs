@@ -36,7 +36,8 @@ pub(super) fn run(options: &ServerOptions, args: &RecordsArgs) -> anyhow::Result
         ("host", args.host.as_ref()),
         ("state", state.as_ref()),
     ];
-    let (text, after) = (args.text.as_ref(), args.after.as_ref());
+    let text = args.text.as_ref();
+    let after = args.after.as_ref();
     let (list, body) = fetch_items(options, &args.server, "records", text, after, &filters)?;
     show(&args.server, &body, show_records(&list));
     if list.items.is_empty() && !args.server.json {

@@ -85,9 +85,11 @@ fn list(options: &ServerOptions, server: &ServerConnectionArgs) -> anyhow::Resul
     });
     let lines = match tokens.total {
         0 => vec!["There are no tokens. Make one with: portolan token add NAME".to_owned()],
-        _ => table(&Vec::from_iter(
-            once(["NAME", "ACCESS"].map(str::to_owned)).chain(rows),
-        )),
+        _ => table(
+            &once(["NAME", "ACCESS"].map(str::to_owned))
+                .chain(rows)
+                .collect::<Vec<_>>(),
+        ),
     };
     show(server, &body, lines);
     Ok(())

@@ -71,8 +71,7 @@ fn fetch_lines(server: &AdminApiAddress) -> anyhow::Result<Vec<String>> {
 /// Formats the most queried names as a table.
 fn show_top_names(list: &ListPage<TopQueriedName>) -> Vec<String> {
     let head = ["MOST QUERIED", "SAMPLED QUERIES"].map(str::to_owned);
-    let rows = list.items.iter();
-    let rows = rows.map(|top_name| {
+    let rows = list.items.iter().map(|top_name| {
         let name = match top_name.name.trim_end_matches('.') {
             "" => ".",
             name => name,

@@ -19,8 +19,13 @@ pub(crate) fn show_clients(clients: &[ClientItem]) -> Vec<String> {
 
 /// Returns the name, addresses, MAC address, source and last query as the cells of a table.
 fn cells(client: &ClientItem) -> [String; 5] {
-    let shown = client.addresses.iter().take(MAX_SHOWN_ADDRESSES);
-    let mut addresses = shown.cloned().collect::<Vec<_>>().join(" ");
+    let mut addresses = client
+        .addresses
+        .iter()
+        .take(MAX_SHOWN_ADDRESSES)
+        .cloned()
+        .collect::<Vec<_>>()
+        .join(" ");
     if client.addresses.len() > MAX_SHOWN_ADDRESSES {
         let more = client.addresses.len() - MAX_SHOWN_ADDRESSES;
         addresses.push_str(&format!(" and {more} more"));
@@ -37,7 +42,8 @@ fn cells(client: &ClientItem) -> [String; 5] {
         |seconds| format!("{} ago", age(Duration::from_secs(seconds))),
     );
     let addresses = Some(addresses.as_str()).filter(|text| !text.is_empty());
-    let (name, mac) = (client.name.as_deref(), client.mac.as_deref());
+    let name = client.name.as_deref();
+    let mac = client.mac.as_deref();
     [name, addresses, mac, source, Some(last_query.as_str())]
         .map(|cell| cell.unwrap_or("-").to_owned())
 }

@@ -108,8 +108,11 @@ impl ImportAHealthyDnsArgs {
         let Some(path) = self.priv_key_path.as_deref().filter(|it| !it.is_empty()) else {
             return Ok(Vec::new());
         };
-        let algorithm = self.priv_key_alg.as_deref().filter(|it| !it.is_empty());
-        let algorithm = algorithm.unwrap_or("RSASHA256");
+        let algorithm = self
+            .priv_key_alg
+            .as_deref()
+            .filter(|it| !it.is_empty())
+            .unwrap_or("RSASHA256");
         if DnssecKey::algorithm(algorithm).is_none() {
             print_error(&format!(
                 "Portolan cannot sign with the algorithm {algorithm:?}, so the zone is not signed. \
@@ -161,10 +164,14 @@ impl ImportAHealthyDnsArgs {
             .filter(|it| !it.is_empty());
         let mut addresses = Vec::new();
         for item in listed.context(r#"write a list of addresses, such as ["192.0.2.1"]"#)? {
-            let address = item.as_str().and_then(|text| target(text.trim()));
-            let address = address.with_context(|| {
-                format!("{item} is neither an address such as \"192.0.2.1\" nor a valid host name")
-            })?;
+            let address = item
+                .as_str()
+                .and_then(|text| target(text.trim()))
+                .with_context(|| {
+                    format!(
+                        "{item} is neither an address such as \"192.0.2.1\" nor a valid host name"
+                    )
+                })?;
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
@@ -177,9 +184,8 @@ impl ImportAHealthyDnsArgs {
         if !entry["health_port"].is_null() {
             let port = entry["health_port"]
                 .as_u64()
-                .filter(|port| (1..=65_535).contains(port));
-            let port =
-                port.context("write health_port as a number from 1 to 65535, without quotes")?;
+                .filter(|port| (1..=65_535).contains(port))
+                .context("write health_port as a number from 1 to 65535, without quotes")?;
             let interval = self
                 .test_min_interval
                 .max(self.test_timeout.saturating_add(1));

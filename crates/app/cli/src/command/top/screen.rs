@@ -21,7 +21,8 @@ pub(super) struct TerminalScreen {
 impl TerminalScreen {
     /// Switches the terminal to the alternate screen and unbuffered input.
     pub(super) fn open() -> anyhow::Result<Self> {
-        let (stdin, stdout) = (std::io::stdin(), std::io::stdout());
+        let stdin = std::io::stdin();
+        let stdout = std::io::stdout();
         ensure!(
             stdin.is_terminal() && stdout.is_terminal(),
             "`top` needs a terminal; `portolan status` prints the same information once"
@@ -41,7 +42,8 @@ impl TerminalScreen {
     /// lines may come from untrusted sources.
     pub(super) fn draw(&self, lines: &[String]) -> anyhow::Result<()> {
         let size = tcgetwinsize(std::io::stdout())?;
-        let (rows, columns) = (usize::from(size.ws_row), usize::from(size.ws_col));
+        let rows = usize::from(size.ws_row);
+        let columns = usize::from(size.ws_col);
         let mut drawn = String::from(HOME);
         for (index, line) in lines.iter().take(rows.saturating_sub(1)).enumerate() {
             let mut text = String::with_capacity(line.len());
