@@ -170,8 +170,9 @@ pub(crate) fn report_unsupported(blocks: &[RawServerBlock], sink: &mut Diagnosti
         let shown = positions
             .iter()
             .take(MAX_LISTED_POSITIONS)
-            .map(ToString::to_string);
-        let shown = shown.collect::<Vec<_>>().join(", ");
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", ");
         if !shown.is_empty() {
             let more = if positions.len() > MAX_LISTED_POSITIONS {
                 ", ..."

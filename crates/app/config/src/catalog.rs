@@ -54,8 +54,9 @@ pub(crate) fn docker_replacement(written: &RawDirective) -> String {
     if written.name.text != "docker" {
         return String::new();
     }
-    let sockets = written.arguments.iter();
-    let mut lines: Vec<String> = sockets
+    let mut lines: Vec<String> = written
+        .arguments
+        .iter()
         .map(|socket| format!("docker_socket {}", socket.text))
         .collect();
     let mut label = "coredns.dockerdiscovery.host";
@@ -187,8 +188,9 @@ mod tests {
         let page = std::fs::read_to_string("../../../docs/reference/directives/index.md")
             .expect("the page");
         let (_, table) = page.split_once("## Not supported").expect("the section");
-        let rows = table.lines().filter(|line| line.starts_with("| `"));
-        let documented: Vec<(String, String)> = rows
+        let documented: Vec<(String, String)> = table
+            .lines()
+            .filter(|line| line.starts_with("| `"))
             .map(|row| {
                 let mut cells = row.split('|').map(str::trim);
                 let name = cells.nth(1).expect("a name").replace('`', "");
@@ -199,8 +201,8 @@ mod tests {
                 (name, instead.trim_end_matches('-').to_owned())
             })
             .collect();
-        let expected = UNSUPPORTED_COREDNS.iter();
-        let expected: Vec<(String, String)> = expected
+        let expected: Vec<(String, String)> = UNSUPPORTED_COREDNS
+            .iter()
             .map(|(name, instead)| ((*name).to_owned(), (*instead).to_owned()))
             .collect();
         assert_eq!(documented, expected);

@@ -126,8 +126,7 @@ fn verify_round_trip(
 /// Returns whether two configurations are equivalent.
 fn is_equal(one: &ValidatedConfig, other: &ValidatedConfig) -> bool {
     let blocks = |config: &ValidatedConfig| -> Vec<ServerBlock> {
-        let blocks = config.blocks.iter();
-        let comparable = blocks.map(|block| {
+        let comparable = config.blocks.iter().map(|block| {
             let mut block = comparable(&block.value);
             // These directives are process-wide, so the block that has them does not matter.
             block.reload = None;

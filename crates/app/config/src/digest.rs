@@ -84,8 +84,10 @@ impl ConfigHasher {
             self.mark(b'S');
             self.0.update(PROCESS_KEY.hash_one(&secrets).to_be_bytes());
         }
-        let directives = blocks.iter().filter_map(|block| block.tsig.as_ref());
-        let keys = directives.flat_map(|tsig| &tsig.keys);
+        let keys = blocks
+            .iter()
+            .filter_map(|block| block.tsig.as_ref())
+            .flat_map(|tsig| &tsig.keys);
         let plugins = blocks.iter().flat_map(|block| block.plugins.iter());
         for hash in plugins.filter_map(|directive| directive.effects.secret_hash) {
             self.mark(b'P');

@@ -86,11 +86,14 @@ fn is_forward(directive: &RawDirective) -> bool {
 }
 
 fn words(directive: &RawDirective) -> DirectiveWords {
-    let properties = directive.block.iter().flatten();
-    let properties = properties.map(|it| (&it.name, &it.arguments));
-    let lines = once((&directive.name, &directive.arguments)).chain(properties);
-    let lines = lines.map(|(name, arguments)| once(name).chain(arguments));
-    lines
+    let properties = directive
+        .block
+        .iter()
+        .flatten()
+        .map(|it| (&it.name, &it.arguments));
+    once((&directive.name, &directive.arguments))
+        .chain(properties)
+        .map(|(name, arguments)| once(name).chain(arguments))
         .map(|line| line.map(|it| it.text.clone()).collect())
         .collect()
 }

@@ -35,15 +35,14 @@ fn lint_directive(directive: &mut RawDirective, sink: &mut Diagnostics) {
     let kind_of = |property: &str| {
         let list =
             |(of, list, _): &&(&str, &str, ArgumentListKind)| (*of, *list) == (name, property);
-        let plugins = catalog()
+        catalog()
             .plugins
             .iter()
-            .filter(|it| it.syntax.name() == name);
-        let mut declared = plugins.flat_map(|plugin| plugin.lists);
-        let declared = declared
+            .filter(|it| it.syntax.name() == name)
+            .flat_map(|plugin| plugin.lists)
             .find(|(list, _)| *list == property)
-            .map(|(_, kind)| *kind);
-        declared.or_else(|| LISTS.iter().find(list).map(|(_, _, kind)| *kind))
+            .map(|(_, kind)| *kind)
+            .or_else(|| LISTS.iter().find(list).map(|(_, _, kind)| *kind))
     };
     if let Some(kind) = kind_of("") {
         // The arguments after the names of `log` are a format string.
@@ -153,8 +152,11 @@ fn warn_of_quotes(directive: &RawDirective, sink: &mut Diagnostics) {
     if directive.name.text == "view" {
         return;
     }
-    let properties = directive.block.iter().flatten();
-    let words = properties.flat_map(|property| &property.arguments);
+    let words = directive
+        .block
+        .iter()
+        .flatten()
+        .flat_map(|property| &property.arguments);
     let is_quoted = |word: &&Token| !word.literal && word.text.starts_with(portolan_text::is_quote);
     for word in directive.arguments.iter().chain(words).filter(is_quoted) {
         let message = format!(

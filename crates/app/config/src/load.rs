@@ -157,7 +157,8 @@ fn build_and_validate(
         warn_about(&config, &mut sink);
     }
     sink.secrets.extend(&env.found());
-    let (ignored, secrets) = (std::mem::take(&mut sink.ignored), sink.secrets.clone());
+    let ignored = std::mem::take(&mut sink.ignored);
+    let secrets = sink.secrets.clone();
     let (config, warnings) = sink.finish(config)?;
     Ok(LoadedConfig {
         config,

@@ -41,16 +41,19 @@ pub(crate) fn explain(
 /// Returns a hint if an unknown directive is really a property. The hint names the nearest
 /// preceding directive with that property, or else all directives that have it.
 pub(crate) fn misplaced_property_hint(word: &str, before: &[RawDirective]) -> Option<String> {
-    let having = catalog()
+    let having: Vec<&str> = catalog()
         .forms
         .iter()
-        .filter(|form| form.has_property(word));
-    let having: Vec<&str> = having.map(|form| form.name()).collect();
+        .filter(|form| form.has_property(word))
+        .map(|form| form.name())
+        .collect();
     if having.is_empty() {
         return None;
     }
-    let mut written = before.iter().rev();
-    let near = written.find(|directive| having.contains(&directive.name.text.as_str()));
+    let near = before
+        .iter()
+        .rev()
+        .find(|directive| having.contains(&directive.name.text.as_str()));
     if let Some(directive) = near {
         let Token { text, position, .. } = &directive.name;
         return Some(format!(

@@ -121,7 +121,8 @@ fn conflict(
 
 /// Formats a zone and its listen address as CoreDNS does.
 fn listener(key: &ServerBlockKey, zone: &Name, target: Option<&BindTarget>) -> String {
-    let (scheme, port) = (key.scheme.as_str(), key.port);
+    let scheme = key.scheme.as_str();
+    let port = key.port;
     match target {
         Some(target) => format!("{scheme}://{zone}:{port} on {target}"),
         None => format!("{scheme}://{zone}:{port}"),
@@ -135,11 +136,11 @@ fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) -> BTr
     let mut schemes: BTreeMap<(u16, ServerBlockScheme), &Located<ServerBlockKey>> = BTreeMap::new();
     for key in blocks.iter().flat_map(|block| &block.keys) {
         schemes.entry((key.port, key.scheme)).or_insert(key);
-        let others = schemes
+        let first = schemes
             .range((key.port, ServerBlockScheme::Dns)..)
-            .map(|(_, it)| it);
-        let mut others = others.take_while(|it| it.port == key.port);
-        let first = others.find(|it| !it.scheme.shares_port(key.scheme));
+            .map(|(_, it)| it)
+            .take_while(|it| it.port == key.port)
+            .find(|it| !it.scheme.shares_port(key.scheme));
         if let Some(first) = first
             && mixed.insert(key.port)
         {

@@ -48,11 +48,15 @@ impl<T: PartialEq> ZonePrecedence<T> {
     pub fn check(&self, occurrences: &[Located<T>], sink: &mut Diagnostics) {
         let mut owners: BTreeMap<&Name, Vec<&Located<T>>> = BTreeMap::new();
         for later in occurrences {
-            let (mut hidden, mut free) = (None, Vec::new());
+            let mut hidden = None;
+            let mut free = Vec::new();
             for zone in (self.zones)(later) {
                 let depth = if self.hides_subzones { usize::MAX } else { 1 };
-                let enclosing = zone.ancestors().take(depth);
-                let mut earlier = enclosing.filter_map(|it| owners.get(&it)).flatten();
+                let mut earlier = zone
+                    .ancestors()
+                    .take(depth)
+                    .filter_map(|it| owners.get(&it))
+                    .flatten();
                 match earlier.find(|earlier| (self.hides)(earlier, later)) {
                     Some(&earlier) => _ = hidden.get_or_insert((zone, earlier)),
                     None => free.push(zone),

@@ -8,8 +8,12 @@ pub(crate) fn translate_to_forward(blocks: &mut [RawServerBlock], sink: &mut Dia
     let directives = blocks.iter_mut().flat_map(|block| &mut block.directives);
     for directive in directives.filter(|directive| directive.name.text == "proxy") {
         "forward".clone_into(&mut directive.name.text);
-        let arguments = directive.arguments.iter().map(|word| word.text.as_str());
-        let arguments = arguments.collect::<Vec<_>>().join(" ");
+        let arguments = directive
+            .arguments
+            .iter()
+            .map(|word| word.text.as_str())
+            .collect::<Vec<_>>()
+            .join(" ");
         let message =
             format!("'proxy' is read as 'forward', its successor: write 'forward {arguments}'");
         sink.warn(&directive.name.position, message);

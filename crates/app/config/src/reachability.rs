@@ -45,11 +45,10 @@ pub struct StageReachability {
 impl StageReachability {
     /// Returns the `stages` that some queries miss, with one for each cause. One with a remedy is preferred.
     pub fn faults(stages: &[Self]) -> Vec<&Self> {
-        let mut faults = Vec::from_iter(
-            stages
-                .iter()
-                .filter(|stage| !stage.reached || stage.remedy.is_some()),
-        );
+        let mut faults: Vec<_> = stages
+            .iter()
+            .filter(|stage| !stage.reached || stage.remedy.is_some())
+            .collect();
         faults.sort_by_key(|stage| stage.remedy.is_none());
         let mut causes = BTreeSet::new();
         faults.retain(|stage| causes.insert(&stage.note));
@@ -72,9 +71,11 @@ impl ServerBlock {
     pub fn handlers(&self) -> BTreeSet<&'static str> {
         let is_off = |name| name == "traefik-externals" && !has_traefik(self);
         let found = self.occurrences().into_iter();
-        let handlers = found.filter(|found| found.role != DirectiveRole::Setting);
-        let names = handlers.map(|found| found.name);
-        names.filter(|name| !is_off(*name)).collect()
+        found
+            .filter(|found| found.role != DirectiveRole::Setting)
+            .map(|found| found.name)
+            .filter(|name| !is_off(*name))
+            .collect()
     }
 
     /// Describes the server block's stages (the directives that answer queries), in the order in
@@ -99,8 +100,10 @@ impl ServerBlock {
     /// processing, such as `bind`, `rrl` or `publish`.
     pub fn settings(&self) -> Vec<(&'static str, &SourcePosition)> {
         let found = self.occurrences().into_iter();
-        let settings = found.filter(|found| found.role == DirectiveRole::Setting);
-        settings.map(|found| (found.name, found.position)).collect()
+        found
+            .filter(|found| found.role == DirectiveRole::Setting)
+            .map(|found| (found.name, found.position))
+            .collect()
     }
 
     /// Appends to `stages` the descriptions of the directives that answer from local data, then of

@@ -79,7 +79,8 @@ fn read(text: &str, mut source: TomlSource<'_>) -> Vec<RawServerBlock> {
     let mut blocks = Vec::new();
     let mut directives = Vec::new();
     for (key, node) in &file {
-        let (name, at) = (key.get_ref().as_ref(), key.span().start);
+        let name = key.get_ref().as_ref();
+        let at = key.span().start;
         match node.get_ref() {
             DeValue::Array(servers) if name == "server" => {
                 let servers = servers.iter();

@@ -44,8 +44,11 @@ impl<'a> DirectiveGroup<'a> {
         let mut groups: Vec<Self> = Vec::new();
         for (written, meant) in written.directives.iter().zip(&replaced.directives) {
             let same = |group: &&mut Self| {
-                let mut names = group.replaced.iter().map(|one| &one.name.text);
-                names.any(|name| *name == meant.name.text)
+                group
+                    .replaced
+                    .iter()
+                    .map(|one| &one.name.text)
+                    .any(|name| *name == meant.name.text)
             };
             match groups.iter_mut().find(same) {
                 Some(group) => {
@@ -72,30 +75,32 @@ impl<'a> DirectiveGroup<'a> {
             .first()
             .and_then(|first| form_of(&first.name.text));
         let candidates = form.map_or_else(Vec::new, |form| self.candidates(form));
-        let found = candidates
+        candidates
             .into_iter()
-            .find(|entry| self.evaluate_entry(entry) == meant);
-        found.ok_or_else(|| {
-            let (name, position) = match self.written.first() {
-                Some(first) => (first.name.text.as_str(), &first.name.position),
-                None => ("", &self.block.position),
-            };
-            let several = self.multi_word_reference();
-            let remedy = several.unwrap_or_else(|| "TOML has no equivalent for it".to_owned());
-            ConfigError::parsing(
-                position,
-                format!("'{name}' cannot be written in TOML: {remedy}"),
-            )
-        })
+            .find(|entry| self.evaluate_entry(entry) == meant)
+            .ok_or_else(|| {
+                let (name, position) = match self.written.first() {
+                    Some(first) => (first.name.text.as_str(), &first.name.position),
+                    None => ("", &self.block.position),
+                };
+                let remedy = self
+                    .multi_word_reference()
+                    .unwrap_or_else(|| "TOML has no equivalent for it".to_owned());
+                ConfigError::parsing(
+                    position,
+                    format!("'{name}' cannot be written in TOML: {remedy}"),
+                )
+            })
     }
 
     /// Returns the candidate TOML encodings, most likely first.
     fn candidates(&self, form: &'static DirectiveSyntax) -> Vec<TomlDirective> {
         let env = self.options.env;
         let candidate = |written: &[&RawDirective], repeated| {
-            let tables = written.iter();
-            let tables = tables.map(|written| table::from_directive(form, written, repeated, env));
-            let tables = tables.collect::<Option<Vec<_>>>()?;
+            let tables = written
+                .iter()
+                .map(|written| table::from_directive(form, written, repeated, env))
+                .collect::<Option<Vec<_>>>()?;
             Some(TomlDirective { form, tables })
         };
         let merged = merge_occurrences(&self.written);
@@ -174,7 +179,8 @@ impl<'a> DirectiveGroup<'a> {
                 .chain(lines.flat_map(|line| &line.arguments))
         });
         let word = words.find(|word| table::expands_to_several(word, self.options.env))?;
-        let (text, position) = (&word.text, &word.position);
+        let text = &word.text;
+        let position = &word.position;
         Some(format!(
             "{text} at {position} expands to several words; replace the reference with its value"
         ))

@@ -98,8 +98,9 @@ impl TomlTableBuilder<'_> {
                 let (files, zones): (Vec<&Token>, Vec<&Token>) = others.iter().partition(is_file);
                 let files = texts(first.into_iter().chain(files));
                 let lists = [("files", files), ("zones", texts(zones))];
-                let lists = lists.into_iter().filter(|(_, words)| !words.is_empty());
                 lists
+                    .into_iter()
+                    .filter(|(_, words)| !words.is_empty())
                     .map(|(key, words)| (key.to_owned(), TomlValue::Words(words)))
                     .collect()
             }
@@ -128,10 +129,14 @@ impl TomlTableBuilder<'_> {
 
     /// Adds one line of the directive's block, which may contain several properties.
     fn line(&mut self, line: &Line) -> Option<()> {
-        let (mut name, mut rest) = (&line.name, &line.arguments[..]);
+        let mut name = &line.name;
+        let mut rest = &line.arguments[..];
         loop {
-            let properties = self.form.properties.iter();
-            let mut own = properties.filter(|property| property.name() == name.text);
+            let mut own = self
+                .form
+                .properties
+                .iter()
+                .filter(|property| property.name() == name.text);
             rest = match own.next() {
                 Some(property) if !matches!(property.value, Kind::None | Kind::Lines) => {
                     self.property(property, rest)?
@@ -141,7 +146,8 @@ impl TomlTableBuilder<'_> {
             let Some((next, others)) = rest.split_first() else {
                 return Some(());
             };
-            (name, rest) = (next, others);
+            name = next;
+            rest = others;
         }
     }
 
@@ -159,8 +165,11 @@ impl TomlTableBuilder<'_> {
             self.put(lines.key?, TomlValue::Lines(vec![line]));
             return Some(&[]);
         }
-        let mut arguments = self.form.arguments.iter();
-        let argument = arguments.find(|part| Some(part.key) == found.map(PropertySyntax::name));
+        let argument = self
+            .form
+            .arguments
+            .iter()
+            .find(|part| Some(part.key) == found.map(PropertySyntax::name));
         // A line that is accepted but matches no key has no effect.
         if let Some(argument) = argument {
             // The property is an alternative spelling of the argument with the same name.
@@ -198,8 +207,11 @@ impl TomlTableBuilder<'_> {
                 }
             }
             Kind::Words if property.name() == "expr" => {
-                let words = words.iter().map(view::as_written);
-                let condition = words.collect::<Vec<_>>().join(" ");
+                let condition = words
+                    .iter()
+                    .map(view::as_written)
+                    .collect::<Vec<_>>()
+                    .join(" ");
                 // Repeated conditions must all be true.
                 let mut before = self.table.iter().filter(|(own, _)| own == key);
                 match before.next() {
@@ -230,8 +242,7 @@ impl TomlTableBuilder<'_> {
     /// as a TOML table.
     fn parts(&self, parts: &[ArgumentSyntax], words: &[Token]) -> Option<TomlTable> {
         let named = |word: &Token| {
-            let mut parts = parts.iter();
-            parts.find(|part| {
+            parts.iter().find(|part| {
                 matches!(part.word, TomlArgumentKind::Named | TomlArgumentKind::Flag)
                     && !word.literal
                     && part.key.replace('-', "_") == word.text
@@ -242,7 +253,8 @@ impl TomlTableBuilder<'_> {
         };
         let mut positional = parts.iter().filter(is_positional);
         let mut table = TomlTable::new();
-        let (mut before, mut rest) = ("", words);
+        let mut before = "";
+        let mut rest = words;
         while let Some((word, others)) = rest.split_first() {
             let (part, value) = if let Some(part) = named(word) {
                 rest = others;
@@ -323,22 +335,22 @@ impl TomlTableBuilder<'_> {
 }
 
 fn texts<'t>(words: impl IntoIterator<Item = &'t Token>) -> Vec<String> {
-    let words = words.into_iter();
-    words.map(|word| word.text.clone()).collect()
+    words.into_iter().map(|word| word.text.clone()).collect()
 }
 
 /// Joins words into one line. Returns `None` if a word needs quoting but contains a quote.
 fn line_of<'t>(words: impl Iterator<Item = &'t Token>) -> Option<String> {
-    let words = words.map(|word| {
-        let text = &word.text;
-        if !word.literal || !(text.is_empty() || text.contains(char::is_whitespace)) {
-            Some(text.clone())
-        } else if text.contains('"') {
-            None
-        } else {
-            Some(format!("\"{text}\""))
-        }
-    });
-    let words: Option<Vec<String>> = words.collect();
+    let words: Option<Vec<String>> = words
+        .map(|word| {
+            let text = &word.text;
+            if !word.literal || !(text.is_empty() || text.contains(char::is_whitespace)) {
+                Some(text.clone())
+            } else if text.contains('"') {
+                None
+            } else {
+                Some(format!("\"{text}\""))
+            }
+        })
+        .collect();
     Some(words?.join(" "))
 }

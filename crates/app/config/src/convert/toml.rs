@@ -67,11 +67,14 @@ impl TomlDirective {
         let name = self.form.name();
         match self.form.shape {
             DirectiveTomlShape::Lines => {
-                let lines = self.tables.iter().flatten();
-                let lines = lines.filter_map(|(_, value)| match value {
-                    TomlValue::Word(line) => Some(line.clone()),
-                    _ => None,
-                });
+                let lines = self
+                    .tables
+                    .iter()
+                    .flatten()
+                    .filter_map(|(_, value)| match value {
+                        TomlValue::Word(line) => Some(line.clone()),
+                        _ => None,
+                    });
                 key(name, &TomlValue::Lines(lines.collect()), into);
             }
             DirectiveTomlShape::Arguments => {

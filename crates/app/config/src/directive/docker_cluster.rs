@@ -78,7 +78,8 @@ pub(crate) fn setup(
     for directive in written {
         scope.warn_of_arguments(directive);
     }
-    let (mut sets, mut cluster) = (Vec::new(), ClusterOptionsParser::default());
+    let mut sets = Vec::new();
+    let mut cluster = ClusterOptionsParser::default();
     for directives in by_engine(scope, written) {
         // Every set has all lines of the cluster, and repeated messages are dropped.
         cluster = ClusterOptionsParser::default();

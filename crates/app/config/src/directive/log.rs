@@ -89,8 +89,9 @@ fn read_arguments(
         scope.warn_at(first, message);
     }
     warn_about_names(names, scope);
-    let names = scope.valid_zones(names);
-    let names = names.unwrap_or_else(|| vec![Name::root()]);
+    let names = scope
+        .valid_zones(names)
+        .unwrap_or_else(|| vec![Name::root()]);
     (names, read_format(format, scope))
 }
 
@@ -108,8 +109,10 @@ fn warn_about_names(names: &[Token], scope: &mut DirectiveParseContext<'_>) {
         }
         let logged = parse_zones(text).unwrap_or_default();
         let meets = |name: &Name| {
-            let mut zones = scope.zones.iter();
-            zones.any(|zone| name.is_within(zone) || zone.is_within(name))
+            scope
+                .zones
+                .iter()
+                .any(|zone| name.is_within(zone) || zone.is_within(name))
         };
         if !logged.is_empty() && !logged.iter().any(meets) {
             let message = format!("no query for '{text}' reaches this block: nothing is logged");

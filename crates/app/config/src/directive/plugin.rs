@@ -159,8 +159,11 @@ impl DirectiveDefinition {
 impl PluginDirectives {
     /// Returns the occurrences of one directive, in the order of the file.
     pub fn get<D: Directive>(&self) -> &[Located<D>] {
-        let mut all = self.0.iter().map(|any| &**any as &dyn Any);
-        let found = all.find_map(|any| any.downcast_ref::<Vec<Located<D>>>());
+        let found = self
+            .0
+            .iter()
+            .map(|any| &**any as &dyn Any)
+            .find_map(|any| any.downcast_ref::<Vec<Located<D>>>());
         found.map_or(&[], Vec::as_slice)
     }
 
@@ -196,8 +199,9 @@ impl PluginDirectives {
     /// Iterates over the zones that the directives provide.
     pub fn zones(&self) -> impl Iterator<Item = &Name> {
         let effects = self.iter().map(|directive| directive.effects);
-        let providers = effects.filter(|effects| effects.provides_zones);
-        providers.flat_map(|effects| effects.zones)
+        effects
+            .filter(|effects| effects.provides_zones)
+            .flat_map(|effects| effects.zones)
     }
 
     /// Returns the warnings of all directives about this host.

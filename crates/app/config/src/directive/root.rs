@@ -32,9 +32,11 @@ pub(crate) fn setup(
 /// Returns the effective root directory, or an empty path if there is none. Used by directives that
 /// are parsed before `root`.
 pub(crate) fn effective_root(directives: &[RawDirective]) -> &Path {
-    let mut written = directives.iter().rev();
-    let last = written.find(|directive| directive.name.text == FORM.name());
-    let directory = last.and_then(|directive| directive.arguments.first());
+    let directory = directives
+        .iter()
+        .rev()
+        .find(|directive| directive.name.text == FORM.name())
+        .and_then(|directive| directive.arguments.first());
     directory.map_or_else(|| Path::new(""), |directory| Path::new(&directory.text))
 }
 

@@ -70,9 +70,12 @@ impl<'a> StageReachabilityModel<'a> {
         let size = block.mentioned_zones().count() + block.basic.rewrite.len() + locals.len();
         if size > MAX_SAMPLED {
             // Iterate in reverse, because the last of equal keys wins.
-            let forwards = block.forward.iter().enumerate().rev();
-            let keepers =
-                forwards.filter(|(_, it)| it.except.is_empty() && !may_try_next_forward(it));
+            let keepers = block
+                .forward
+                .iter()
+                .enumerate()
+                .rev()
+                .filter(|(_, it)| it.except.is_empty() && !may_try_next_forward(it));
             let mut first = BTreeMap::new();
             first.extend(keepers.flat_map(|(index, it)| it.zones().map(move |zone| (zone, index))));
             return Self {
@@ -153,8 +156,9 @@ impl<'a> StageReachabilityModel<'a> {
             blocker.name, blocker.position
         );
         let is_held_only_by = |passes| {
-            let mut names = taken.iter();
-            names.any(|name| self.blockers(name).all(|it| it.passes == passes))
+            taken
+                .iter()
+                .any(|name| self.blockers(name).all(|it| it.passes == passes))
         };
         let is_in_zone = |name: &&Name| {
             self.blockers(name)
@@ -208,11 +212,16 @@ impl<'a> StageReachabilityModel<'a> {
             more => format!("forwards queries for {names} and {more} more zones"),
         };
         let taker = if let Some(first) = &self.large {
-            let above = ancestors(&forward.from).filter_map(|zone| first.get(&zone).copied());
-            above.min().and_then(|index| earlier.get(index))
+            ancestors(&forward.from)
+                .filter_map(|zone| first.get(&zone).copied())
+                .min()
+                .and_then(|index| earlier.get(index))
         } else {
-            let mut covered = self.samples.iter().filter(|name| forward.covers(name));
-            let taker = covered.find_map(|name| earlier.iter().find(|it| keeps(it, name)));
+            let taker = self
+                .samples
+                .iter()
+                .filter(|name| forward.covers(name))
+                .find_map(|name| earlier.iter().find(|it| keeps(it, name)));
             taker.filter(|_| !self.samples.iter().any(left))
         };
         if let Some(taker) = taker {
@@ -344,16 +353,21 @@ impl<'a> StageReachabilityModel<'a> {
     /// through, if they have no record for it.
     fn blockers(&self, name: &Name) -> impl Iterator<Item = &LocalDataStage<'a>> {
         // Of nested zones only the closest answers.
-        let zones = self.locals.iter().filter(|local| local.is_zone());
-        let closest = zones.filter_map(|local| local.depth(name)).max();
+        let closest = self
+            .locals
+            .iter()
+            .filter(|local| local.is_zone())
+            .filter_map(|local| local.depth(name))
+            .max();
         self.locals.iter().filter(move |local| {
             !local.passes(name) && (!local.is_zone() || local.depth(name) == closest)
         })
     }
 
     fn fallthrough_remedy(&self, directive: &str, name: Option<&Name>) -> String {
-        let blockers = name.into_iter().flat_map(|name| self.blockers(name));
-        let locations: Vec<String> = blockers
+        let locations: Vec<String> = name
+            .into_iter()
+            .flat_map(|name| self.blockers(name))
             .map(|it| format!("{} at {}", it.name, it.position))
             .collect();
         format!(
@@ -372,8 +386,11 @@ impl LocalDataStage<'_> {
     /// Returns the label count of the stage's closest zone that contains `name`, or `None` if there
     /// is none.
     fn depth(&self, name: &Name) -> Option<usize> {
-        let zones = self.zones.iter().filter(|zone| name.is_within(zone));
-        zones.map(Name::label_count).max()
+        self.zones
+            .iter()
+            .filter(|zone| name.is_within(zone))
+            .map(Name::label_count)
+            .max()
     }
 
     /// Returns whether the stage does nothing but serve the zones that the configuration lists.

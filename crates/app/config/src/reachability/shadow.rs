@@ -81,12 +81,13 @@ impl<'a> BlockRoutingTable<'a> {
                 for address in addresses(block) {
                     let mut closer = ancestors(name).take_while(|other| other.is_within(&zone));
                     winner = Some(closer.find_map(|other_zone| {
-                        let mut others = self.0.get(&other_zone)?.get(port)?.iter();
-                        let (_, other) = others.find(|(other_index, other)| {
-                            *other_index != index
-                                && (other_zone != zone || *other_index < index)
-                                && (other.bind == block.bind || listens_on(other, address))
-                        })?;
+                        let (_, other) = self.0.get(&other_zone)?.get(port)?.iter().find(
+                            |(other_index, other)| {
+                                *other_index != index
+                                    && (other_zone != zone || *other_index < index)
+                                    && (other.bind == block.bind || listens_on(other, address))
+                            },
+                        )?;
                         Some(&other.position)
                     })?);
                 }
@@ -113,8 +114,9 @@ impl ServerBlock {
 /// Returns the addresses and interfaces that a block may listen on. `None` stands for all.
 fn addresses(block: &ServerBlock) -> impl Iterator<Item = Option<&BindTarget>> {
     let bound = block.bind.iter().flat_map(|bind| {
-        let addresses = bind.addresses.iter();
-        addresses.filter(|address| !bind.except.contains(address))
+        bind.addresses
+            .iter()
+            .filter(|address| !bind.except.contains(address))
     });
     bound.map(Some).chain(block.bind.is_empty().then_some(None))
 }

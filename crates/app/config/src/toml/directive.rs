@@ -240,8 +240,10 @@ impl DirectiveBuilder<'_, '_, '_> {
                 TomlArgumentFallback::Always(word) => Some(word.to_owned()),
                 TomlArgumentFallback::Default(word) if is_skipped => Some(word.to_owned()),
                 TomlArgumentFallback::Argument(key, word) if is_skipped => {
-                    let argument = self.table.get(key);
-                    let argument = argument.and_then(|node| self.source.scalar_token(node));
+                    let argument = self
+                        .table
+                        .get(key)
+                        .and_then(|node| self.source.scalar_token(node));
                     Some(argument.map_or_else(|| word.to_owned(), |word| word.text))
                 }
                 TomlArgumentFallback::After(before, word) if is_skipped => {
@@ -288,7 +290,8 @@ impl DirectiveBuilder<'_, '_, '_> {
         word: &str,
         offset: usize,
     ) {
-        let (key, next) = (part.key, next.map_or("them", |next| next.key));
+        let key = part.key;
+        let next = next.map_or("them", |next| next.key);
         let message = format!(
             "'{key}' is missing, so the first item of '{next}' is used in its place: write {key} \
              = \"{word}\""

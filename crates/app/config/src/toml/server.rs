@@ -49,12 +49,11 @@ pub(super) fn occurrences(
 ) -> Vec<RawDirective> {
     let offset = node.span().start;
     match (form.shape, node.get_ref()) {
-        (DirectiveTomlShape::Lines, _) => {
-            let lines = source.token_list(node).into_iter();
-            lines
-                .map(|line| directive_from_line(form, &line, source))
-                .collect()
-        }
+        (DirectiveTomlShape::Lines, _) => source
+            .token_list(node)
+            .into_iter()
+            .map(|line| directive_from_line(form, &line, source))
+            .collect(),
         (_, DeValue::Array(nodes))
             if accepts_tables(form) && nodes.iter().all(|n| n.get_ref().is_table()) =>
         {
@@ -157,8 +156,11 @@ fn zones(server: &DeTable<'_>, source: &mut TomlSource<'_>) -> Option<Vec<Token>
     let port = server
         .get("port")
         .and_then(|port| source.scalar_token(port));
-    let zones = source.token_list(server.get("zones")?).into_iter();
-    let mut zones: Vec<Token> = zones.flat_map(lint::split_zones).collect();
+    let mut zones: Vec<Token> = source
+        .token_list(server.get("zones")?)
+        .into_iter()
+        .flat_map(lint::split_zones)
+        .collect();
     for zone in &mut zones {
         let written = source.replaced(zone);
         let has_port = ZoneSpec::split(&written).is_ok_and(|parts| parts.port.is_some());

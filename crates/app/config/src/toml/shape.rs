@@ -18,7 +18,9 @@ pub(super) fn explain_table(
     let first = form.arguments.first();
     match first.filter(|first| !is_array || first.word == TomlArgumentKind::Several) {
         Some(first) => {
-            let (name, key, written) = (form.name(), first.key, source.source_text(node));
+            let name = form.name();
+            let key = first.key;
+            let written = source.source_text(node);
             let message = format!("write {name} = {{ {key} = {written} }}");
             source.error(node.span().start, message);
         }
@@ -43,14 +45,17 @@ pub(super) fn explain_tables(
         }
         DeValue::Boolean(true) if is_valid_when_empty(form) => format!("write {name} = [{{}}]"),
         DeValue::Array(_) | DeValue::String(_) if likely_list_key(form).is_some() => {
-            let before = form.arguments.iter().filter_map(|part| match part.missing {
-                TomlArgumentFallback::Warn(word) => Some(format!("{} = \"{word}\", ", part.key)),
-                _ => None,
-            });
-            let (before, key) = (
-                before.collect::<String>(),
-                likely_list_key(form).unwrap_or_default(),
-            );
+            let before = form
+                .arguments
+                .iter()
+                .filter_map(|part| match part.missing {
+                    TomlArgumentFallback::Warn(word) => {
+                        Some(format!("{} = \"{word}\", ", part.key))
+                    }
+                    _ => None,
+                })
+                .collect::<String>();
+            let key = likely_list_key(form).unwrap_or_default();
             let written = source.source_text(node);
             format!("write {name} = [{{ {before}{key} = {written} }}]")
         }
@@ -96,10 +101,14 @@ pub(super) fn keys() -> Vec<String> {
 /// Returns the TOML key that the user probably meant when assigning a list directly to the
 /// directive.
 fn likely_list_key(form: &DirectiveSyntax) -> Option<&'static str> {
-    let lines = form.properties.iter();
-    let lines = lines.filter(|property| matches!(property.value, TomlValueKind::Lines));
-    let arguments = form.arguments.iter();
-    let arguments = arguments.filter(|part| part.word == TomlArgumentKind::Several);
+    let lines = form
+        .properties
+        .iter()
+        .filter(|property| matches!(property.value, TomlValueKind::Lines));
+    let arguments = form
+        .arguments
+        .iter()
+        .filter(|part| part.word == TomlArgumentKind::Several);
     lines
         .filter_map(|property| property.key)
         .chain(arguments.map(|part| part.key))

@@ -117,8 +117,9 @@ impl<'a> TomlSource<'a> {
     pub(super) fn line_before(&self, offset: usize) -> &'a str {
         let lines = self.line_starts.partition_point(|start| *start <= offset);
         let start = self.line_starts.get(lines.saturating_sub(1)).copied();
-        let before = self.text.get(start.unwrap_or_default()..offset);
-        before.unwrap_or_default()
+        self.text
+            .get(start.unwrap_or_default()..offset)
+            .unwrap_or_default()
     }
 
     /// Returns the source text of a value, or `[...]` if it spans several lines.
@@ -155,12 +156,13 @@ impl<'a> TomlSource<'a> {
     /// Splits a string token into words, each of which keeps the file position of the original
     /// token.
     pub(super) fn split(&self, token: &Token) -> Vec<Token> {
-        let words = split_words(&token.text).into_iter();
-        let split = words.map(|(text, literal)| Token {
-            // As in a Corefile, a variable may expand to several tokens here.
-            literal: literal || self.references == EnvExpansion::Replaced,
-            ..token.with_text(text)
-        });
+        let split = split_words(&token.text)
+            .into_iter()
+            .map(|(text, literal)| Token {
+                // As in a Corefile, a variable may expand to several tokens here.
+                literal: literal || self.references == EnvExpansion::Replaced,
+                ..token.with_text(text)
+            });
         split.collect()
     }
 

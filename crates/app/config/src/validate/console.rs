@@ -9,8 +9,11 @@ impl ValidatedConfig {
     /// Returns the `tls` directive whose certificates the console uses, if it has `tls`.
     pub fn console_certificates(&self) -> Option<&TlsDirective> {
         self.console.as_ref().filter(|console| console.tls)?;
-        let directives = self.blocks.iter().filter_map(|block| block.tls.as_ref());
-        directives.map(|it| &it.value).find(|it| !it.is_off())
+        self.blocks
+            .iter()
+            .filter_map(|block| block.tls.as_ref())
+            .map(|it| &it.value)
+            .find(|it| !it.is_off())
     }
 }
 

@@ -9,8 +9,10 @@ use crate::directive::ServerBlock;
 /// Warns about each `transfer` directive that covers none of the block's zones.
 pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Diagnostics) {
     let files = block.file.iter().flat_map(|file| &file.zones);
-    let synthesized = block.zone.iter();
-    let synthesized = synthesized.flat_map(|zone| zone.zones.iter().chain(&zone.aliases));
+    let synthesized = block
+        .zone
+        .iter()
+        .flat_map(|zone| zone.zones.iter().chain(&zone.aliases));
     let secondaries = block.secondary.iter().flat_map(|copy| &copy.zones);
     let served: Vec<&Name> = files
         .chain(synthesized)

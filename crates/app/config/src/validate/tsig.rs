@@ -22,11 +22,17 @@ impl ServerBlock {
     ) -> impl Iterator<Item = (&'static str, &'static str, &Located<Name>)> {
         let to = self.transfer.iter().flat_map(|transfer| &transfer.to);
         let to = to.filter_map(|to| Some(("transfer", "key", to.key.as_ref()?)));
-        let primaries = self.secondary.iter().flat_map(|copied| &copied.primaries);
-        let from = primaries.filter_map(|from| Some(("secondary", "key", from.key.as_ref()?)));
+        let from = self
+            .secondary
+            .iter()
+            .flat_map(|copied| &copied.primaries)
+            .filter_map(|from| Some(("secondary", "key", from.key.as_ref()?)));
         let plugins = self.plugins.iter().flat_map(|directive| {
-            let keys = directive.effects.tsig_keys.into_iter();
-            keys.map(move |(property, key)| (directive.name, property, key))
+            directive
+                .effects
+                .tsig_keys
+                .into_iter()
+                .map(move |(property, key)| (directive.name, property, key))
         });
         to.chain(from).chain(plugins)
     }

@@ -22,8 +22,9 @@ pub(crate) fn warn_if_public_address_used(block: &ServerBlock, sink: &mut Diagno
         .iter()
         .filter(|it| !it.host.public.is_empty())
         .map(|it| &it.position);
-    let plugins = block.plugins.iter();
-    let plugins = plugins
+    let plugins = block
+        .plugins
+        .iter()
         .filter(|it| it.effects.uses_public_address)
         .map(|it| it.position);
     let gateways = block
