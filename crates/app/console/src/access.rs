@@ -62,8 +62,11 @@ impl ConsoleAccess {
     ) {
         let console = config.console.as_ref().map(|console| &console.value);
         let hosts = config.blocks.iter().flat_map(|block| {
-            let docker = block.docker_cluster.iter().map(|it| &it.docker.host);
-            docker.chain(block.traefik_externals.iter().map(|it| &it.host))
+            block
+                .docker_cluster
+                .iter()
+                .map(|it| &it.docker.host)
+                .chain(block.traefik_externals.iter().map(|it| &it.host))
         });
         let allowed = console.and_then(|console| console.allow_from.as_ref());
         let token = console.and_then(|console| console.token.clone());
@@ -102,8 +105,10 @@ impl ConsoleAccess {
     /// Returns the access policy for the admin endpoints. The local names in `server` are accepted
     /// as host names if they point to this host.
     pub fn policy(&self, server: &Arc<Server>) -> AdminAccessPolicy {
-        let (networks, names) = (self.clone(), self.clone());
-        let (acls, server) = (self.clone(), Arc::clone(server));
+        let networks = self.clone();
+        let names = self.clone();
+        let acls = self.clone();
+        let server = Arc::clone(server);
         let rules = Arc::clone(&self.rules);
         AdminAccessPolicy {
             tls: Arc::new(move |local| {

@@ -161,8 +161,9 @@ pub fn flush_path(name: &str, qtype: Option<&str>, below: bool) -> Result<String
 
 /// Parses `name=NAME[&type=TYPE][&below=true|false]`.
 fn read(query: &str) -> Result<CacheFlushSelector, String> {
-    let given = Fields::parse_verbatim(query).and_then(Fields::finish);
-    let FlushParameters { name, qtype, below } = given.map_err(|error| error.detail)?;
+    let FlushParameters { name, qtype, below } = Fields::parse_verbatim(query)
+        .and_then(Fields::finish)
+        .map_err(|error| error.detail)?;
     let missing = "the name is missing: pass name=NAME, or name=. with below=true for all names";
     Ok(CacheFlushSelector {
         name: name.ok_or(missing)?.0,

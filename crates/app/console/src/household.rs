@@ -58,7 +58,8 @@ impl From<ChangeFailure> for RequestError {
 
 /// Raises a problem for as long as the settings have changes that lost. Never returns.
 pub(crate) async fn report_lost_changes(settings: SharedSettings) {
-    let (reporter, mut snapshots) = (ProblemReporter::new(), settings.subscribe());
+    let reporter = ProblemReporter::new();
+    let mut snapshots = settings.subscribe();
     loop {
         let snapshot = Arc::clone(&snapshots.borrow_and_update());
         let household = tokio::task::spawn_blocking(move || Household::of(&snapshot, now())).await;

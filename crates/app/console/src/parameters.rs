@@ -115,10 +115,12 @@ pub(crate) fn event_kinds(
     };
     let all = [&public, of_plugins].concat();
     let kinds = only.split(',').map(|name| {
-        let known = all.iter().find(|kind| **kind == name).copied();
-        known.ok_or_else(|| {
-            UrlParameterError::new("only", format!("{name:?} is not one of {}", all.join(", ")))
-        })
+        all.iter()
+            .find(|kind| **kind == name)
+            .copied()
+            .ok_or_else(|| {
+                UrlParameterError::new("only", format!("{name:?} is not one of {}", all.join(", ")))
+            })
     });
     kinds.collect()
 }
@@ -204,8 +206,8 @@ impl FromStr for Limit {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let limit = text.parse().ok();
-        let limit = limit.filter(|limit| (1..=MAX_LIMIT).contains(limit));
         limit
+            .filter(|limit| (1..=MAX_LIMIT).contains(limit))
             .map(Self)
             .ok_or_else(|| format!("{text:?} is not a number from 1 to {MAX_LIMIT}"))
     }

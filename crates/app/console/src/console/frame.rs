@@ -38,12 +38,12 @@ impl Console {
     /// Returns the layout of a page for the sender of `request`, without a title yet.
     pub fn page_layout(&self, request: &AdminRequest) -> PageLayout {
         let page = request.path.strip_prefix('/').unwrap_or_default();
-        let mut of_plugins = Vec::from_iter(
-            self.plugins
-                .routes
-                .iter()
-                .filter_map(|plugin| plugin.link()),
-        );
+        let mut of_plugins: Vec<_> = self
+            .plugins
+            .routes
+            .iter()
+            .filter_map(|plugin| plugin.link())
+            .collect();
         of_plugins.sort_by_key(|link| link.label);
         let has_containers = self.view.active_config.load().has_docker()
             || self.members.requests.local_member().is_some();

@@ -130,7 +130,8 @@ impl Console {
 
     /// Returns whether the code from the log can set the first password now.
     pub(crate) async fn accepts_setup_code(&self) -> bool {
-        let (access, settings) = (&self.access, &self.view.settings);
+        let access = &self.access;
+        let settings = &self.view.settings;
         // A member that does not share the settings cannot know whether the others have a password.
         let is_alone = access.has_private_pages() && self.view.clusters.members().is_empty();
         (settings.accept_changes() || is_alone) && password::is_missing(settings).await

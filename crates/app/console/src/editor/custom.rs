@@ -90,8 +90,10 @@ impl<'l> CustomRecords<'l> {
         &self,
         edit: RecordEdit,
     ) -> Result<RecordChangeReport, RequestError> {
-        let (name, rtype) = (&edit.name, edit.rtype);
-        let (request, version) = (edit.clone(), self.stores.members.settings_version());
+        let name = &edit.name;
+        let rtype = edit.rtype;
+        let request = edit.clone();
+        let version = self.stores.members.settings_version();
         let update = change_household(&self.stores.view.settings, &edit.author, move |draft| {
             let before = draft.household().rrset(&request.name, request.rtype);
             if !request
@@ -121,7 +123,8 @@ impl<'l> CustomRecords<'l> {
             .unzip();
         let mut report = RecordChangeReport::new(name, rtype, has_changed, item);
         if has_changed {
-            let (author, client) = (&edit.author, edit.client.map(tracing::field::display));
+            let author = &edit.author;
+            let client = edit.client.map(tracing::field::display);
             tracing::info!(
                 plugin = PLUGIN,
                 author,
@@ -210,10 +213,8 @@ fn edited(before: Option<&CustomRrset>, edit: &RecordEdit) -> CustomRrset {
     let (ttl, mut values) = match &edit.action {
         EditAction::Set { ttl, values } => (Some(*ttl), decode(values)),
         EditAction::Modify { ttl, add, remove } => {
-            let (mut values, remove) = (
-                before.map(|it| it.values.clone()).unwrap_or_default(),
-                decode(remove),
-            );
+            let mut values = before.map(|it| it.values.clone()).unwrap_or_default();
+            let remove = decode(remove);
             values.retain(|value| !remove.contains(value));
             values.extend(decode(add));
             (*ttl, values)

@@ -87,7 +87,8 @@ pub fn domain_name(text: &str) -> Result<Name, String> {
         return Name::from_ascii_or_idn(text).map_err(|error| error.to_string());
     }
     // Displayed names leave these characters as they are, but a zone file gives them a meaning.
-    let (mut escaped, mut is_escaped) = (String::new(), false);
+    let mut escaped = String::new();
+    let mut is_escaped = false;
     for character in text.chars() {
         if !is_escaped && matches!(character, ';' | '(' | ')') {
             escaped.push('\\');
@@ -95,8 +96,8 @@ pub fn domain_name(text: &str) -> Result<Name, String> {
         escaped.push(character);
         is_escaped = !is_escaped && character == '\\';
     }
-    let wire = read_rdata(Rtype::PTR, &escaped, &Name::root());
-    let wire = wire.map_err(|error| error.to_string())?;
+    let wire =
+        read_rdata(Rtype::PTR, &escaped, &Name::root()).map_err(|error| error.to_string())?;
     Name::from_wire(&wire).map_err(|error| error.to_string())
 }
 
@@ -113,7 +114,8 @@ pub(crate) fn values(
         }
         value(rtype, text.trim()).map_err(|error| {
             let example = example(rtype).map(|it| format!("; one value looks like {it:?}"));
-            let (text, rtype) = (excerpt(text), type_name(rtype));
+            let text = excerpt(text);
+            let rtype = type_name(rtype);
             let detail = format!(
                 "{text:?} for {rtype}: {error}{}",
                 example.unwrap_or_default()
@@ -181,8 +183,12 @@ pub fn path_segment(
     index: usize,
     parameter: &str,
 ) -> Result<String, UrlParameterError> {
-    let segment = request.path.rsplit('/').nth(index).and_then(unescaped);
-    segment.ok_or_else(|| UrlParameterError::predicate(parameter, "cannot be read"))
+    request
+        .path
+        .rsplit('/')
+        .nth(index)
+        .and_then(unescaped)
+        .ok_or_else(|| UrlParameterError::predicate(parameter, "cannot be read"))
 }
 
 /// Parses a JSON body. The message of an error shows `example`.

@@ -59,7 +59,8 @@ const MAX_LISTED_VALUES: usize = 4;
 impl RecordChangeReport {
     /// Describes the result of a request. `rrset` is what the name has afterwards.
     pub fn new(name: &Name, rtype: Rtype, changed: bool, rrset: Option<DynamicRrsetItem>) -> Self {
-        let (name, rtype) = (display_name(name), type_name(rtype));
+        let name = display_name(name);
+        let rtype = type_name(rtype);
         let start = if changed { "" } else { "Nothing was changed: " };
         let text = match &rrset {
             None if changed => format!("The {rtype} records of {name} are deleted."),
@@ -120,8 +121,10 @@ pub fn describe_change(origin: &ChangeOrigin, action: &str, is_authorized: bool)
     };
     let timestamp = format_timestamp(origin.time);
     let (date, time) = timestamp.split_once('T').unwrap_or_default();
-    let client = origin.client.filter(|_| is_authorized);
-    let client = client.map_or_else(String::new, |address| format!(" from {address}"));
+    let client = origin
+        .client
+        .filter(|_| is_authorized)
+        .map_or_else(String::new, |address| format!(" from {address}"));
     format!("{author} {action} at {time:.5} UTC on {date}{client}")
 }
 

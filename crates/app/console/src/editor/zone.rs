@@ -79,7 +79,7 @@ impl RecordStores {
 /// Returns the failure for a name that `relation`, such as "is not in", one of the dynamic `zones`.
 /// `remedy` applies if there are none.
 pub fn no_zone(zones: &[Name], name: &Name, relation: &str, remedy: &str) -> RequestError {
-    let zones = Vec::from_iter(zones.iter().map(display_name));
+    let zones: Vec<_> = zones.iter().map(display_name).collect();
     let advice = match zones.is_empty() {
         true => {
             format!("{remedy}, or use the primary if this server is a secondary{CorefileAdvice}")

@@ -99,9 +99,11 @@ pub(crate) fn chart(samples: &[ChartSample], markers: &[ChartMarker]) -> String 
 /// right edge, since the Unix epoch.
 pub fn history_chart(samples: &[ChartSample], axis: TimeAxis, end: Duration) -> String {
     let edge = |index: usize| 100.0 * index as f64 / samples.len() as f64;
-    let steps = samples.iter().enumerate().rev();
-    let points =
-        steps.flat_map(|(index, sample)| [(edge(index + 1), *sample), (edge(index), *sample)]);
+    let points = samples
+        .iter()
+        .enumerate()
+        .rev()
+        .flat_map(|(index, sample)| [(edge(index + 1), *sample), (edge(index), *sample)]);
     let intervals = samples.iter().rev().copied().map(Some).collect();
     ChartPlot::new(points.collect(), intervals, true, axis, end).to_svg(&[])
 }
@@ -121,8 +123,9 @@ impl ChartPlot {
             .map(|(_, it)| it.rate)
             .fold(lowest_peak, f64::max);
         let magnitude = 10_f64.powf((peak / 5.0).log10().floor());
-        let mut steps = [1.0, 2.0, 5.0].into_iter().map(|it| it * magnitude);
-        let tick = steps
+        let tick = [1.0, 2.0, 5.0]
+            .into_iter()
+            .map(|it| it * magnitude)
             .find(|it| it * 5.0 >= peak)
             .unwrap_or(10.0 * magnitude);
         let ticks = (1..5).find(|it| f64::from(*it) * tick >= peak).unwrap_or(5);
@@ -237,7 +240,8 @@ impl ChartPlot {
     fn draw_axes(&self, svg: &mut String) -> fmt::Result {
         for index in 0..=self.ticks {
             let rate = f64::from(index) * self.tick;
-            let (y, label) = (self.y(rate), axis_label(rate));
+            let y = self.y(rate);
+            let label = axis_label(rate);
             write!(
                 svg,
                 "<line class=\"grid\" x2=\"100%\" y1=\"{y:.1}%\" y2=\"{y:.1}%\"/>\
@@ -277,8 +281,11 @@ impl ChartPlot {
                 continue;
             }
             taken.push(x);
-            let nearest = self.points.iter().find(|(at, _)| *at <= x + STEP / 2.0);
-            let sample = nearest.map_or(first, |(_, sample)| *sample);
+            let sample = self
+                .points
+                .iter()
+                .find(|(at, _)| *at <= x + STEP / 2.0)
+                .map_or(first, |(_, sample)| *sample);
             let y = self.y(sample.rate * sample.known);
             let class = if marker.is_added { "came" } else { "went" };
             let (offset, side) = if y < 50.0 {

@@ -160,7 +160,8 @@ impl ExplainPage<'_> {
 
 /// Returns the `portolan explain` command for the same query.
 fn command(question: &ExplainedQuery, query: &str) -> String {
-    let (name, rtype) = (question.name.trim_end_matches('.'), question.rtype.as_str());
+    let name = question.name.trim_end_matches('.');
+    let rtype = question.rtype.as_str();
     // By default, the page simulates the viewer's device, but the command simulates its own host.
     let is_host = question
         .client
@@ -179,7 +180,11 @@ fn command(question: &ExplainedQuery, query: &str) -> String {
     if options.resolve {
         words.push("--resolve");
     }
-    Vec::from_iter(words.into_iter().map(shell_word)).join(" ")
+    words
+        .into_iter()
+        .map(shell_word)
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[cfg(test)]

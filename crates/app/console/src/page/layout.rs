@@ -75,11 +75,10 @@ impl PageLayout {
 
     /// Returns a parameter of the page's URL; empty if it is missing.
     pub fn parameter(&self, name: &str) -> String {
-        let value = self
-            .here
+        self.here
             .split_once('?')
-            .and_then(|(_, query)| form_field(query, name));
-        value.unwrap_or_default()
+            .and_then(|(_, query)| form_field(query, name))
+            .unwrap_or_default()
     }
 
     /// Returns what was typed into a field if a form with the same `form` field was rejected, and
@@ -102,8 +101,10 @@ impl PageLayout {
             let address = host.addresses().first()?.to_string();
             (!is_default_route_veth()).then_some(address)
         };
-        let address = self.address.clone().or_else(detected);
-        address.unwrap_or_else(|| "the address of this host".to_owned())
+        self.address
+            .clone()
+            .or_else(detected)
+            .unwrap_or_else(|| "the address of this host".to_owned())
     }
 
     /// Returns the URL of the login page, which returns to this page.

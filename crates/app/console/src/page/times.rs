@@ -19,7 +19,8 @@ pub(crate) fn split_times(text: &str) -> Vec<SentencePart<'_>> {
 }
 
 fn split_times_at(text: &str, now: SystemTime) -> Vec<SentencePart<'_>> {
-    let (mut parts, mut done) = (Vec::new(), 0);
+    let mut parts = Vec::new();
+    let mut done = 0;
     let piece = |start, end| text.get(start..end).unwrap_or_default();
     for (position, word) in text.match_indices("at ") {
         let start = position + word.len();
@@ -36,10 +37,8 @@ fn split_times_at(text: &str, now: SystemTime) -> Vec<SentencePart<'_>> {
 /// Returns the length and the value of the time at the start of `text`.
 fn read_time(text: &str, now: SystemTime) -> Option<(usize, Timestamp)> {
     let (clock, rest) = text.split_at_checked("14:02".len())?;
-    let (clock, rest) = (
-        Time::strptime("%H:%M", clock).ok()?,
-        rest.strip_prefix(UTC)?,
-    );
+    let clock = Time::strptime("%H:%M", clock).ok()?;
+    let rest = rest.strip_prefix(UTC)?;
     let on = |date: Date| Offset::UTC.to_timestamp(date.to_datetime(clock)).ok();
     if let Some((date, rest)) = rest.split_at_checked(" on 2026-11-20".len())
         && let Ok(date) = Date::strptime(" on %Y-%m-%d", date)
@@ -50,8 +49,9 @@ fn read_time(text: &str, now: SystemTime) -> Option<(usize, Timestamp)> {
     let latest = Timestamp::try_from(now).ok()?;
     let latest = latest.checked_add(SignedDuration::from_hours(1)).ok()?;
     let today = Offset::UTC.to_datetime(latest).date();
-    let time = on(today).filter(|time| *time <= latest);
-    let time = time.or_else(|| on(today.yesterday().ok()?))?;
+    let time = on(today)
+        .filter(|time| *time <= latest)
+        .or_else(|| on(today.yesterday().ok()?))?;
     Some((text.len() - rest.len(), time))
 }
 

@@ -174,13 +174,16 @@ pub(crate) async fn explanation(
         address: request.client,
         is_authorized: request.identity.author().is_some(),
     };
-    let explanation = console.explainer.explain(&params, reader).await;
-    explanation.map_err(|error| match error {
-        ExplainError::Client(detail) => UrlParameterError::new("client", detail),
-        ExplainError::Listener(detail) => UrlParameterError::new("to", detail),
-        ExplainError::Type(detail) => UrlParameterError::new("type", detail),
-        ExplainError::NotListening => UrlParameterError::general(error.to_string()),
-    })
+    console
+        .explainer
+        .explain(&params, reader)
+        .await
+        .map_err(|error| match error {
+            ExplainError::Client(detail) => UrlParameterError::new("client", detail),
+            ExplainError::Listener(detail) => UrlParameterError::new("to", detail),
+            ExplainError::Type(detail) => UrlParameterError::new("type", detail),
+            ExplainError::NotListening => UrlParameterError::general(error.to_string()),
+        })
 }
 
 /// Returns the requested records with an entity tag, or "not modified" if the client's tag is
@@ -241,15 +244,20 @@ fn list_clients(
 ) -> Result<ListPage<ClientItem>, UrlParameterError> {
     let summaries = console.view.clients.list();
     let household = console.view.household();
-    let items = (summaries.iter()).map(|summary| ClientItem::new(summary, &household));
-    let items = items.filter(|item| item.contains(&params.text)).collect();
+    let items = (summaries.iter())
+        .map(|summary| ClientItem::new(summary, &household))
+        .filter(|item| item.contains(&params.text))
+        .collect();
     ListPage::paginate(items, &params.page, ClientItem::key).ok_or_else(parameters::stale_cursor)
 }
 
 /// Returns the most frequently queried names since sampling was turned on, in descending order.
 fn top_names(console: &Console) -> ListPage<TopQueriedName> {
-    let most = console.view.server.watch_names(MAX_TOP_NAMES).into_iter();
-    let items: Vec<TopQueriedName> = most
+    let items: Vec<TopQueriedName> = console
+        .view
+        .server
+        .watch_names(MAX_TOP_NAMES)
+        .into_iter()
         .map(|(name, count)| TopQueriedName {
             name: name.to_string(),
             count,

@@ -21,7 +21,7 @@ struct ApiPage {
 
 pub(crate) fn api_page(console: &Console, request: &AdminRequest) -> AdminResponse {
     let operations = all_operations(console);
-    let all = Vec::from_iter(operations.iter().map(Operation::topic));
+    let all: Vec<_> = operations.iter().map(Operation::topic).collect();
     let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for operation in operations {
         let is_alone = all

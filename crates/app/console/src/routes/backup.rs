@@ -81,8 +81,9 @@ pub(crate) fn backup_routes(console: &Console) -> [AdminRoute; 5] {
         {
             return state.show(&request, Ok(state.page(&request)));
         }
-        let file = download_backup(&state.console).await;
-        file.unwrap_or_else(|error| state.show(&request, Err(error)))
+        download_backup(&state.console)
+            .await
+            .unwrap_or_else(|error| state.show(&request, Err(error)))
     });
     let preview = handler(state, async |state, mut request| {
         let page = state.preview(&mut request).await;
@@ -152,7 +153,8 @@ impl BackupConsole {
             id: id.clone(),
             file,
         });
-        let (pending, expired) = (Arc::clone(&self.pending), id.clone());
+        let pending = Arc::clone(&self.pending);
+        let expired = id.clone();
         self.console.tasks.spawn(async move {
             tokio::time::sleep(PREVIEW_LIFETIME).await;
             pending.lock().take_if(|it| it.id == expired);

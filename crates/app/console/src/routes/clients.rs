@@ -90,15 +90,18 @@ pub async fn clients_page(console: &Console, request: &AdminRequest) -> AdminRes
         console.devices.client_activity(KNOWN_HOURS),
         console.devices.client_activity(RECENT_HOURS),
     );
-    let (has_counts, report) = (report.is_some(), report.unwrap_or_default());
+    let has_counts = report.is_some();
+    let report = report.unwrap_or_default();
     let directory = &console.view.clients;
     let mut devices = console
         .devices
         .with_labels(Device::all(directory, &report.clients));
     let known = Device::all(directory, &known.unwrap_or_default().clients);
     let new = new_devices(&devices, &known);
-    let viewer = request.client.filter(|_| !request.is_proxied);
-    let viewer = viewer.map(|address| durable_client(&directory.by_address(address)));
+    let viewer = request
+        .client
+        .filter(|_| !request.is_proxied)
+        .map(|address| durable_client(&directory.by_address(address)));
     devices.retain(|device| device.contains(&params.text));
     order.sort(&mut devices, &new);
     let Some(list) = ListPage::paginate(devices, &params.page, |device| device.key.clone()) else {
@@ -113,12 +116,16 @@ pub async fn clients_page(console: &Console, request: &AdminRequest) -> AdminRes
         .page_layout(request)
         .with_title(&count(list.total, noun));
     let plugins = || console.plugins.clients.iter();
-    let rows = Vec::from_iter(list.items.into_iter().map(|device| DeviceRow {
-        group: plugins().find_map(|plugin| plugin.client_group(&device.identity)),
-        is_new: new.contains(&device.key),
-        is_viewer: viewer.as_ref() == Some(&device.key),
-        device,
-    }));
+    let rows: Vec<_> = list
+        .items
+        .into_iter()
+        .map(|device| DeviceRow {
+            group: plugins().find_map(|plugin| plugin.client_group(&device.identity)),
+            is_new: new.contains(&device.key),
+            is_viewer: viewer.as_ref() == Some(&device.key),
+            device,
+        })
+        .collect();
     AdminResponse::Page(render(&ClientsPage {
         question: &params.text,
         is_recorded: console.view.clients.is_maintained(),
@@ -140,7 +147,8 @@ pub async fn client_page(console: &Console, request: &AdminRequest) -> AdminResp
     let frame = console.page_layout(request).below("clients");
     let word = frame.parameter("client");
     let report = console.devices.client_activity(RECENT_HOURS).await;
-    let (has_counts, report) = (report.is_some(), report.unwrap_or_default());
+    let has_counts = report.is_some();
+    let report = report.unwrap_or_default();
     let mut devices = Device::all(&console.view.clients, &report.clients);
     let is_recent = Device::find(&devices, &word).is_some();
     if !is_recent {
@@ -188,8 +196,8 @@ impl ClientsPage<'_> {
             (DeviceOrder::Queries, "Queries", self.has_counts),
             (DeviceOrder::Blocked, "Blocked", self.has_counts),
         ];
-        let offered = all.into_iter().filter(|(.., is_offered)| *is_offered);
-        offered
+        all.into_iter()
+            .filter(|(.., is_offered)| *is_offered)
             .map(|(order, label, _)| (label, order.link(self.question, ""), order == self.order))
             .collect()
     }
@@ -236,9 +244,16 @@ fn read_parameters(query: &str) -> Result<(DeviceOrder, ClientListParams), UrlPa
 /// Returns the keys of the devices that nobody has named, and that have no queries in a `longer`
 /// period besides their `recent` ones. No device is new while there are only recent queries.
 fn new_devices(recent: &[Device], longer: &[Device]) -> BTreeSet<String> {
-    let counts = BTreeMap::from_iter(recent.iter().map(|device| (&device.key, device.queries)));
+    let counts: BTreeMap<_, _> = recent
+        .iter()
+        .map(|device| (&device.key, device.queries))
+        .collect();
     let has_older = |device: &&Device| device.queries > counts.get(&device.key).map_or(0, |n| *n);
-    let old = BTreeSet::from_iter(longer.iter().filter(has_older).map(|device| &device.key));
+    let old: BTreeSet<_> = longer
+        .iter()
+        .filter(has_older)
+        .map(|device| &device.key)
+        .collect();
     let new = recent.iter().filter(|device| {
         let is_unknown = !device.identity.is_name_trusted && !old.contains(&device.key);
         is_unknown && device.queries > 0 && !old.is_empty()

@@ -75,10 +75,8 @@ async fn list(
 
 fn page(frame: PageLayout, ContainerList { items, notes }: &ContainerList) -> AdminResponse {
     let (named, unnamed) = items.split_at(items.partition_point(|item| !item.names.is_empty()));
-    let (named, unnamed) = (
-        named.get(..MAX_ROWS).unwrap_or(named),
-        unnamed.get(..MAX_ROWS).unwrap_or(unnamed),
-    );
+    let named = named.get(..MAX_ROWS).unwrap_or(named);
+    let unnamed = unnamed.get(..MAX_ROWS).unwrap_or(unnamed);
     let noun = match frame.parameter("q").is_empty() {
         true => "container",
         false => "matching container",

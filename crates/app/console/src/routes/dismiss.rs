@@ -91,7 +91,8 @@ async fn dismiss(
         number => format!("Dismissed {}.", count(number, "lost change")),
     };
     if !dismissed.is_empty() {
-        let (client, changes) = (request.identity.client(), dismissed.join(" "));
+        let client = request.identity.client();
+        let changes = dismissed.join(" ");
         tracing::info!(
             plugin = "console",
             author,

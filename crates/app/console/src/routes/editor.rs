@@ -35,8 +35,9 @@ pub(crate) fn editor_routes(console: &Console) -> Vec<AdminRoute> {
         let change = handler(
             &(console.clone(), method),
             async |(console, method), request| {
-                let response = change_rrset(&console, method, &request).await;
-                response.unwrap_or_else(RequestError::into_response)
+                change_rrset(&console, method, &request)
+                    .await
+                    .unwrap_or_else(RequestError::into_response)
             },
         );
         routes.push(console.authorized_route(method, RRSET_PATH, change));

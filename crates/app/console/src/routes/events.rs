@@ -40,8 +40,10 @@ pub(crate) async fn events(
 ) -> Result<AdminResponse, RequestError> {
     let (events, receiver) = mpsc::channel(MAX_QUEUED_EVENTS);
     let plugins = console.plugins.events.iter();
-    let offers = Vec::from_iter(plugins.filter_map(|plugin| plugin.events(request, &events)));
-    let plugin_kinds = Vec::from_iter(offers.iter().map(|offer| offer.kind));
+    let offers: Vec<_> = plugins
+        .filter_map(|plugin| plugin.events(request, &events))
+        .collect();
+    let plugin_kinds: Vec<_> = offers.iter().map(|offer| offer.kind).collect();
     let kinds = parameters::event_kinds(&request.query, &plugin_kinds)?;
     let mut streams = Vec::new();
     for offer in offers {
@@ -109,7 +111,9 @@ impl EventSubscriber {
         payload: &impl Serialize,
     ) -> Result<(), SubscriberDisconnected> {
         let data = json(payload);
-        let sent = self.events.send(ServerSentEvent { kind, id, data }).await;
-        sent.map_err(|_| SubscriberDisconnected)
+        self.events
+            .send(ServerSentEvent { kind, id, data })
+            .await
+            .map_err(|_| SubscriberDisconnected)
     }
 }

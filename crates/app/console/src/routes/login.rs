@@ -53,11 +53,9 @@ pub(super) fn login_routes(console: &Console) -> [AdminRoute; 6] {
 
 async fn log_in(console: &Console, mut request: AdminRequest) -> AdminResponse {
     let form: LoginForm = read_or_default(&request.body);
-    let (next, secret, kind) = (
-        form.next.unwrap_or_default(),
-        form.token,
-        console.secret_kind(),
-    );
+    let next = form.next.unwrap_or_default();
+    let secret = form.token;
+    let kind = console.secret_kind();
     let (status, notice) = match request.identity.log_in(secret.trim()) {
         Ok(cookie) => return redirect(&next, Some(cookie)),
         Err(TokenRejection::NotConfigured) => (401, String::new()),

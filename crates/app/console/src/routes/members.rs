@@ -76,7 +76,9 @@ static TURN: Mutex<()> = Mutex::const_new(());
 
 /// Tells the version and the activity to each member that asks for them.
 pub fn answer_members(requests: &MemberRequests, status: &StatusCollector) {
-    let (version, traffic, started) = (status.version, status.traffic.clone(), status.started);
+    let version = status.version;
+    let traffic = status.traffic.clone();
+    let started = status.started;
     requests.register(VERSION_TOPIC, move |_| ready(Ok(version.into())));
     requests.register(ACTIVITY_TOPIC, move |_| {
         ready(Ok(json(&MemberActivity::new(&traffic, started)).into()))
@@ -115,21 +117,24 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
         .members
         .all_problems(request.identity.author().is_some());
     let all = console.view.clusters.hosts();
-    let mut rows = Vec::from_iter(all.into_iter().map(|member| MemberLine {
-        fault: fault(&member, &problems),
-        is_reporting: member.state == MemberState::Local
-            || console.members.reports.is_reporting(&member.id),
-        problems: count_problems(&member, &problems),
-        version: match member.state {
-            MemberState::Absent => "unknown".to_owned(),
-            MemberState::Local => console.status.version.to_owned(),
-            _ => version_of(&member, &versions),
-        },
-        activity: MemberActivity::of(&member, &console.status, &activities),
-        names: count_names(&member, &name_counts),
-        name: member.name.clone(),
-        member: Some(member),
-    }));
+    let mut rows: Vec<_> = all
+        .into_iter()
+        .map(|member| MemberLine {
+            fault: fault(&member, &problems),
+            is_reporting: member.state == MemberState::Local
+                || console.members.reports.is_reporting(&member.id),
+            problems: count_problems(&member, &problems),
+            version: match member.state {
+                MemberState::Absent => "unknown".to_owned(),
+                MemberState::Local => console.status.version.to_owned(),
+                _ => version_of(&member, &versions),
+            },
+            activity: MemberActivity::of(&member, &console.status, &activities),
+            names: count_names(&member, &name_counts),
+            name: member.name.clone(),
+            member: Some(member),
+        })
+        .collect();
     for MemberFailure { member, .. } in versions.failures {
         if rows.iter().all(|row| row.name != member.name) {
             rows.push(MemberLine {

@@ -160,8 +160,10 @@ pub(crate) async fn show_explain(console: &Console, request: &AdminRequest) -> A
     }
     match explanation(console, request).await {
         Ok(explanation) => {
-            let plugins = console.plugins.controls.iter();
-            let actions: Vec<_> = plugins
+            let actions: Vec<_> = console
+                .plugins
+                .controls
+                .iter()
                 .filter_map(|it| it.explain_actions(&explanation, request))
                 .collect();
             let frame = console.page_layout(request);

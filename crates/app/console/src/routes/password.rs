@@ -42,7 +42,8 @@ pub(crate) async fn set_password(
                      form or token_file, or run portolan password on the server's host",
         ));
     };
-    let (password, author) = (password::read_password(&request.body)?, author.to_string());
+    let password = password::read_password(&request.body)?;
+    let author = author.to_string();
     let stored = store_password(console, password, &author, request, false);
     Ok(stored.await?.1)
 }

@@ -77,8 +77,9 @@ pub(crate) fn token_routes(console: &Console) -> [AdminRoute; 5] {
         )
     });
     let form = handler(console, async |console, request| {
-        let response = submit_token_form(&console, &request).await;
-        response.unwrap_or_else(|error| console.error_page(&request, error))
+        submit_token_form(&console, &request)
+            .await
+            .unwrap_or_else(|error| console.error_page(&request, error))
     });
     [
         (RouteMethod::Get, "/api/v1/tokens", list),
@@ -107,7 +108,8 @@ async fn apply_token_action(
     fields: Fields,
     request: &AdminRequest,
 ) -> Result<TokenChange, RequestError> {
-    let (accounts, identity) = (&console.access.accounts, &request.identity);
+    let accounts = &console.access.accounts;
+    let identity = &request.identity;
     let ((mut change, version_before), kind) = match action {
         TokenAction::Add => (
             accounts.add_token(fields.finish()?, identity).await?,
@@ -152,7 +154,8 @@ async fn submit_token_form(
             if token.is_none() {
                 return Ok(console.redirect_with(request, "tokens", notice));
             }
-            (page.frame.notice, page.secret) = (Some(notice), token);
+            page.frame.notice = Some(notice);
+            page.secret = token;
             page.frame.rejected_form.clear();
             AdminResponse::Page(render(&page))
         }

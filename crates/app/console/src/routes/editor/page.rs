@@ -70,7 +70,8 @@ fn record_edit_page(
     let layout = console.view.active_config.load();
     let target = wanted.target(console, &layout)?;
     let (set, rdata) = target.find_value(&wanted.id)?;
-    let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
+    let name = display_name(&target.name);
+    let rtype = type_name(target.rtype);
     let back = link("records", &[("q", &name)]);
     let form = RecordForm {
         value: exact_value(target.rtype, &rdata),
@@ -82,7 +83,8 @@ fn record_edit_page(
     let commands = (!rights.is_authorized()).then(|| {
         let values = set.rrset.borrowed().rdata();
         let values = Vec::from_iter(values.map(|it| exact_value(set.rtype(), it)));
-        let (ttl, own) = (&form.ttl, std::slice::from_ref(&form.value));
+        let ttl = &form.ttl;
+        let own = std::slice::from_ref(&form.value);
         [
             command(&format!("set --ttl {ttl}"), &name, &rtype, &values),
             command("delete", &name, &rtype, own),
@@ -209,8 +211,10 @@ fn record_failure_page(
         500.. => "The request failed",
         _ => "Nothing was changed",
     };
-    let edited = form.as_ref().filter(|form| form.is_edit());
-    let summary = edited.map(|form| format!("Edit {} {}", form.name, form.rtype));
+    let summary = form
+        .as_ref()
+        .filter(|form| form.is_edit())
+        .map(|form| format!("Edit {} {}", form.name, form.rtype));
     let html = render(&RecordPage {
         frame: console
             .page_layout(request)
@@ -245,8 +249,10 @@ impl RecordForm {
         &self,
         target: &RrsetTarget<'_>,
     ) -> Result<(EditAction, VersionCondition), RequestError> {
-        let ttl = Some(self.ttl.trim()).filter(|text| !text.is_empty());
-        let ttl = ttl.map(str::parse).transpose();
+        let ttl = Some(self.ttl.trim())
+            .filter(|text| !text.is_empty())
+            .map(str::parse)
+            .transpose();
         let ttl = input::ttl(ttl.map_err(|_| input::invalid_ttl())?)?;
         let new = || input::values("value", target.rtype, std::slice::from_ref(&self.value));
         let old = || target.find_value(&self.id).map(|(_, rdata)| vec![rdata]);
@@ -310,8 +316,9 @@ impl RrsetTarget<'_> {
 
 /// Returns a `portolan record` command that is safe to paste into a shell.
 fn command(action: &str, name: &str, rtype: &str, values: &[String]) -> String {
-    let words = [name, rtype].into_iter();
-    let words = words.chain(values.iter().map(String::as_str));
+    let words = [name, rtype]
+        .into_iter()
+        .chain(values.iter().map(String::as_str));
     let words = Vec::from_iter(words.map(shell_word));
     let has_dash = name.starts_with('-') || values.iter().any(|it| it.starts_with('-'));
     let separator = if has_dash { " --" } else { "" };

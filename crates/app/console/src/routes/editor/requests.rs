@@ -50,7 +50,8 @@ pub(super) fn get_rrset(
     let config = console.view.active_config.load();
     let target = RrsetTarget::find(&console.editor, &config, requested(request)?)?;
     let Some(set) = target.rrset()? else {
-        let (name, rtype) = (display_name(&target.name), type_name(target.rtype));
+        let name = display_name(&target.name);
+        let rtype = type_name(target.rtype);
         let detail = format!("{name} has no dynamic {rtype} records");
         let status = 404;
         return Err(RequestError::Server { status, detail });

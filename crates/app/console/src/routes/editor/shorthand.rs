@@ -21,7 +21,7 @@ const HOME_DOMAIN: &str = "home.arpa";
 pub(super) fn obvious_domain(console: &Console) -> Option<String> {
     let config = console.view.active_config.load();
     let zones = console.editor.editable_zones(&config);
-    let apexes = BTreeSet::from_iter(zones.iter().filter(|apex| is_forward_name(apex)));
+    let apexes: BTreeSet<_> = zones.iter().filter(|apex| is_forward_name(apex)).collect();
     if let Some(apex) = apexes.first() {
         return (apexes.len() == 1).then(|| display_name(apex));
     }
@@ -116,8 +116,10 @@ mod tests {
             ("name=a&type=TXT&value=b", Some("a.lan TXT b")),
             ("name=a&value=10+mail.lan", None),
         ] {
-            let completed = RecordForm::parse(form).completed(Some("lan")).ok();
-            let text = completed.map(|form| format!("{} {} {}", form.name, form.rtype, form.value));
+            let text = RecordForm::parse(form)
+                .completed(Some("lan"))
+                .ok()
+                .map(|form| format!("{} {} {}", form.name, form.rtype, form.value));
             assert_eq!(text.as_deref(), expected);
         }
     }
