@@ -46,8 +46,7 @@ impl BindAddressWatcher {
     /// Starts watching the host's addresses for the `bind` directives of `config`, which has just
     /// been applied.
     pub(crate) fn follow(&mut self, config: &ValidatedConfig) {
-        let binds = config.blocks.iter().flat_map(|block| &block.bind);
-        let can_change = binds.flat_map(|bind| &bind.addresses).any(|target| {
+        let can_change = config.blocks.iter().flat_map(|block| &block.bind).flat_map(|bind| &bind.addresses).any(|target| {
             !matches!(target, BindTarget::Address { address, scope: None } if address.is_unspecified())
         });
         self.config = can_change.then(|| Arc::new(config.clone()));
@@ -87,8 +86,9 @@ impl BindAddressWatcher {
     }
 
     fn report(&self, config: &ValidatedConfig, interfaces: &[HostInterfaceAddress]) {
-        let blocks = config.blocks.iter();
-        let all: Vec<_> = blocks
+        let all: Vec<_> = config
+            .blocks
+            .iter()
             .flat_map(|block| inspect(&block.bind, interfaces))
             .collect();
         for kind in [
@@ -149,16 +149,17 @@ fn is_loopback_host(host: &str) -> bool {
 /// Returns the `portolan check` warnings about `bind` addresses that this host does not have.
 pub(crate) fn warnings(bind: &[Located<BindDirective>]) -> Vec<String> {
     let interfaces = interfaces().unwrap_or_default();
-    let problems = inspect(bind, &interfaces).into_iter();
-    let missing = problems.filter(|problem| problem.kind != problems::NO_LISTENER);
-    missing
+    inspect(bind, &interfaces)
+        .into_iter()
+        .filter(|problem| problem.kind != problems::NO_LISTENER)
         .map(|it| format!("the server would wait for {}. {}", it.subject, it.title))
         .collect()
 }
 
 /// Returns the problems of the `bind` directives of one block.
 fn inspect(bind: &[Located<BindDirective>], interfaces: &[HostInterfaceAddress]) -> Vec<Problem> {
-    let (mut found, mut is_reachable) = (Vec::new(), false);
+    let mut found = Vec::new();
+    let mut is_reachable = false;
     for directive in bind {
         let position = &directive.position;
         for target in &directive.addresses {

@@ -36,9 +36,9 @@ const BUILD_TIME_TOLERANCE: Duration = Duration::from_hours(24);
 
 /// Returns the time since 1970 before which a clock is certainly wrong.
 pub(crate) fn earliest_time() -> Duration {
-    let built = humantime::parse_rfc3339_weak(BUILD_TIME).ok();
-    let built = built.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    built
+    humantime::parse_rfc3339_weak(BUILD_TIME)
+        .ok()
+        .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
         .unwrap_or(FALLBACK_BUILD_TIME)
         .saturating_sub(BUILD_TIME_TOLERANCE)
 }
@@ -66,7 +66,8 @@ async fn run(
     mut need: watch::Receiver<bool>,
 ) {
     directory.wait_for_final_user().await;
-    let (mut next_save, mut was_in_doubt) = (now(), false);
+    let mut next_save = now();
+    let mut was_in_doubt = false;
     let problems = ProblemReporter::new();
     loop {
         // The cache must learn of a suspend even if nothing is stored.

@@ -66,10 +66,8 @@ struct EntrySet {
 /// Answers the requests of other members with `setup`, and compares it with theirs until `tasks`
 /// are cancelled.
 pub(crate) fn start(setup: Option<MemberSetup>, services: &SharedServices, tasks: &Tasks) {
-    let (requests, reports) = (
-        services.member_requests.clone(),
-        Arc::clone(&services.member_reports),
-    );
+    let requests = services.member_requests.clone();
+    let reports = Arc::clone(&services.member_reports);
     if let Some(setup) = setup {
         tasks.spawn(run(
             setup,
@@ -133,8 +131,11 @@ impl MemberSetup {
     /// Returns the setup without the contents of hosts files, or `None` if the configuration has no
     /// cluster or does not forward.
     pub(crate) fn from_config(config: &ValidatedConfig) -> Option<Self> {
-        let mut directives = config.blocks.iter().flat_map(|it| &it.docker_cluster);
-        let is_member = directives.any(|it| crate::clusters::identity(it).is_some());
+        let is_member = config
+            .blocks
+            .iter()
+            .flat_map(|it| &it.docker_cluster)
+            .any(|it| crate::clusters::identity(it).is_some());
         if !is_member || config.blocks.iter().all(|it| it.forward.is_empty()) {
             return None;
         }
@@ -185,13 +186,14 @@ impl MemberSetup {
         };
         let is_compared: Vec<bool> = listing.sources().map(is_compared).collect();
         listing.for_each(|name, rows| {
-            let rows = rows.values();
-            let rows = rows.filter(|(source, _)| is_compared.get(*source) == Some(&true));
-            let addresses = rows.filter_map(|(_, value)| match value {
-                Rdata::A(address) => Some(address.to_string()),
-                Rdata::Aaaa(address) => Some(address.to_string()),
-                _ => None,
-            });
+            let addresses = rows
+                .values()
+                .filter(|(source, _)| is_compared.get(*source) == Some(&true))
+                .filter_map(|(_, value)| match value {
+                    Rdata::A(address) => Some(address.to_string()),
+                    Rdata::Aaaa(address) => Some(address.to_string()),
+                    _ => None,
+                });
             // Several blocks may read the same file.
             for address in addresses.collect::<BTreeSet<_>>() {
                 if let Ok(name) = Name::from_wire(name) {
@@ -208,9 +210,10 @@ impl MemberSetup {
             ("list", &self.lists, &other.lists),
             ("hosts entry", &self.hosts, &other.hosts),
         ];
-        let differences = kinds.into_iter();
-        let differences = differences.flat_map(|(kind, own, its)| own.compare(its, kind, names));
-        let mut differences: Vec<String> = differences.collect();
+        let mut differences: Vec<String> = kinds
+            .into_iter()
+            .flat_map(|(kind, own, its)| own.compare(its, kind, names))
+            .collect();
         // Problems are shown without a login, so they must not name clients.
         if !self.clients.compare(&other.clients, "", names).is_empty() {
             differences.push("At least one client name differs.".to_owned());

@@ -217,7 +217,8 @@ impl ConfigGeneration {
             source.gate_readiness(&services.sources);
         }
         services.zones.gate_readiness(&services.sources.readiness);
-        let (next, before) = (&next.retained.clusters, &self.retained.clusters);
+        let next = &next.retained.clusters;
+        let before = &self.retained.clusters;
         clusters::gate_readiness(next, before, &services.sources.readiness, &services.tasks);
     }
 

@@ -148,8 +148,10 @@ fn emit(template: &Arc<QueryLogFormat>, event: &QueryEvent<'_>, response: Respon
 fn flags_text(flags: Flags) -> &'static str {
     // Of the 16 bits, only QR and the seven from AA to CD are flags (RFC 6895 §2).
     static TEXTS: LazyLock<Vec<String>> = LazyLock::new(|| {
-        let all = (0..=0xff).map(|index: u16| Flags((index & 0x80) << 8 | (index & 0x7f) << 4));
-        all.map(|flags| flags.to_string()).collect()
+        (0..=0xff)
+            .map(|index: u16| Flags((index & 0x80) << 8 | (index & 0x7f) << 4))
+            .map(|flags| flags.to_string())
+            .collect()
     });
     &TEXTS[usize::from(flags.0 >> 8 & 0x80 | flags.0 >> 4 & 0x7f)]
 }

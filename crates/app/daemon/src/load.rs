@@ -174,8 +174,10 @@ impl Environment for ProcessEnvironment {
     }
 
     fn names(&self) -> Vec<String> {
-        let names = std::env::vars_os().map(|(name, _)| name);
-        names.filter_map(|name| name.into_string().ok()).collect()
+        std::env::vars_os()
+            .map(|(name, _)| name)
+            .filter_map(|name| name.into_string().ok())
+            .collect()
     }
 }
 

@@ -41,7 +41,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 impl NetworkMonitor {
     /// Reads the network state, and spawns a task that polls it until `tasks` are cancelled.
     pub(crate) fn spawn(tasks: &Tasks) -> Self {
-        let (neighbors, networks) = (NeighborNetworks::default(), HostNetworks::default());
+        let neighbors = NeighborNetworks::default();
+        let networks = HostNetworks::default();
         let mut host_ips = HostIps::default();
         host_ips.refresh(now());
         let mut history = LostAddressTracker::default();
@@ -97,12 +98,15 @@ impl NetworkMonitor {
 
     /// Records the addresses that `bind` names in the active configuration.
     pub(crate) fn set_bound(&self, config: &ValidatedConfig) {
-        let binds = config.blocks.iter().flat_map(|block| &block.bind);
-        let targets = binds.flat_map(|bind| &bind.value.addresses);
-        let bound = targets.filter_map(|target| match target {
-            BindTarget::Address { address, .. } => Some(*address),
-            BindTarget::Interface(_) => None,
-        });
+        let bound = config
+            .blocks
+            .iter()
+            .flat_map(|block| &block.bind)
+            .flat_map(|bind| &bind.value.addresses)
+            .filter_map(|target| match target {
+                BindTarget::Address { address, .. } => Some(*address),
+                BindTarget::Interface(_) => None,
+            });
         self.bound.send_replace(bound.collect());
     }
 

@@ -165,7 +165,8 @@ pub fn serve(options: &ServerOptions, plugins: &[PluginFactory]) -> anyhow::Resu
         };
         match signals.during(Box::pin(starting)).await {
             Ok((supervisor, waiting)) => {
-                let (supervisor, pidfile) = (supervisor?, options.pidfile.as_deref());
+                let supervisor = supervisor?;
+                let pidfile = options.pidfile.as_deref();
                 announcement.finish();
                 low_priority.lower_priority();
                 Ok(Box::pin(supervisor.run(pidfile, signals, waiting)).await)
@@ -340,7 +341,8 @@ impl Supervisor {
         } = std::mem::take(&mut next.plan);
         self.services.server.wait_for_closing(routings.keys()).await;
         let plan = AdminPlan::new(endpoints, locations, config);
-        let (endpoints, locations) = (self.container_ports.allowed(&plan), &plan.locations);
+        let endpoints = self.container_ports.allowed(&plan);
+        let locations = &plan.locations;
         // Open the DNS sockets last: after a later failure, queries already waiting in them would
         // be lost.
         let bound = port_conflict::check(&endpoints, routings.keys())
@@ -397,9 +399,12 @@ impl Supervisor {
         privilege_drop: &PrivilegeDrop,
         config: &ValidatedConfig,
     ) -> anyhow::Result<()> {
-        let blocks = config.blocks.iter();
-        let sources = blocks.flat_map(|block| self.services.directives.sources(&block.value));
-        let sockets: Vec<PathBuf> = sources.flat_map(|source| source.sockets()).collect();
+        let sockets: Vec<PathBuf> = config
+            .blocks
+            .iter()
+            .flat_map(|block| self.services.directives.sources(&block.value))
+            .flat_map(|source| source.sockets())
+            .collect();
         let has_containers = config
             .blocks
             .iter()
@@ -523,8 +528,7 @@ impl Supervisor {
         let Some(limit) = self.shutdown_timeout else {
             return stopping.await;
         };
-        let stopped = tokio::time::timeout(limit, stopping).await;
-        stopped.unwrap_or_else(|_| {
+        tokio::time::timeout(limit, stopping).await.unwrap_or_else(|_| {
             tracing::warn!(timeout = %GoDuration(limit), "shutdown timeout exceeded, forcing exit");
             ExitCode::SUCCESS
         })

@@ -45,8 +45,8 @@ impl RecordSourceDirectives {
 
     /// Returns the source configurations of a server block, in lookup order.
     pub(crate) fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn RecordSourceConfig>> {
-        let directives = self.0.iter();
-        directives
+        self.0
+            .iter()
             .flat_map(|directive| directive.sources(block))
             .collect()
     }

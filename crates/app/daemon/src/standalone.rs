@@ -35,7 +35,8 @@ pub fn run_without_server<T>(
     process::warn(&loaded);
     let runtime = process::runtime("control", 1).build()?;
     let result = runtime.block_on(async {
-        let (metrics, readiness) = (process::metrics(&log)?, Readiness::default());
+        let metrics = process::metrics(&log)?;
+        let readiness = Readiness::default();
         let sockets = InheritedSockets::default();
         let services = SharedServices::new(
             &metrics,
@@ -69,7 +70,8 @@ impl StandaloneServices {
         &mut self,
         block: &ServerBlock,
     ) -> anyhow::Result<Vec<RunningRecordSource>> {
-        let (services, mut sources) = (&mut self.0, Vec::new());
+        let services = &mut self.0;
+        let mut sources = Vec::new();
         for config in services.directives.sources(block) {
             let layer = services.layers.allocate(|_| true);
             sources.push(

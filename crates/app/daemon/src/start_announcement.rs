@@ -23,8 +23,8 @@ impl StartAnnouncement {
     pub(crate) fn begin() -> Self {
         // Containers in one network namespace may have the same process ID.
         let name = format!("{STARTING_SOCKET_PREFIX}{:016x}", rand::random::<u64>());
-        let socket = SocketAddr::from_abstract_name(name);
-        let socket = socket.and_then(|address| UnixListener::bind_addr(&address));
+        let socket = SocketAddr::from_abstract_name(name)
+            .and_then(|address| UnixListener::bind_addr(&address));
         // The user that the server switches to may not be allowed to connect.
         let manager = env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty());
         Self {

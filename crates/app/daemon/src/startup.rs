@@ -137,7 +137,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn queries_stop_waiting_for_a_silent_engine_but_startup_continues() {
-        let (state, began) = (watch::Sender::default(), Instant::now());
+        let state = watch::Sender::default();
+        let began = Instant::now();
         let startup = awaiting(state.subscribe())
             .track(&Tasks::default())
             .progress;

@@ -45,10 +45,8 @@ pub(crate) async fn track_records(
     builder
         .add_observer(Arc::<TableChangeNotifier>::downgrade(&changes))
         .await;
-    let (mut before, mut records) = (
-        None::<Arc<TableSnapshot>>,
-        Vec::<PublicAddressRecord>::new(),
-    );
+    let mut before = None::<Arc<TableSnapshot>>;
+    let mut records = Vec::<PublicAddressRecord>::new();
     loop {
         let (now, public) = (table.load_full(), *wan.public().borrow());
         now.changes_since(before.as_deref(), |name| {
@@ -72,7 +70,8 @@ fn find(
     layout: &ActiveConfigSnapshot,
     public: &PublicAddresses,
 ) -> Vec<PublicAddressRecord> {
-    let (entries, mut records) = (snapshot.find(name.as_wire()), Vec::new());
+    let entries = snapshot.find(name.as_wire());
+    let mut records = Vec::new();
     for block in &layout.blocks {
         let sets = block.layers.iter().flat_map(|it| entries.rrsets(it.layer));
         for set in sets.filter(|set| matches!(set.rtype(), Rtype::A | Rtype::AAAA)) {

@@ -30,12 +30,11 @@ impl ConfigCheckFinding {
                 position: SourcePosition::start_of(path),
                 message: error.to_string(),
             }],
-            ConfigLoadError::Invalid(errors) => {
-                let findings = errors.iter().map(Self::from);
-                findings
-                    .chain(errors.warnings().iter().map(Self::from))
-                    .collect()
-            }
+            ConfigLoadError::Invalid(errors) => errors
+                .iter()
+                .map(Self::from)
+                .chain(errors.warnings().iter().map(Self::from))
+                .collect(),
         }
     }
 

@@ -101,8 +101,10 @@ impl<'a> ConfigGenerationBuilder<'a> {
                 counted.then(|| self.services.server_families.block(&label, "dropped", ""));
             // Several blocks may serve the same zone in different views.
             let mut seen = BTreeSet::new();
-            let served = zones.iter().filter(|(zone, _)| seen.insert(zone));
-            let served = served.map(|(zone, _)| (zone.clone(), listener));
+            let served = zones
+                .iter()
+                .filter(|(zone, _)| seen.insert(zone))
+                .map(|(zone, _)| (zone.clone(), listener));
             self.next.plan.zones.extend(served);
             let routing = self
                 .listeners
@@ -114,7 +116,8 @@ impl<'a> ConfigGenerationBuilder<'a> {
 
     /// Adds one server block to its listeners.
     async fn add_block(&mut self, block: &ServerBlock) -> anyhow::Result<()> {
-        let (before, clusters) = (self.before, &mut self.next.retained.clusters);
+        let before = self.before;
+        let clusters = &mut self.next.retained.clusters;
         let families = &self.services.cluster_families;
         let shared = portolan_cluster::MemberServices {
             settings: self.services.settings.clone(),
@@ -124,8 +127,11 @@ impl<'a> ConfigGenerationBuilder<'a> {
         let local = ServerBlockSources::build(block, before, self.next, self.services).await?;
         let resolver = self.resolver(block).await?;
         let sources = local.running(&before.sources, &self.next.retained.sources);
-        let gateways = sources.iter().filter_map(|it| it.kubernetes().cloned());
-        let gateways = gateways.filter(|it| !it.config().publish_only).collect();
+        let gateways = sources
+            .iter()
+            .filter_map(|it| it.kubernetes().cloned())
+            .filter(|it| !it.config().publish_only)
+            .collect();
         let pools = sources
             .iter()
             .find_map(|it| it.info().inspector.pools().cloned());
@@ -147,9 +153,10 @@ impl<'a> ConfigGenerationBuilder<'a> {
             pools: pools.map(|it| it.resolved()).unwrap_or_default(),
             activated: &self.next.activated,
         };
-        let directive = block.docker_cluster.as_deref();
-        let member =
-            directive.and_then(|it| clusters::running_member(it, &self.next.retained.clusters));
+        let member = block
+            .docker_cluster
+            .as_deref()
+            .and_then(|it| clusters::running_member(it, &self.next.retained.clusters));
         let names = LocalNameSources {
             gateways,
             feeds: for_plugins.additions.feeds.clone(),
@@ -242,7 +249,8 @@ impl<'a> ConfigGenerationBuilder<'a> {
     /// Returns the metrics of a block on one listener, and records its directives as enabled there.
     fn metrics(&mut self, block: &ServerBlock, listener: ListenAddr) -> Arc<ServerBlockMetrics> {
         let zones: Vec<Name> = block.zones().cloned().collect();
-        let (label, zone) = (listener.label(), longest_zone(&zones).to_string());
+        let label = listener.label();
+        let zone = longest_zone(&zones).to_string();
         let view = block.view_name();
         for name in block.handlers() {
             let labels = [label.clone(), zone.clone(), view.to_owned()];
@@ -278,7 +286,8 @@ impl<'a> ConfigGenerationBuilder<'a> {
     }
 
     async fn resolver(&mut self, block: &ServerBlock) -> anyhow::Result<Option<Resolver>> {
-        let (before, next) = (&self.before.caches, &mut self.next.retained.caches);
+        let before = &self.before.caches;
+        let next = &mut self.next.retained.caches;
         let previous = Arc::clone(&self.predecessors);
         upstreams::resolver(
             block,
@@ -350,11 +359,12 @@ impl<'a> ConfigGenerationBuilder<'a> {
                 }
                 vec![address]
             }
-            None | Some(config::ConsoleEndpoint::Health) => {
-                let health = plan.endpoints.iter();
-                let health = health.filter(|endpoint| endpoint.serves == EndpointKind::Health);
-                health.map(|endpoint| endpoint.addr.clone()).collect()
-            }
+            None | Some(config::ConsoleEndpoint::Health) => plan
+                .endpoints
+                .iter()
+                .filter(|endpoint| endpoint.serves == EndpointKind::Health)
+                .map(|endpoint| endpoint.addr.clone())
+                .collect(),
         };
         let endpoints = addresses.into_iter().map(|addr| AdminEndpoint {
             addr,
@@ -394,7 +404,8 @@ impl<'a> ConfigGenerationBuilder<'a> {
     /// Creates and starts the reporter for a block's `errors` directive.
     fn error_reporter(&mut self, directive: &config::ErrorLogSettings) -> Arc<QueryErrorLogger> {
         let reporter = Arc::new(hooks::reporter(directive));
-        let (running, stop) = (Arc::clone(&reporter), self.next.tasks.token().clone());
+        let running = Arc::clone(&reporter);
+        let stop = self.next.tasks.token().clone();
         self.services
             .tasks
             .spawn_to_end(async move { running.run(stop).await });

@@ -98,8 +98,10 @@ impl ClientDirectoryPlan {
         let maintain = directory.start(&self.settings.unwrap_or_default(), sources);
         tasks.spawn(maintain);
         let active = services.active_config.load();
-        let engines = active.engines().map(|engine| engine.watcher.clone());
-        let engines = engines.filter(|engine| engine.config.is_local());
+        let engines = active
+            .engines()
+            .map(|engine| engine.watcher.clone())
+            .filter(|engine| engine.config.is_local());
         let follow = containers::follow(directory.clone(), engines.collect());
         tasks.spawn(follow);
     }

@@ -34,7 +34,8 @@ pub(super) struct ListenerSetup {
 
 impl ListenerSetup {
     pub(super) fn new(config: &ValidatedConfig, services: &SharedServices) -> anyhow::Result<Self> {
-        let (watcher, running) = (&services.certificates, services.server.listeners());
+        let watcher = &services.certificates;
+        let running = services.server.listeners();
         let mut listeners = Self::default();
         if config.blocks.iter().any(|block| !block.bind.is_empty()) {
             listeners.interfaces = interfaces().map_err(bind::BindResolutionError::from)?;
@@ -60,8 +61,9 @@ impl ListenerSetup {
                     tls.and_then(|tls| DesignatedResolver::advertised(directive, addr, tls)),
                 );
             }
-            let sockets = first(&blocks, |block| &block.multisocket);
-            let sockets = sockets.map(|it| it.value).unwrap_or_default();
+            let sockets = first(&blocks, |block| &block.multisocket)
+                .map(|it| it.value)
+                .unwrap_or_default();
             listeners.settings.insert(addr, (sockets, settings));
         }
         let is_encrypted = listeners
@@ -80,12 +82,10 @@ impl ListenerSetup {
         zones: &[Name],
         stages: &[Arc<dyn QueryStage>],
     ) -> Vec<Arc<dyn QueryStage>> {
-        let discovery = self
-            .discovery
+        self.discovery
             .clone()
-            .filter(|_| zones.iter().any(Name::is_root));
-        let discovery = discovery.map(|stage| stage as Arc<dyn QueryStage>);
-        discovery
+            .filter(|_| zones.iter().any(Name::is_root))
+            .map(|stage| stage as Arc<dyn QueryStage>)
             .into_iter()
             .chain(stages.iter().cloned())
             .collect()
@@ -126,8 +126,7 @@ fn blocks_by_listener<'c>(
 
 /// Returns whether a listener serves the root zone, as clients expect of a resolver.
 fn serves_root(addr: ListenAddr, blocks: &[&ServerBlock]) -> bool {
-    let mut keys = blocks.iter().flat_map(|block| &block.keys);
-    keys.any(|key| {
+    blocks.iter().flat_map(|block| &block.keys).any(|key| {
         key.port == addr.port
             && key.scheme.as_str() == addr.scheme.as_str()
             && key.zones.iter().any(Name::is_root)

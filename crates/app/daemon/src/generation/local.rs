@@ -38,7 +38,9 @@ impl ServerBlockSources {
         let sources = services.directives.sources(block);
         let id = ServerBlockId::new(&block.keys, &block.bind, block.view.as_deref());
         let mut awaited = AwaitedRecordSources::default();
-        let (mut layers, mut derived, mut all) = (Vec::new(), Vec::new(), Vec::new());
+        let mut layers = Vec::new();
+        let mut derived = Vec::new();
+        let mut all = Vec::new();
         for config in &sources {
             let key = (id.clone(), config.plugin());
             let predecessor = before

@@ -36,8 +36,11 @@ struct CacheIdentity {
 
 impl RetainedCaches {
     pub(super) fn all(&self) -> Vec<Arc<forward::ResponseCache>> {
-        let kept = self.0.values().flatten();
-        kept.map(|it| Arc::clone(&it.cache)).collect()
+        self.0
+            .values()
+            .flatten()
+            .map(|it| Arc::clone(&it.cache))
+            .collect()
     }
 
     fn get(&self, key: &CacheIdentity) -> Option<&Arc<forward::ResponseCache>> {
@@ -87,7 +90,8 @@ pub(super) async fn resolver(
     for directive in &block.forward {
         let location = ConfigLocation::directive("forward", directive);
         let config = directive.value.clone();
-        let (zones, forward_context) = (Arc::clone(&zones), context.clone());
+        let zones = Arc::clone(&zones);
+        let forward_context = context.clone();
         let building = services.queries.spawn(async move {
             forward::ForwardStanza::prepare(zones, config, &forward_context).await
         });

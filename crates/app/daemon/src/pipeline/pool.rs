@@ -17,9 +17,9 @@ pub(super) fn response_filter(
     let has_zones = block.handlers().into_iter().any(has_zones);
     let aliases = aliases(&block.zone);
     portolan_pool::response_filter(&block.pool, resolved, has_zones, |name| {
-        let names = aliases
+        aliases
             .iter()
-            .filter_map(|(alias, zone)| rebase(name, zone, alias));
-        names.collect()
+            .filter_map(|(alias, zone)| rebase(name, zone, alias))
+            .collect()
     })
 }

@@ -9,8 +9,11 @@ use portolan_tsig::TsigKeyring;
 
 /// Collects the TSIG keys of all blocks. Every block may use any of them.
 pub(crate) fn keys(config: &ValidatedConfig) -> Arc<TsigKeyring> {
-    let directives = config.blocks.iter().filter_map(|block| block.tsig.as_ref());
-    let keys = directives.flat_map(|tsig| &tsig.keys);
+    let keys = config
+        .blocks
+        .iter()
+        .filter_map(|block| block.tsig.as_ref())
+        .flat_map(|tsig| &tsig.keys);
     Arc::new(keys.map(|key| key.value.clone()).collect())
 }
 

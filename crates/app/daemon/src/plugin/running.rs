@@ -91,8 +91,10 @@ impl AnyPlugin for ConsoleOnlyPlugin {
 
 impl RunningPlugins {
     pub(crate) fn new(list: &[PluginFactory], services: &PluginServices) -> anyhow::Result<Self> {
-        let plugins = list.iter().map(|factory| (factory.create)(services));
-        plugins.collect::<Result<_, _>>().map(Self)
+        list.iter()
+            .map(|factory| (factory.create)(services))
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 
     /// Starts an empty plan for each plugin.

@@ -107,8 +107,9 @@ fn entries(directory: &OwnedFd) -> Result<Vec<CString>> {
         OFlags::RDONLY | OFlags::CLOEXEC,
         Mode::empty(),
     )?;
-    let names = Dir::new(readable)?.map(|entry| Ok(entry?.file_name().to_owned()));
-    let mut names = names.collect::<Result<Vec<_>>>()?;
+    let mut names = Dir::new(readable)?
+        .map(|entry| Ok(entry?.file_name().to_owned()))
+        .collect::<Result<Vec<_>>>()?;
     names.retain(|name| !matches!(name.to_bytes(), b"." | b".."));
     Ok(names)
 }

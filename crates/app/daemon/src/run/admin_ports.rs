@@ -94,8 +94,9 @@ impl Supervisor {
     /// Starts to follow the containers that publish a port of the active configuration.
     pub(super) fn follow_container_ports(&mut self) {
         let active = self.services.active_config.load();
-        let engines = active.engines().map(|engine| engine.watcher.clone());
-        let engines = engines
+        let engines = active
+            .engines()
+            .map(|engine| engine.watcher.clone())
             .filter(|engine| engine.config.shares_ports())
             .collect();
         let plan = &self.admin_plan;
@@ -105,14 +106,10 @@ impl Supervisor {
             .chain(&plan.default_version)
             .cloned()
             .collect();
-        let ((sender, updates), tasks) = (
-            watch::channel(ReservedPorts::default()),
-            self.services.tasks.child(),
-        );
-        let (earlier, directory) = (
-            self.container_ports.reserved.clone(),
-            self.services.state_directory.clone(),
-        );
+        let (sender, updates) = watch::channel(ReservedPorts::default());
+        let tasks = self.services.tasks.child();
+        let earlier = self.container_ports.reserved.clone();
+        let directory = self.services.state_directory.clone();
         tasks.spawn(earlier.follow(engines, endpoints, directory, sender));
         self.container_ports.updates = updates;
         self.container_ports.task = Some(tasks.cancel_on_drop());
@@ -158,13 +155,12 @@ impl Supervisor {
         let mut addresses = Vec::new();
         for error in admin.waiting_errors() {
             let address = error.addr().unwrap_or_default().to_owned();
-            let mut endpoints = self
+            let container = self
                 .admin_plan
                 .requested
                 .iter()
-                .filter(|endpoint| endpoint.addr == address);
-            let container =
-                endpoints.find_map(|endpoint| self.container_ports.reserved.user(endpoint, now()));
+                .filter(|endpoint| endpoint.addr == address)
+                .find_map(|endpoint| self.container_ports.reserved.user(endpoint, now()));
             let error = match container {
                 Some(container) => self
                     .admin_plan
@@ -174,7 +170,8 @@ impl Supervisor {
             };
             let problem = problems::admin_port_unavailable(&address, &error);
             self.problems.raise_with(problem, |problem| {
-                let (error, problem) = (error.to_string().replace('\n', "; "), problem.kind.code);
+                let error = error.to_string().replace('\n', "; ");
+                let problem = problem.kind.code;
                 tracing::error!(
                     problem,
                     "{error}; trying again every {ADMIN_RETRY_INTERVAL:?}"

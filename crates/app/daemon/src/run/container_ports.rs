@@ -83,14 +83,16 @@ impl ReservedPorts {
 
     /// Returns the name of a container that publishes the port of `endpoint`, or would if it ran.
     pub(super) fn publisher(&self, endpoint: &AdminEndpoint) -> Option<&str> {
-        let mut ports = self.ports.iter();
-        ports.find_map(|(address, port)| endpoint.overlaps(*address).then_some(&*port.container))
+        self.ports
+            .iter()
+            .find_map(|(address, port)| endpoint.overlaps(*address).then_some(&*port.container))
     }
 
     /// Returns the name of a container that has lately run with the port of `endpoint`.
     pub(super) fn user(&self, endpoint: &AdminEndpoint, now: Instant) -> Option<String> {
-        let mut used = self.stored(now).into_iter();
-        used.find_map(|(address, port)| endpoint.overlaps(address).then_some(port.container))
+        self.stored(now)
+            .into_iter()
+            .find_map(|(address, port)| endpoint.overlaps(address).then_some(port.container))
     }
 
     /// Returns the addresses of the containers that have run lately.
@@ -119,7 +121,9 @@ impl ReservedPorts {
         self.is_known = false;
         loop {
             let is_booting = uptime().is_some_and(|time| time < ENGINE_BOOT_TIME);
-            let (mut found, mut is_complete, mut is_known) = (Vec::new(), true, true);
+            let mut found = Vec::new();
+            let mut is_complete = true;
+            let mut is_known = true;
             let time = now();
             let expired = self.containers_with_expired_ports(time);
             for engine in &engines {
@@ -174,9 +178,9 @@ impl ReservedPorts {
                 known.map_or(now, |port| port.used_until)
             };
             // Of several containers with the port, the one that uses it is named.
-            let user = known.filter(|port| !is_running && port.used_until > now);
-            let container =
-                user.map_or_else(|| container.to_string(), |port| port.container.clone());
+            let container = known
+                .filter(|port| !is_running && port.used_until > now)
+                .map_or_else(|| container.to_string(), |port| port.container.clone());
             self.ports.insert(
                 address,
                 Reservation {
@@ -191,21 +195,24 @@ impl ReservedPorts {
     }
 
     fn stored(&self, now: Instant) -> StoredPorts {
-        let used = self.ports.iter().filter(|(_, port)| port.used_until > now);
-        let stored = used.map(|(address, port)| {
-            let hours = (port.used_until - now)
-                .as_secs()
-                .div_ceil(3_600)
-                .try_into()
-                .unwrap_or(u8::MAX);
-            (
-                *address,
-                StoredPort {
-                    container: port.container.clone(),
-                    hours,
-                },
-            )
-        });
+        let stored = self
+            .ports
+            .iter()
+            .filter(|(_, port)| port.used_until > now)
+            .map(|(address, port)| {
+                let hours = (port.used_until - now)
+                    .as_secs()
+                    .div_ceil(3_600)
+                    .try_into()
+                    .unwrap_or(u8::MAX);
+                (
+                    *address,
+                    StoredPort {
+                        container: port.container.clone(),
+                        hours,
+                    },
+                )
+            });
         stored.collect()
     }
 }
@@ -238,7 +245,8 @@ mod tests {
             include_bytes!("../../tests/ports-v1"),
         )
         .unwrap();
-        let (start, address) = (now(), "0.0.0.0:8080".parse().unwrap());
+        let start = now();
+        let address = "0.0.0.0:8080".parse().unwrap();
         let port = |is_running| {
             vec![ContainerPort {
                 address,
@@ -257,10 +265,8 @@ mod tests {
             (port(false), true, 24, false),
             (port(true), true, 48, true),
         ] {
-            let (mut ports, later) = (
-                ReservedPorts::read(&directory, start),
-                start + Duration::from_hours(hours),
-            );
+            let mut ports = ReservedPorts::read(&directory, start);
+            let later = start + Duration::from_hours(hours);
             ports.update(found, is_complete, later);
             assert_eq!(
                 ports.in_use(later) == [address],

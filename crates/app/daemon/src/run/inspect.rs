@@ -82,7 +82,8 @@ impl Supervisor {
             return;
         };
         self.digests.unreadable = Some(error.to_string());
-        let (path, uid) = (self.origin.to_string(), Uid::effective().as_raw());
+        let path = self.origin.to_string();
+        let uid = Uid::effective().as_raw();
         self.problems
             .raise_with(problems::config_unreadable(&path, uid), |problem| {
                 tracing::warn!(

@@ -104,7 +104,8 @@ pub(super) fn config_unreadable(file: &str, user: u32) -> Problem {
 /// Returns the problem report for an ignored directive. It does not quote the configuration file,
 /// because other hosts can read the reports.
 pub(super) fn directive_ignored(ignored: &IgnoredDirective) -> Problem {
-    let (name, at) = (ignored.directive, &ignored.position);
+    let name = ignored.directive;
+    let at = &ignored.position;
     let title = match ignored.extent {
         IgnoredDirectiveExtent::Whole => format!("The {name} directive at {at} is ignored."),
         IgnoredDirectiveExtent::Part => {
@@ -121,8 +122,9 @@ pub(super) fn directive_ignored(ignored: &IgnoredDirective) -> Problem {
 /// own, or `None` if there are none.
 pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Problem> {
     let stages = loaded.config.blocks.iter().flat_map(|block| block.stages());
-    let mut covered =
-        Vec::from_iter(stages.filter_map(|stage| stage.remedy.and(Some(stage.position))));
+    let mut covered: Vec<_> = stages
+        .filter_map(|stage| stage.remedy.and(Some(stage.position)))
+        .collect();
     covered.extend(
         loaded
             .ignored
@@ -212,7 +214,8 @@ pub(super) fn pid_file_unwritable(path: &Path, error: &io::Error) -> Problem {
 }
 
 pub(super) fn settings_elsewhere(port: u16, other: &Path, own: &Path) -> Problem {
-    let (other, own) = (other.display().to_string(), own.display());
+    let other = other.display().to_string();
+    let own = own.display();
     let title =
         format!("This server started without settings, and those of port {port} are in {other}.");
     Problem::new(SETTINGS_ELSEWHERE, &other, title).with_remedy(format!(

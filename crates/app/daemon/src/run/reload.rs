@@ -101,7 +101,10 @@ impl Supervisor {
                     .to_owned()
             }
             ConfigOrigin::Corefile(path) | ConfigOrigin::Toml(path) => {
-                let ports = Vec::from_iter(dns_ports(&loaded.config).iter().map(u16::to_string));
+                let ports: Vec<_> = dns_ports(&loaded.config)
+                    .iter()
+                    .map(u16::to_string)
+                    .collect();
                 format!(
                     "Reloaded {}. DNS is on port {}.",
                     full_path(path),
@@ -140,7 +143,8 @@ impl Supervisor {
     pub(super) fn load(
         &self,
     ) -> impl Future<Output = Result<LoadedConfig, ConfigLoadError>> + use<> {
-        let (origin, port) = (self.origin.clone(), self.port);
+        let origin = self.origin.clone();
+        let port = self.port;
         let path = origin.to_string();
         let load = move || {
             // A pipe can be read only at startup. Now it would be empty, or block until it has a
@@ -152,13 +156,14 @@ impl Supervisor {
             origin.load(port)
         };
         async move {
-            let loaded = tokio::task::spawn_blocking(load).await;
-            loaded.unwrap_or_else(|error| {
-                Err(ConfigLoadError::Read {
-                    path,
-                    reason: error.into(),
+            tokio::task::spawn_blocking(load)
+                .await
+                .unwrap_or_else(|error| {
+                    Err(ConfigLoadError::Read {
+                        path,
+                        reason: error.into(),
+                    })
                 })
-            })
         }
     }
 

@@ -15,8 +15,8 @@ impl Supervisor {
         if self.is_built_in {
             self.services.settings.put_on_standby();
             // The first setting may be a timed one, which needs the clock to be watched.
-            let (mut opened, clock) =
-                (self.services.settings.opened(), self.services.clock.clone());
+            let mut opened = self.services.settings.opened();
+            let clock = self.services.clock.clone();
             self.services.tasks.spawn(async move {
                 if opened.wait_for(|is_open| *is_open).await.is_ok() {
                     clock.set_needed(true);
@@ -56,7 +56,8 @@ impl Supervisor {
     /// Opens the settings if the active `config` needs them or they contain the console's password
     /// or tokens, and closes them otherwise. Clears the problems of a state directory that is not needed.
     pub(super) async fn update_state(&self, config: &ValidatedConfig) {
-        let (services, settings) = (&self.services, &self.services.settings);
+        let services = &self.services;
+        let settings = &self.services.settings;
         if self.is_built_in && settings.is_on_standby() {
             return;
         }

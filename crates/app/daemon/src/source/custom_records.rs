@@ -67,7 +67,8 @@ impl RecordSourceConfig for CustomRecordsConfig {
             let publish_input = (!self.all_names.is_empty()).then(PublishedRecordSource::default);
             let feed = publish_input.as_ref().map(|it| it.feed.clone());
             context.add_layer(WildcardDepth::Any, feed).await;
-            let (settings, table) = (&context.parts.settings, context.parts.builder.batches());
+            let settings = &context.parts.settings;
+            let table = context.parts.builder.batches();
             settings.open_unless_on_standby().await;
             let source =
                 CustomRecordSource::spawn(settings.clone(), context.layer, table, &context.tasks);

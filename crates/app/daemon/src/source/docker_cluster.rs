@@ -202,8 +202,8 @@ impl DockerSourceConfig {
         let sets = self
             .directive
             .engine_sets()
-            .map(|set| Ok((set, set.engines()?)));
-        let sets = sets.collect::<anyhow::Result<Vec<_>>>()?;
+            .map(|set| Ok((set, set.engines()?)))
+            .collect::<anyhow::Result<Vec<_>>>()?;
         let member = clusters::running_member(&self.directive, context.clusters);
         let written = add_layer(context.layer, member.is_some(), context).await;
         let attachment = if self.has_derived() {
@@ -214,15 +214,19 @@ impl DockerSourceConfig {
             None
         };
         // Any member may be the one that publishes.
-        let shared = attachment.as_ref().map(cluster::TableAttachment::desired);
-        let desired = shared.or_else(|| self.publishes.then(DesiredRecordStore::default));
+        let desired = attachment
+            .as_ref()
+            .map(cluster::TableAttachment::desired)
+            .or_else(|| self.publishes.then(DesiredRecordStore::default));
         let collected = desired.clone().filter(|_| !self.all_names.is_empty());
         let publish_input = collected.map(|collected| PublishedRecordSource {
             collected,
             ..PublishedRecordSource::default()
         });
         let desired = publish_input.as_ref().map(|it| it.own.clone()).or(desired);
-        let (mut loads, mut gates, mut engines) = (Vec::new(), Vec::new(), Vec::new());
+        let mut loads = Vec::new();
+        let mut gates = Vec::new();
+        let mut engines = Vec::new();
         let mut store = self.store(context);
         for (index, (settings, endpoints)) in sets.into_iter().enumerate() {
             // The first set of engines is the one on this host.
@@ -342,12 +346,14 @@ fn share_on_served(
     context: &RecordSourceContext<'_>,
 ) -> Box<dyn Fn()> {
     let attachment = Arc::new(attachment);
-    let (loads, tasks) = (loads.to_vec(), context.tasks.clone());
+    let loads = loads.to_vec();
+    let tasks = context.tasks.clone();
     let is_collected = publish_input.map(|input| input.collected.is_collected().subscribe());
     Box::new(move || {
         attachment.publish();
-        let (attachment, loads, is_collected) =
-            (Arc::clone(&attachment), loads.clone(), is_collected.clone());
+        let attachment = Arc::clone(&attachment);
+        let loads = loads.clone();
+        let is_collected = is_collected.clone();
         tasks.spawn(async move {
             if all_named(&loads, is_collected).await {
                 attachment.complete();

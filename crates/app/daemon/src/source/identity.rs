@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn sources_of_two_directives_are_never_the_same() {
-        let (text, number) = (RecordSourceIdentity::new("5"), RecordSourceIdentity::new(5));
+        let text = RecordSourceIdentity::new("5");
+        let number = RecordSourceIdentity::new(5);
         assert_eq!(text, RecordSourceIdentity::new("5"));
         assert_ne!(text, RecordSourceIdentity::new("6"));
         assert_ne!(text, number);

@@ -93,7 +93,8 @@ impl RecordSourceConfig for K8sGatewaySourceConfig {
 
     fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(async {
-            let (parts, config) = (context.parts, self.directive.value.clone());
+            let parts = context.parts;
+            let config = self.directive.value.clone();
             let client = self.clients.client(
                 self.access()?,
                 &config,

@@ -52,7 +52,8 @@ impl RunningRecordSource {
         clusters: &[RunningClusterMember],
         parts: &RecordSourceServices,
     ) -> anyhow::Result<Self> {
-        let (began, tasks) = (Instant::now(), parts.tasks.child());
+        let began = Instant::now();
+        let tasks = parts.tasks.child();
         let block = watch::Sender::new(block.to_string());
         let context = RecordSourceContext {
             layer,
@@ -107,8 +108,9 @@ impl RunningRecordSource {
     /// server block's sources if there is such a collection, otherwise this source's own. Returns
     /// `None` if the block publishes nothing.
     pub fn desired(&self) -> Option<&DesiredRecordStore> {
-        let collected = self.publish_input().map(|it| &it.collected);
-        collected.or(self.handles.desired.as_ref())
+        self.publish_input()
+            .map(|it| &it.collected)
+            .or(self.handles.desired.as_ref())
     }
 
     /// Returns the source's records as input for publishing to external DNS servers, or `None`
@@ -191,11 +193,9 @@ impl RunningRecordSource {
     /// names.
     pub(crate) fn retire(self, parts: &RecordSourceServices) {
         self.tasks.cancel();
-        let (builder, stop, layer) = (
-            parts.builder.clone(),
-            parts.tasks.token().clone(),
-            self.layer,
-        );
+        let builder = parts.builder.clone();
+        let stop = parts.tasks.token().clone();
+        let layer = self.layer;
         parts.tasks.spawn_to_end(async move {
             stop.run_until_cancelled(tokio::time::sleep(LAYER_REMOVAL_DELAY))
                 .await;

@@ -21,7 +21,8 @@ pub(super) async fn follow(directory: ClientDirectory, mut engines: Vec<DockerHa
 
 /// Replaces the names in the directory, unless an engine is about to send its first list.
 async fn update(directory: &ClientDirectory, engines: &[DockerHandle]) -> Option<()> {
-    let (mut addresses, mut is_pending) = (Vec::new(), false);
+    let mut addresses = Vec::new();
+    let mut is_pending = false;
     // Later entries replace earlier ones, and the first engine takes precedence.
     for engine in engines.iter().rev() {
         let snapshot = engine.snapshot().await?;
