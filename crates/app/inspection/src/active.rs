@@ -146,8 +146,9 @@ impl ActiveConfigSnapshot {
 
     /// Returns whether any server block has a `blocklist` directive.
     pub fn has_block_lists(&self) -> bool {
-        let mut blocks = self.blocks.iter();
-        blocks.any(|block| block.directive_location("blocklist").is_some())
+        self.blocks
+            .iter()
+            .any(|block| block.directive_location("blocklist").is_some())
     }
 
     /// Iterates over the upstreams and the cache of each block that forwards.
@@ -184,16 +185,19 @@ impl ActiveConfigSnapshot {
 
     /// Iterates over the Docker engines of all sources.
     pub fn engines(&self) -> impl Iterator<Item = &ContainerEngineHandle> {
-        let sources = self.sources.iter();
-        sources.flat_map(|source| engines(&source.inspector))
+        self.sources
+            .iter()
+            .flat_map(|source| engines(&source.inspector))
     }
 
     /// Returns the time at which a Docker engine of `block` became unreachable, or `None` if all
     /// are reachable.
     pub(crate) fn docker_unreachable_since(&self, block: &ActiveServerBlock) -> Option<SystemTime> {
-        let sources = self.sources.iter().filter(|it| block.has_layer(it.layer));
-        let mut engines = sources.flat_map(|source| engines(&source.inspector));
-        engines.find_map(|engine| *engine.unreachable_since.borrow())
+        self.sources
+            .iter()
+            .filter(|it| block.has_layer(it.layer))
+            .flat_map(|source| engines(&source.inspector))
+            .find_map(|engine| *engine.unreachable_since.borrow())
     }
 }
 

@@ -44,8 +44,11 @@ impl ServerView {
     pub async fn count_containers_and_hosts(&self) -> Option<(usize, usize)> {
         let listing = self.list_rows().await?;
         let keys = container_keys(&listing, &self.active_config.load(), &self.host());
-        let containers =
-            BTreeSet::from_iter(keys.iter().flatten().map(|(host, name, _)| (host, name)));
+        let containers: BTreeSet<_> = keys
+            .iter()
+            .flatten()
+            .map(|(host, name, _)| (host, name))
+            .collect();
         let members = self.clusters.members();
         let live = members.iter().filter(|member| member.state.is_live());
         let mut hosts = BTreeSet::from_iter(live.map(|member| &member.name));
@@ -97,7 +100,8 @@ impl ServerView {
         };
         let (records, engines) = tokio::join!(records, engines);
         // The records are missing only while the server stops.
-        let (mut all, host) = (records.unwrap_or_default(), self.host());
+        let mut all = records.unwrap_or_default();
+        let host = self.host();
         let (config, table) = (
             self.active_config.load().clone(),
             self.server.table().load_full(),
@@ -194,14 +198,15 @@ fn read_records(
     let keys = container_keys(listing, config, own_host);
     let mut containers = BTreeMap::<&ContainerKey, ContainerFacts>::new();
     listing.for_each(|wire, rows| {
-        let owners = Vec::from_iter(rows.values().map(|(source, _)| keys.get(source)?.as_ref()));
+        let owners: Vec<_> = rows
+            .values()
+            .map(|(source, _)| keys.get(source)?.as_ref())
+            .collect();
         if is_reverse(wire) || owners.iter().all(Option::is_none) {
             return;
         }
-        let (name, all) = (
-            Name::from_wire(wire).unwrap_or_else(|_| Name::root()),
-            rows.explain(),
-        );
+        let name = Name::from_wire(wire).unwrap_or_else(|_| Name::root());
+        let all = rows.explain();
         let records = TableRecordsOfName {
             snapshot,
             owner: &name,

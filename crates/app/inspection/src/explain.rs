@@ -59,8 +59,10 @@ impl Explainer {
             qtype: *rtype,
             client: client.address,
         };
-        let trace = self.trace(&trace_request, to, params.resolve).await;
-        let trace = trace.ok_or(ExplainError::NotListening)?;
+        let trace = self
+            .trace(&trace_request, to, params.resolve)
+            .await
+            .ok_or(ExplainError::NotListening)?;
         if matches!(*rtype, Rtype::AXFR | Rtype::IXFR)
             && let Some(written) = self.transfer_location(&trace)
         {
@@ -87,7 +89,8 @@ impl Explainer {
         near.extend(collected.incomplete_note());
         near.extend(collected.facts.dnssec_note());
         let records = trace.answers().into_iter().map(|record| {
-            let (owner, ttl) = (record.owner, record.ttl);
+            let owner = record.owner;
+            let ttl = record.ttl;
             format!("{owner} {ttl} IN {} {}", record.rtype, record.value)
         });
         let steps = steps::steps(&collected, &trace);
@@ -136,7 +139,8 @@ impl Explainer {
             plugin.explain(&mut explanation, &query).await;
         }
         if trace.effective_name != *name {
-            let (from, to) = (&collected.facts.qname, &collected.facts.name);
+            let from = &collected.facts.qname;
+            let to = &collected.facts.name;
             explanation.text = format!("{} {from} is rewritten to {to}.", explanation.text);
         }
         Ok(match self.required_tsig_location(&trace, &trace_request) {

@@ -51,8 +51,7 @@ mod tests {
             limit: 2,
         };
         let mut part = || {
-            let list = ListPage::paginate(vec![5, 4, 3, 2, 1], &wanted, i32::to_string);
-            let list = list.unwrap();
+            let list = ListPage::paginate(vec![5, 4, 3, 2, 1], &wanted, i32::to_string).unwrap();
             wanted.after.clone_from(&list.next);
             (list.items, list.total, list.next)
         };

@@ -42,14 +42,19 @@ impl RecordList {
     pub async fn version(&self) -> String {
         let revision = self.view.builder.counts().await.0.revision;
         let millis = |time: Option<SystemTime>| {
-            let since = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-            since.unwrap_or_default().as_millis()
+            time.and_then(|time| time.duration_since(UNIX_EPOCH).ok())
+                .unwrap_or_default()
+                .as_millis()
         };
         let started = millis(Some(self.started));
         let layout = self.view.active_config.load();
-        let (loaded, zones) = (millis(layout.loaded), ZoneRecords::new(&layout).digest());
-        let plugins = self.plugins.iter().map(Arc::as_ref);
-        let zones = plugins.fold(zones, |digest, plugin| digest ^ plugin.digest(&layout));
+        let loaded = millis(layout.loaded);
+        let zones = ZoneRecords::new(&layout).digest();
+        let zones = self
+            .plugins
+            .iter()
+            .map(Arc::as_ref)
+            .fold(zones, |digest, plugin| digest ^ plugin.digest(&layout));
         format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
 
@@ -63,7 +68,7 @@ impl RecordList {
         let snapshot = self.view.server.table().load_full();
         let plugins = self.plugins.clone();
         let page = scan::run(move || {
-            let plugins = Vec::from_iter(plugins.iter().map(Arc::as_ref));
+            let plugins: Vec<_> = plugins.iter().map(Arc::as_ref).collect();
             build_page(&listing, &snapshot, &filter, &layout, &plugins, &host)
         });
         // The task is not expected to fail.
@@ -81,10 +86,8 @@ fn build_page(
     plugins: &[&dyn PluginRecords],
     host: &str,
 ) -> ListPage<RecordItem> {
-    let (mut records, mut search) = (
-        RecordPageBuilder::new(filter),
-        RecordFilterMatcher::new(filter, listing, host),
-    );
+    let mut records = RecordPageBuilder::new(filter);
+    let mut search = RecordFilterMatcher::new(filter, listing, host);
     let mut matches = Vec::new();
     let reason = |owner: &Name, row: &RecordServingStatus, all: &[RecordServingStatus]| {
         TableRecordsOfName {
@@ -100,20 +103,25 @@ fn build_page(
         if let Some(state) = &filter.state
             && matches.contains(&true)
         {
-            let (name, all) = (name(), rows.explain());
+            let name = name();
+            let all = rows.explain();
             for (is_match, row) in matches.iter_mut().zip(&all) {
                 *is_match = *is_match && reason(&name, row, &all).is_some() == (state == "hidden");
             }
         }
         let count = matches.iter().filter(|is_match| **is_match).count();
         records.offer(wire, count, || {
-            let (name, all) = (name(), rows.explain());
-            let wanted = all.iter().zip(&matches).filter(|(_, is_match)| **is_match);
-            let wanted = wanted.map(|(row, _)| {
-                let reason = reason(&name, row, &all);
-                let owner = owner(&row.source, host);
-                record_item(&name, row, layout.plugin(row.layer), reason, owner)
-            });
+            let name = name();
+            let all = rows.explain();
+            let wanted = all
+                .iter()
+                .zip(&matches)
+                .filter(|(_, is_match)| **is_match)
+                .map(|(row, _)| {
+                    let reason = reason(&name, row, &all);
+                    let owner = owner(&row.source, host);
+                    record_item(&name, row, layout.plugin(row.layer), reason, owner)
+                });
             wanted.collect()
         });
     });

@@ -75,8 +75,10 @@ impl StatusCollector {
         let origins = || name_counts.origins.keys();
         let members = self.view.clusters.members();
         let (minute, span) = self.traffic.last_minute();
-        let upstreams = upstreams(&layout).into_iter();
-        let upstreams: Vec<UpstreamStatus> = upstreams.map(|(upstream, _)| upstream).collect();
+        let upstreams: Vec<UpstreamStatus> = upstreams(&layout)
+            .into_iter()
+            .map(|(upstream, _)| upstream)
+            .collect();
         let has_docker = layout.has_docker();
         let is_docker_unreachable = layout.is_docker_unreachable();
         let readiness = self.readiness.status();

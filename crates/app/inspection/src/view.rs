@@ -36,13 +36,13 @@ impl ServerView {
     /// host name.
     pub fn host(&self) -> String {
         let members = self.clusters.members();
-        let own = members
+        members
             .into_iter()
-            .find(|member| member.state == MemberState::Local);
-        own.map_or_else(
-            || self.active_config.load().host.clone(),
-            |member| member.name,
-        )
+            .find(|member| member.state == MemberState::Local)
+            .map_or_else(
+                || self.active_config.load().host.clone(),
+                |member| member.name,
+            )
     }
 
     /// Lists the rows of the active configuration, or returns `None` if the server is stopping.
@@ -75,9 +75,11 @@ impl ServerView {
     pub fn configured_address(&self) -> Option<String> {
         self.active_config.load().host_ip().or_else(|| {
             let listeners = self.server.listeners();
-            let bound = listeners.iter().filter(|listener| listener.scope == 0);
-            let bound = bound.filter_map(|listener| listener.ip);
-            let reachable = bound.filter(|ip| !ip.is_loopback() && !ip.is_unspecified());
+            let reachable = listeners
+                .iter()
+                .filter(|listener| listener.scope == 0)
+                .filter_map(|listener| listener.ip)
+                .filter(|ip| !ip.is_loopback() && !ip.is_unspecified());
             Some(reachable.min()?.to_string())
         })
     }

@@ -203,15 +203,20 @@ impl ActiveServerBlock {
 
     /// Returns the location of the block's `forward` directive with this index.
     pub(crate) fn stanza_location(&self, number: usize) -> Option<String> {
-        let stanzas = self.stages.iter().filter(|(name, _)| *name == "forward");
-        stanzas.map(|(_, written)| written.clone()).nth(number)
+        self.stages
+            .iter()
+            .filter(|(name, _)| *name == "forward")
+            .map(|(_, written)| written.clone())
+            .nth(number)
     }
 
     /// Returns the location of the line for `name` among those that were merged into the `forward`
     /// directive with this index, or else the location of that directive.
     pub(crate) fn forward_location(&self, number: usize, name: &Name) -> Option<String> {
-        let forward = self.merged_forwards.get(&number);
-        let forward = forward.filter(|it| !name.is_within(&it.from));
+        let forward = self
+            .merged_forwards
+            .get(&number)
+            .filter(|it| !name.is_within(&it.from));
         match forward.and_then(|it| it.merged_zone_of(name)) {
             Some(zone) => Some(format_location(&zone.position)),
             None => self.stanza_location(number),
@@ -230,15 +235,18 @@ impl ActiveServerBlock {
     /// Returns the file and line of a `pool` directive, given its first domain name without the
     /// trailing dot.
     pub(crate) fn pool_location(&self, pool: &str) -> Option<String> {
-        let mut locations = self.pool_locations.iter();
-        let found = locations.find(|(name, _)| name.to_string().trim_end_matches('.') == pool);
-        found.map(|(_, written)| written.clone())
+        self.pool_locations
+            .iter()
+            .find(|(name, _)| name.to_string().trim_end_matches('.') == pool)
+            .map(|(_, written)| written.clone())
     }
 
     /// Returns the location of the first directive with this name.
     pub(crate) fn directive_location(&self, directive: &str) -> Option<String> {
-        let found = self.stages.iter().find(|(name, _)| *name == directive);
-        found.map(|(_, written)| written.clone())
+        self.stages
+            .iter()
+            .find(|(name, _)| *name == directive)
+            .map(|(_, written)| written.clone())
     }
 }
 
@@ -259,10 +267,16 @@ fn zone_locations(block: &ServerBlock) -> Vec<(&'static str, Name, String)> {
     let gateways = block
         .answering_gateways()
         .map(|it| ("k8s_gateway", &it.zones, &it.position));
-    let plugins = block.plugins.iter().filter(|it| it.effects.provides_zones);
-    let plugins = plugins.map(|it| (it.name, it.effects.zones, it.position));
-    let all = files.chain(secondaries).chain(synthesized).chain(gateways);
-    let all = all.map(|(name, zones, position)| (name, zones.as_slice(), position));
+    let plugins = block
+        .plugins
+        .iter()
+        .filter(|it| it.effects.provides_zones)
+        .map(|it| (it.name, it.effects.zones, it.position));
+    let all = files
+        .chain(secondaries)
+        .chain(synthesized)
+        .chain(gateways)
+        .map(|(name, zones, position)| (name, zones.as_slice(), position));
     let mut locations = Vec::new();
     for (plugin, zones, position) in all.chain(plugins) {
         locations.extend(

@@ -14,7 +14,8 @@ pub(super) struct NameRewrites {
 impl NameRewrites {
     /// Returns the rules of a block, or `None` if it never changes the query name.
     pub(super) fn from_block(block: &ServerBlock) -> Option<Self> {
-        let (mut rules, mut is_reversible) = (Vec::new(), true);
+        let mut rules = Vec::new();
+        let mut is_reversible = true;
         let mut may_chain = false;
         for rule in &block.basic.rewrite {
             if let RewriteAction::Name(rewrite) = &rule.action {
@@ -54,7 +55,8 @@ impl NameRewrites {
     /// Iterates over the domain names that the `rewrite` rules substitute for the query name,
     /// skipping replacements that are not valid names.
     pub(super) fn targets(&self) -> impl Iterator<Item = Name> {
-        let rules = self.rules.iter();
-        rules.filter_map(|rule| rule.to.trim_start_matches('.').parse().ok())
+        self.rules
+            .iter()
+            .filter_map(|rule| rule.to.trim_start_matches('.').parse().ok())
     }
 }

@@ -103,11 +103,10 @@ impl DeviceList {
     ) -> Vec<[String; 2]> {
         let report = self.client_activity(RECENT_HOURS).await.unwrap_or_default();
         let devices = self.with_labels(Device::all(&self.view.clients, &report.clients));
-        let mut choices = Vec::from_iter(
-            devices
-                .iter()
-                .map(|device| [value(device), device.distinct_label(&devices)]),
-        );
+        let mut choices: Vec<_> = devices
+            .iter()
+            .map(|device| [value(device), device.distinct_label(&devices)])
+            .collect();
         if !selected.is_empty() && choices.iter().all(|[value, _]| value != selected) {
             choices.push([selected, selected].map(str::to_owned));
         }
@@ -157,8 +156,9 @@ impl Device {
                 && !client.is_name_trusted
                 && !client.is_mac_shared
             {
-                let mut known = devices.values().map(|device| device.identity);
-                client = known
+                client = devices
+                    .values()
+                    .map(|device| device.identity)
                     .find(|other| other.mac == client.mac)
                     .unwrap_or(client);
             }
@@ -167,7 +167,7 @@ impl Device {
             device.queries = device.queries.saturating_add(counted.queries);
             device.blocked = device.blocked.saturating_add(counted.blocked);
         }
-        let mut devices = Vec::from_iter(devices.into_values());
+        let mut devices: Vec<_> = devices.into_values().collect();
         devices.sort_by_key(|Self { identity, .. }| {
             (identity.name.is_none(), identity.name, identity.address)
         });
@@ -178,7 +178,8 @@ impl Device {
     pub fn find<'a>(devices: &'a [Self], word: &str) -> Option<&'a Self> {
         let name = name_of_label(word);
         let word = name.as_ref().map_or(word, ClientName::as_str);
-        let (pattern, address) = (word.parse::<ClientPattern>().ok()?, word.parse().ok());
+        let pattern = word.parse::<ClientPattern>().ok()?;
+        let address = word.parse().ok();
         let matching = devices.iter().filter(|device| {
             pattern.matches(&device.identity)
                 || address.is_some_and(|address| device.addresses.contains(&address))
@@ -188,8 +189,7 @@ impl Device {
 
     /// Returns the text to show: what a person has typed, or else the name or the address.
     pub fn label(&self) -> String {
-        let typed = self.typed_label.clone();
-        typed.unwrap_or_else(|| {
+        self.typed_label.clone().unwrap_or_else(|| {
             ClientIdentity {
                 address: self.address(),
                 ..self.identity
@@ -277,11 +277,11 @@ impl Device {
 
     fn add_sighting(&mut self, address: IpAddr, idle: Option<Duration>) {
         self.addresses.insert(address);
-        let candidates = self
+        self.current = self
             .current
             .into_iter()
-            .chain([(address, idle.unwrap_or(Duration::MAX))]);
-        self.current = candidates.min_by_key(|(address, idle)| (address.is_ipv6(), *idle));
+            .chain([(address, idle.unwrap_or(Duration::MAX))])
+            .min_by_key(|(address, idle)| (address.is_ipv6(), *idle));
         self.idle = self.idle.into_iter().chain(idle).min();
     }
 }

@@ -78,13 +78,12 @@ impl ContainerItem {
             .split_whitespace()
             .map(str::to_lowercase)
             .all(|word| {
-                let lists = [&self.names, &self.addresses, &self.ports]
+                [&self.names, &self.addresses, &self.ports]
                     .into_iter()
-                    .flatten();
-                let mut fields = lists
+                    .flatten()
                     .chain([&self.host, &self.container, &self.state])
-                    .chain(&self.project);
-                fields.any(|field| field.to_lowercase().contains(&word))
+                    .chain(&self.project)
+                    .any(|field| field.to_lowercase().contains(&word))
             })
     }
 }
@@ -122,7 +121,9 @@ impl ContainerFacts {
     ) -> ContainerItem {
         let mut summary = self.summary.unwrap_or_default();
         if !is_authorized {
-            (summary.ports, summary.web_port, summary.warning) = (Vec::new(), None, None);
+            summary.ports = Vec::new();
+            summary.web_port = None;
+            summary.warning = None;
             summary.proxy_names.clear();
         }
         let mut names = Vec::from_iter(self.names);

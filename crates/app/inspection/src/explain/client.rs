@@ -95,13 +95,15 @@ fn describe(client: &NamedClient, household: &Household) -> Option<String> {
         source,
         ..
     } = client.identity;
-    let (name, source) = (name?, source?);
+    let name = name?;
+    let source = source?;
     let name = typed_label(household, &client.identity).unwrap_or_else(|| name.as_str());
     let mut ids: Vec<String> = mac.iter().map(ToString::to_string).collect();
     if !client.is_placeholder {
         ids.insert(0, address.to_string());
     }
-    let (ids, origin) = (ids.join(", "), source.description());
+    let ids = ids.join(", ");
+    let origin = source.description();
     let mut text = format!("The client is {name} ({ids}). Its name comes from {origin}.");
     if !client.identity.is_name_trusted {
         text.push_str(" Such a name does not match except_clients.");

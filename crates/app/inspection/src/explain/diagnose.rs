@@ -156,8 +156,10 @@ impl QueryFacts {
                 self.attribution(""),
                 capitalize(&owner.phrase()),
             );
-            let first = self.owners.first();
-            let is_line = first.is_some_and(|owner| owner.line.is_some());
+            let is_line = self
+                .owners
+                .first()
+                .is_some_and(|owner| owner.line.is_some());
             let what = if is_line { "line" } else { "other record" };
             let remedy = format!("Remove the {what} if the {} should answer.", kind(owner));
             return QueryDiagnosis::new("covered", title, text).with_remedy(remedy);
@@ -224,15 +226,18 @@ impl QueryFacts {
             );
             return Some(found("docker_away", text));
         }
-        let typo = self.similar.iter().find(|(_, is_typo)| *is_typo);
-        let typo = typo.filter(|_| self.cached.is_none());
-        typo.map(|(similar, _)| found("misspelled", format!("Did you mean {similar}?")))
+        self.similar
+            .iter()
+            .find(|(_, is_typo)| *is_typo)
+            .filter(|_| self.cached.is_none())
+            .map(|(similar, _)| found("misspelled", format!("Did you mean {similar}?")))
     }
 
     /// Diagnoses a query for a name that no container, file or other local source provides or
     /// mentions.
     fn diagnose_unknown(&self) -> QueryDiagnosis {
-        let (name, effect) = (&self.name, self.effect());
+        let name = &self.name;
+        let effect = self.effect();
         let not_local = format!("{name} is not a local name.");
         if let Some(decider) = self.decider.as_ref().filter(|it| is_catch_all(&it.name)) {
             let title = format!("{name} resolves to the client's own address.");
@@ -360,7 +365,8 @@ impl QueryFacts {
     /// Returns the cause identifier, a description and a suggested fix for a source that mentions
     /// the queried name but does not provide it.
     fn describe_near_miss(&self, near_miss: &UnservedNameSource) -> (&'static str, String, String) {
-        let (who, name) = (near_miss.owner.short(), &self.name);
+        let who = near_miss.owner.short();
+        let name = &self.name;
         let container = near_miss.owner.name.as_deref().unwrap_or_default();
         let has = format!("{} has", capitalize(&who));
         match &near_miss.why {
@@ -445,7 +451,8 @@ impl QueryFacts {
         owner: &RecordProvenance,
         other: &ConfigDirectiveRef,
     ) -> (&'static str, String, String) {
-        let (who, other) = (capitalize(&owner.short()), quoted(other).phrase());
+        let who = capitalize(&owner.short());
+        let other = quoted(other).phrase();
         let has = format!("{who} has this name in the server block {other}");
         let Some(query_block) = &self.block else {
             let name = &self.name;
@@ -468,8 +475,7 @@ impl QueryFacts {
     /// Returns the source that mentions the queried name without providing it, if one qualifies as
     /// the main cause of the answer.
     fn main_near_miss(&self) -> Option<&UnservedNameSource> {
-        let first = self.near_misses.first();
-        first.filter(|it| {
+        self.near_misses.first().filter(|it| {
             self.block.is_some() || matches!(it.why, UnservedNameReason::OtherBlock(_))
         })
     }
@@ -507,8 +513,11 @@ impl QueryFacts {
             // If the main cause is a typo, it already names the first suggestion.
             let is_cause = |(_, is_typo): &&(String, bool)| cause == "misspelled" && *is_typo;
             let main_index = self.similar.iter().position(|similar| is_cause(&similar));
-            let others = self.similar.iter().enumerate();
-            let others = others.filter(|(index, _)| Some(*index) != main_index);
+            let others = self
+                .similar
+                .iter()
+                .enumerate()
+                .filter(|(index, _)| Some(*index) != main_index);
             near.extend(others.map(|(_, (name, _))| SecondaryAnswerCause {
                 cause: "misspelled".to_owned(),
                 text: name.clone(),
@@ -521,7 +530,8 @@ impl QueryFacts {
     /// Explains why a wildcard does not answer for a name that is in no zone.
     fn unmatched_wildcard(&self) -> Option<SecondaryAnswerCause> {
         let deeper = self.deeper_name.as_ref().filter(|_| self.zone.is_none())?;
-        let (other, wildcard) = (&deeper.name, deeper.wildcard.as_ref()?);
+        let other = &deeper.name;
+        let wildcard = deeper.wildcard.as_ref()?;
         Some(SecondaryAnswerCause {
             cause: "deeper_name".to_owned(),
             text: format!(

@@ -50,7 +50,9 @@ pub(crate) fn explain(
         return explanation.without_public_address();
     }
     let checks = failing_checks(&collected.layout);
-    let (mut failing, mut is_elsewhere, mut is_served) = (Vec::new(), false, false);
+    let mut failing = Vec::new();
+    let mut is_elsewhere = false;
+    let mut is_served = false;
     for entry in rows() {
         let check = checks
             .iter()
@@ -75,7 +77,8 @@ pub(crate) fn explain(
 impl QueryExplanation {
     /// Adapts the explanation to a name whose addresses `pool` selects.
     fn for_pool(self, pool: &AddressPoolItem) -> Self {
-        let (name, unavailable) = (&pool.name, pool.unavailable_targets());
+        let name = &pool.name;
+        let unavailable = pool.unavailable_targets();
         let is_backup = pool
             .targets
             .iter()

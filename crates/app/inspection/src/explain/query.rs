@@ -40,8 +40,9 @@ impl FromStr for ExplainClientParam {
             return Ok(Self::Address(address));
         }
         let is_name = matches!(text.parse(), Ok(ClientPattern::Name(_)));
-        let name = ClientName::parse(text).filter(|_| is_name);
-        name.or_else(|| name_of_label(text))
+        ClientName::parse(text)
+            .filter(|_| is_name)
+            .or_else(|| name_of_label(text))
             .map(Self::Name)
             .ok_or_else(|| format!("{text:?} is not an IP address or a client name"))
     }

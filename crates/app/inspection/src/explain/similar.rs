@@ -52,8 +52,8 @@ impl<'n> SimilarNames<'n> {
     /// Returns the suggestions, best first: likely typos, then names with the same first label in
     /// another zone. The flag is `true` for typos.
     pub(crate) fn finish(self) -> Vec<(String, bool)> {
-        let similar = self.similar.into_iter();
-        similar
+        self.similar
+            .into_iter()
             .map(|(score, name)| (name, score <= MAX_EDITS))
             .collect()
     }
@@ -80,7 +80,8 @@ fn is_within_edits(left: &[u8], right: &[u8], edits: usize) -> bool {
         return left == right;
     }
     let same = left.iter().zip(right).take_while(|(a, b)| a == b).count();
-    let (left, right) = (&left[same..], &right[same..]);
+    let left = &left[same..];
+    let right = &right[same..];
     let ([a, left_rest @ ..], [b, right_rest @ ..]) = (left, right) else {
         return left.len() + right.len() <= edits;
     };
@@ -105,7 +106,8 @@ pub(crate) fn similar_names(
 ) -> (Vec<(String, bool)>, bool) {
     let text = display_name(name);
     let parent = name.parent().filter(|parent| !parent.is_root());
-    let (mut similar, mut has_siblings) = (SimilarNames::new(&text), false);
+    let mut similar = SimilarNames::new(&text);
+    let mut has_siblings = false;
     let mut buffer = String::new();
     listing.for_each(|other, _| {
         has_siblings |= parent

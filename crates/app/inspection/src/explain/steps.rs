@@ -146,12 +146,14 @@ fn pool_location(
     block: &ActiveServerBlock,
     step: &str,
 ) -> Option<String> {
-    let rows = collected.rows.iter();
-    let mut rows = rows.filter(|it| layers(block, step).any(|layer| layer == it.row.layer));
-    rows.find_map(|entry| match &entry.row.source {
-        RecordSource::Pool(pool) => block.pool_location(pool),
-        _ => None,
-    })
+    collected
+        .rows
+        .iter()
+        .filter(|it| layers(block, step).any(|layer| layer == it.row.layer))
+        .find_map(|entry| match &entry.row.source {
+            RecordSource::Pool(pool) => block.pool_location(pool),
+            _ => None,
+        })
 }
 
 fn not_reached() -> QueryStepSummary {
@@ -165,8 +167,11 @@ fn summary_from_notes(
     name: &str,
     kind: QueryStepKind,
 ) -> Option<QueryStepSummary> {
-    let notes = trace.steps.iter().filter(|note| note.plugin == name);
-    let note = notes.min_by_key(|note| note.outcome == TraceStepOutcome::Passes)?;
+    let note = trace
+        .steps
+        .iter()
+        .filter(|note| note.plugin == name)
+        .min_by_key(|note| note.outcome == TraceStepOutcome::Passes)?;
     if kind == QueryStepKind::Last {
         return Some(("answers", "answers every query that reaches it".to_owned()));
     }
@@ -202,8 +207,11 @@ fn zone(
 
 /// Iterates over the record table layers of `block` that belong to the directive `name`.
 fn layers(block: &ActiveServerBlock, name: &str) -> impl Iterator<Item = TableLayerId> {
-    let layers = block.layers.iter().filter(move |it| it.plugin == name);
-    layers.map(|it| it.layer)
+    block
+        .layers
+        .iter()
+        .filter(move |it| it.plugin == name)
+        .map(|it| it.layer)
 }
 
 /// Summarizes what a directive that provides local names, such as `hosts`, did with the query.
@@ -215,16 +223,22 @@ fn local_summary(
     is_over: bool,
 ) -> QueryStepSummary {
     let mine: Vec<TableLayerId> = layers(block, name).collect();
-    let layer_traces = trace.local.layers.iter();
-    let layer_traces: Vec<_> = layer_traces
+    let layer_traces: Vec<_> = trace
+        .local
+        .layers
+        .iter()
         .filter(|layer_trace| mine.contains(&layer_trace.layer))
         .collect();
     if layer_traces.iter().all(|layer_trace| !layer_trace.serves) {
         return ("skipped", "does not handle this name".to_owned());
     }
-    let stats = collected.stats.layers.iter();
-    let stats = stats.filter(|it| mine.contains(&it.layer));
-    let names: usize = stats.map(|it| it.names - it.reverse_names).sum();
+    let names: usize = collected
+        .stats
+        .layers
+        .iter()
+        .filter(|it| mine.contains(&it.layer))
+        .map(|it| it.names - it.reverse_names)
+        .sum();
     let count = match names {
         0 => "no names".to_owned(),
         1 => "1 name".to_owned(),
@@ -292,8 +306,11 @@ fn cache_summary(trace: &QueryTrace, is_over: bool) -> QueryStepSummary {
 
 /// Summarizes what the `forward` directive with index `number` did with the query.
 fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> QueryStepSummary {
-    let mut chain = trace.preview.iter().flat_map(|first| first.chain());
-    let order = chain.find(|preview| preview.stanza == number);
+    let order = trace
+        .preview
+        .iter()
+        .flat_map(|first| first.chain())
+        .find(|preview| preview.stanza == number);
     let is_passed_on = trace.answering_stanza.is_some_and(|last| number < last);
     let is_own = trace.stanza == Some(number);
     match order {

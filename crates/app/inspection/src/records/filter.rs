@@ -92,11 +92,12 @@ impl<'f> RecordPageBuilder<'f> {
 
     /// Returns the completed page.
     pub(crate) fn finish(self) -> ListPage<RecordItem> {
-        let last = self
+        let next = self
             .page
             .last_key_value()
-            .and_then(|(_, rows)| rows.first());
-        let next = last.filter(|_| self.has_more).map(|row| row.name.clone());
+            .and_then(|(_, rows)| rows.first())
+            .filter(|_| self.has_more)
+            .map(|row| row.name.clone());
         ListPage {
             next,
             total: self.total,
@@ -152,7 +153,8 @@ mod tests {
 
     /// Returns the names of each page of a listing.
     fn pages(names: &[&str], filter: &RecordFilter) -> Vec<Vec<String>> {
-        let (mut pages, mut filter) = (Vec::new(), filter.clone());
+        let mut pages = Vec::new();
+        let mut filter = filter.clone();
         loop {
             let mut records = RecordPageBuilder::new(&filter);
             for text in names {

@@ -107,8 +107,11 @@ impl TableRecordsOfName<'_> {
         let Ok(content) = &zone.content else {
             return Some("zone_missing");
         };
-        let layers = block.layers.iter().take_while(|it| it.layer != row.layer);
-        let mut earlier = layers.flat_map(|it| self.all.iter().filter(|row| row.layer == it.layer));
+        let mut earlier = block
+            .layers
+            .iter()
+            .take_while(|it| it.layer != row.layer)
+            .flat_map(|it| self.all.iter().filter(|row| row.layer == it.layer));
         match state_at(zone, self.owner) {
             ZoneState::Delegated(_) => Some("delegated"),
             ZoneState::Signed => Some("signed_zone"),

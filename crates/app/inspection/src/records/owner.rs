@@ -47,8 +47,10 @@ pub fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
         RecordSource::Container { member, id, name }
         | RecordSource::Service { member, id, name } => {
             // A remote engine is identified by its address.
-            let elsewhere = member.split_once("://").filter(|(kind, _)| *kind != "unix");
-            let elsewhere = elsewhere.map(|(_, address)| address.to_owned());
+            let elsewhere = member
+                .split_once("://")
+                .filter(|(kind, _)| *kind != "unix")
+                .map(|(_, address)| address.to_owned());
             let is_service = matches!(source, RecordSource::Service { .. });
             RecordProvenance {
                 kind: if is_service { "service" } else { "container" }.to_owned(),

@@ -48,7 +48,8 @@ impl TableObserver for RecordChangeNotifier {
 /// Reports the names that no query can reach, checking again after each change of the record table
 /// or the configuration. Never returns.
 pub async fn run(view: Arc<ServerView>) {
-    let (reporter, changed) = (ProblemReporter::new(), view.active_config.replaced());
+    let reporter = ProblemReporter::new();
+    let changed = view.active_config.replaced();
     let observer = Arc::new(RecordChangeNotifier(Arc::clone(&changed)));
     let weak = Arc::<RecordChangeNotifier>::downgrade(&observer);
     view.builder.add_observer(weak).await;
@@ -88,7 +89,8 @@ fn problems(
 ) -> Vec<Problem> {
     let sources = listing.sources();
     let checked: Vec<bool> = sources.map(|it| it.is_some_and(is_checked)).collect();
-    let (mut names, mut alias_targets) = (BTreeMap::new(), BTreeSet::new());
+    let mut names = BTreeMap::new();
+    let mut alias_targets = BTreeSet::new();
     listing.for_each(|wire, rows| {
         let mut is_wanted = false;
         for (source, rdata) in rows.values() {
@@ -102,17 +104,17 @@ fn problems(
         }
     });
     // An alias leads to its target even if no query for the target reaches the block.
-    let names = names
+    let found = names
         .iter()
-        .filter(|(name, _)| !alias_targets.contains(*name));
-    let found = names.filter_map(|(owner, all)| {
-        let rows = TableRecordsOfName {
-            snapshot,
-            owner,
-            all,
-        };
-        problem(rows, layout)
-    });
+        .filter(|(name, _)| !alias_targets.contains(*name))
+        .filter_map(|(owner, all)| {
+            let rows = TableRecordsOfName {
+                snapshot,
+                owner,
+                all,
+            };
+            problem(rows, layout)
+        });
     found.take(MAX_NAMES).collect()
 }
 
@@ -161,7 +163,8 @@ fn not_asked(
     block: &ActiveServerBlock,
     layout: &ActiveConfigSnapshot,
 ) -> Problem {
-    let (name, own) = (display_name(owner), &block.written);
+    let name = display_name(owner);
+    let own = &block.written;
     let (plugin, source) = match &row.source {
         RecordSource::Container { name, .. } => ("docker-cluster", format!("Container {name}")),
         RecordSource::Service { name, .. } => ("docker-cluster", format!("Service {name}")),
@@ -192,7 +195,8 @@ fn not_asked(
 }
 
 fn hidden_pool(owner: &Name, block: &ActiveServerBlock) -> Problem {
-    let (name, written) = (display_name(owner), &block.written);
+    let name = display_name(owner);
+    let written = &block.written;
     let title = format!("No query for {name} reaches its pool.");
     Problem::new(UNREACHABLE_NAME, &name, title)
         .with_detail(format!(

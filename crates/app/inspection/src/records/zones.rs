@@ -35,18 +35,21 @@ struct ListedZone<'l> {
 impl<'l> ZoneRecords<'l> {
     /// Takes a snapshot of the loaded zones.
     pub(crate) fn new(layout: &'l ActiveConfigSnapshot) -> Self {
-        let listed = layout.blocks.iter().flat_map(|block| {
-            block.zones.all().into_iter().filter_map(move |zone| {
-                Some(ListedZone {
-                    blocks: vec![block],
-                    plugin: zone.plugin,
-                    written: block.zone_location(&zone),
-                    own: zone.own?,
-                    served: zone.content.ok()?,
+        let mut listed: Vec<ListedZone<'l>> = layout
+            .blocks
+            .iter()
+            .flat_map(|block| {
+                block.zones.all().into_iter().filter_map(move |zone| {
+                    Some(ListedZone {
+                        blocks: vec![block],
+                        plugin: zone.plugin,
+                        written: block.zone_location(&zone),
+                        own: zone.own?,
+                        served: zone.content.ok()?,
+                    })
                 })
             })
-        });
-        let mut listed: Vec<ListedZone<'l>> = listed.collect();
+            .collect();
         listed.sort_by_cached_key(ListedZone::identity);
         listed.dedup_by(|later, first| {
             let is_same = later.identity() == first.identity();

@@ -28,7 +28,8 @@ pub(crate) fn sources(
     layout: &ActiveConfigSnapshot,
     name_counts: &NameCounts,
 ) -> Vec<RecordSourceItem> {
-    let (errors, mut items) = (source_errors(layout), Vec::<RecordSourceItem>::new());
+    let errors = source_errors(layout);
+    let mut items = Vec::<RecordSourceItem>::new();
     for cluster in handles(layout).map(|it| it.cluster()) {
         if items.iter().any(|it| *it.name == **cluster) {
             continue;

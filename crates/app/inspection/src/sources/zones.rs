@@ -10,22 +10,28 @@ use crate::text::display_name;
 
 /// Returns a source list entry for each zone. This iterates over all their records.
 pub(crate) fn sources(layout: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
-    let zones = layout.blocks.iter().flat_map(|block| block.zones.all());
-    let items = zones.map(|zone| {
-        let problem = state_at(&zone, &zone.apex).unavailable_reason();
-        let mut last = None;
-        let sets = zone.content.iter().flat_map(|content| content.rrsets());
-        let names = sets.filter(|(name, _)| last.replace(name.clone()).as_ref() != Some(name));
-        RecordSourceItem {
-            kind: "zone".to_owned(),
-            name: zone.apex.to_string(),
-            state: if problem.is_some() { "away" } else { "read" }.to_owned(),
-            names: names.count(),
-            since: None,
-            problem: problem.map(str::to_owned).or_else(|| zone.error.clone()),
-        }
-    });
-    let mut items: Vec<RecordSourceItem> = items.collect();
+    let mut items: Vec<RecordSourceItem> = layout
+        .blocks
+        .iter()
+        .flat_map(|block| block.zones.all())
+        .map(|zone| {
+            let problem = state_at(&zone, &zone.apex).unavailable_reason();
+            let mut last = None;
+            let names = zone
+                .content
+                .iter()
+                .flat_map(|content| content.rrsets())
+                .filter(|(name, _)| last.replace(name.clone()).as_ref() != Some(name));
+            RecordSourceItem {
+                kind: "zone".to_owned(),
+                name: zone.apex.to_string(),
+                state: if problem.is_some() { "away" } else { "read" }.to_owned(),
+                names: names.count(),
+                since: None,
+                problem: problem.map(str::to_owned).or_else(|| zone.error.clone()),
+            }
+        })
+        .collect();
     items.sort_unstable();
     items.dedup_by(|later, first| later.name == first.name);
     items

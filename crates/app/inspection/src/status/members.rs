@@ -22,9 +22,11 @@ pub fn withdrawn(view: &ServerView, id: &str) -> Option<(usize, SystemTime)> {
     if oldest.is_some_and(|entry| of_member(entry) && !entry.change.is_added) {
         return None;
     }
-    let changes = changes.into_iter();
-    let changes = changes.filter(|entry| of_member(entry) && is_forward_name(&entry.change.name));
-    let gone: Vec<ChangeLogEntry> = changes.take_while(|entry| !entry.change.is_added).collect();
+    let gone: Vec<ChangeLogEntry> = changes
+        .into_iter()
+        .filter(|entry| of_member(entry) && is_forward_name(&entry.change.name))
+        .take_while(|entry| !entry.change.is_added)
+        .collect();
     Some((gone.len(), gone.first()?.time))
 }
 

@@ -60,10 +60,11 @@ pub(crate) fn affecting(
 ) -> Vec<ServerProblemItem> {
     let mut names = vec![qname, &trace.effective_name];
     names.extend(&trace.local.aliases);
-    let reached = steps
+    let mut reached: Vec<&str> = steps
         .iter()
-        .filter(|it| !matches!(&*it.result, "skipped" | "not_reached"));
-    let mut reached: Vec<&str> = reached.map(|it| &*it.step).collect();
+        .filter(|it| !matches!(&*it.result, "skipped" | "not_reached"))
+        .map(|it| &*it.step)
+        .collect();
     reached.retain(|step| !(trace.is_special && *step == "forward"));
     // Upstreams also resolve the target of a local alias, and cause the failures that are cached.
     if trace.preview.is_some() || trace.cached.as_ref().is_some_and(|entry| entry.is_failure) {

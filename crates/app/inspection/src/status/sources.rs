@@ -74,13 +74,13 @@ impl StatusCollector {
         }
         items.extend(names.into_iter().map(|((kind, name), names)| {
             let file = if kind == "config" { INLINE } else { &*name };
-            let mut bad = bad_lines
+            let bad = bad_lines
                 .iter()
-                .filter(|(it, lines)| it == file && *lines > 0);
-            let bad = bad.next().map(|(_, lines)| match lines {
-                1 => "1 invalid line is ignored".to_owned(),
-                _ => format!("{lines} invalid lines are ignored"),
-            });
+                .find(|(it, lines)| it == file && *lines > 0)
+                .map(|(_, lines)| match lines {
+                    1 => "1 invalid line is ignored".to_owned(),
+                    _ => format!("{lines} invalid lines are ignored"),
+                });
             RecordSourceItem {
                 kind: kind.to_owned(),
                 name: name.to_string(),

@@ -193,7 +193,7 @@ impl ServerStatus {
             .problems
             .first()
             .filter(|worst| worst.title == self.title);
-        let mut others = Vec::from_iter(self.problems.iter().skip(worst.iter().len()));
+        let mut others: Vec<_> = self.problems.iter().skip(worst.iter().len()).collect();
         others.retain(|problem| {
             !problem.duplicate
                 && !self
@@ -236,7 +236,8 @@ impl ServerStatus {
     pub fn blocking_summary(&self) -> Option<String> {
         let mut sentences = Vec::new();
         if self.lists > 0 {
-            let (rules, lists) = (count(self.list_rules, "rule"), count(self.lists, "list"));
+            let rules = count(self.list_rules, "rule");
+            let lists = count(self.lists, "list");
             sentences.push(format!("{rules} in {lists}."));
         }
         if self.lists_missing > 0 {
@@ -362,8 +363,11 @@ impl ServerStatusOverview {
             (self.files, "file"),
             (self.clusters, "Kubernetes cluster"),
         ];
-        let counted = counted.into_iter().filter(|(number, _)| *number > 0);
-        let mut sources: Vec<String> = counted.map(|(number, noun)| count(number, noun)).collect();
+        let mut sources: Vec<String> = counted
+            .into_iter()
+            .filter(|(number, _)| *number > 0)
+            .map(|(number, noun)| count(number, noun))
+            .collect();
         sources.extend(
             self.has_inline_names
                 .then(|| "the configuration".to_owned()),
@@ -377,7 +381,8 @@ impl ServerStatusOverview {
             false => format!(" from {}", join_list(&sources)),
         };
         let upstreams = self.upstream_summary();
-        let (names, zones) = (count(self.names, "name"), count(self.zones, "zone"));
+        let names = count(self.names, "name");
+        let zones = count(self.zones, "zone");
         let etcd = self
             .etcd_keys
             .map(|keys| format!(" {} in etcd.", count(keys, "key")));
@@ -395,7 +400,8 @@ impl ServerStatusOverview {
 
     /// Returns a sentence about the upstreams, with a leading space, assuming that none is failing.
     fn upstream_summary(&self) -> String {
-        let (all, unconfirmed) = (self.upstreams, self.unconfirmed_upstreams);
+        let all = self.upstreams;
+        let unconfirmed = self.unconfirmed_upstreams;
         let lack = match (self.has_unanswered_queries, unconfirmed) {
             (false, 1) if self.has_forwarded && all == 1 => {
                 "has not been queried since the last reload"

@@ -90,8 +90,9 @@ impl TrafficHistory {
     /// Returns one chart sample per interval, oldest first.
     pub fn samples(&self) -> Vec<ChartSample> {
         let snapshots = self.snapshots.lock();
-        let intervals = snapshots.iter().zip(snapshots.iter().skip(1));
-        intervals
+        snapshots
+            .iter()
+            .zip(snapshots.iter().skip(1))
             .map(|((then, before), (now, totals))| sample(&totals.since(before), *now - *then))
             .collect()
     }

@@ -12,8 +12,7 @@ impl StatusCollector {
     pub fn upstreams(&self) -> Vec<UpstreamItem> {
         let [sent] = &self.series(&["coredns_forward_requests_total"]);
         let layout = self.view.active_config.load();
-        let upstreams = upstreams(&layout).into_iter();
-        let items = upstreams.map(|(upstream, written)| {
+        let items = upstreams(&layout).into_iter().map(|(upstream, written)| {
             let sent = sent.iter().find(|(to, _)| *to == upstream.address);
             UpstreamItem {
                 queries: sent.map_or(0, |(_, count)| *count),
@@ -82,10 +81,8 @@ pub fn zones_of<'a>(address: &str, config: &'a ActiveConfigSnapshot) -> Option<V
 }
 
 fn rank(upstream: &UpstreamStatus) -> (bool, bool, bool) {
-    let (has_answered, has_failed) = (
-        upstream.round_trip.is_some(),
-        upstream.last_failure.is_some(),
-    );
+    let has_answered = upstream.round_trip.is_some();
+    let has_failed = upstream.last_failure.is_some();
     (upstream.fails(), has_answered, has_failed)
 }
 

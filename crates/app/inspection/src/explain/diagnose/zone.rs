@@ -13,7 +13,8 @@ impl QueryFacts {
     /// from another source, which is then the cause.
     pub(super) fn diagnose_zone(&self) -> Option<QueryDiagnosis> {
         let zone = self.zone.as_ref()?;
-        let (subject, effect) = (capitalize(&zone.phrase()), self.effect());
+        let subject = capitalize(&zone.phrase());
+        let effect = self.effect();
         if let Some(reason) = zone.state.unavailable_reason() {
             let text = format!("{subject} {reason}. {effect}");
             return Some(
@@ -57,7 +58,8 @@ impl QueryFacts {
                 return Some(denied.with_file_error(zone));
             }
             if zone.has_doubled_name {
-                let (name, apex) = (&self.name, &zone.apex);
+                let name = &self.name;
+                let apex = &zone.apex;
                 let remedy = format!(
                     "The zone file contains {name}.{apex}: write \"{name}.\" with a final dot."
                 );
@@ -75,8 +77,11 @@ impl QueryFacts {
     /// Explains a negative answer that is caused by the existence of another name in the zone (RFC
     /// 4592 §2.2).
     fn blocked_by(&self, zone: &ZoneFacts, deeper: &BlockingZoneName) -> QueryDiagnosis {
-        let (name, other, subject) = (&self.name, &deeper.name, capitalize(&zone.phrase()));
-        let (title, effect) = (self.answer_title(), self.effect());
+        let name = &self.name;
+        let other = &deeper.name;
+        let subject = capitalize(&zone.phrase());
+        let title = self.answer_title();
+        let effect = self.effect();
         let Some(wildcard) = &deeper.wildcard else {
             let text = format!(
                 "{subject} has no records for it. The name exists only because {other} is below \
@@ -112,7 +117,8 @@ impl QueryFacts {
                 ),
             ),
         };
-        let (owner, zone_phrase) = (capitalize(&owner.phrase()), zone.phrase());
+        let owner = capitalize(&owner.phrase());
+        let zone_phrase = zone.phrase();
         let text = format!("{owner} is ignored, because {zone_phrase} {why}.");
         QueryDiagnosis::new("hidden_by_zone", self.zone_title(zone), text).with_remedy(remedy)
     }

@@ -299,21 +299,22 @@ impl QueryFactCollector<'_> {
         };
         let served: Vec<&RecordWithProvenance> = rows.clone().filter(is_answered).collect();
         let mut hidden = rows.filter(|entry| entry.reason.is_some());
-        let aliases = answers.iter().filter(|record| record.rtype == Rtype::CNAME);
-        facts.aliases = aliases
+        facts.aliases = answers
+            .iter()
+            .filter(|record| record.rtype == Rtype::CNAME)
             .map(|it| it.value.trim_end_matches('.').to_owned())
             .collect();
         facts.zone = Some(zone);
         if answers.is_empty() {
-            let zone = self
+            facts.deeper_name = self
                 .block
-                .and_then(|it| it.zones.enclosing(&self.trace.effective_name));
-            facts.deeper_name =
-                zone.and_then(|it| zones::deeper_name(&it, &self.trace.effective_name));
+                .and_then(|it| it.zones.enclosing(&self.trace.effective_name))
+                .and_then(|it| zones::deeper_name(&it, &self.trace.effective_name));
         }
         let Some(first) = served.first() else {
-            let hidden = hidden.find(|entry| entry.reason != Some(EARLIER_STAGE));
-            facts.hidden_by_zone = hidden.map(|entry| entry.owner.clone());
+            facts.hidden_by_zone = hidden
+                .find(|entry| entry.reason != Some(EARLIER_STAGE))
+                .map(|entry| entry.owner.clone());
             return;
         };
         facts.known = LocalRecordPresence::Records;
@@ -336,8 +337,11 @@ impl QueryFactCollector<'_> {
             QueryTraceResult::NoResponse => ClientQueryOutcome::NoResponse,
             QueryTraceResult::Upstreams => ClientQueryOutcome::Upstreams,
             QueryTraceResult::Response(message) => {
-                let records = self.trace.answers().into_iter();
-                let asked = records.filter(|it| it.rtype == qtype || qtype == Rtype::ANY);
+                let asked = self
+                    .trace
+                    .answers()
+                    .into_iter()
+                    .filter(|it| it.rtype == qtype || qtype == Rtype::ANY);
                 ClientQueryOutcome::Response {
                     code: message.rcode().to_string(),
                     values: asked
@@ -353,8 +357,10 @@ impl QueryFactCollector<'_> {
         let local = &self.trace.local;
         // The layers did not answer if an earlier stage did, or if they passed the query to a later
         // one.
-        let mut layers = local.layers.iter();
-        let deciding = layers.find(|layer| layer.plugin == self.trace.plugin);
+        let deciding = local
+            .layers
+            .iter()
+            .find(|layer| layer.plugin == self.trace.plugin);
         let inspector = deciding.and_then(|layer| self.layout.inspector(layer.layer));
         // `k8s_gateway` has both a layer and zones. Within its zones, the zone answers.
         let is_in_zone = matches!(inspector, Some(RecordSourceInspector::Kubernetes(_)))
@@ -369,10 +375,10 @@ impl QueryFactCollector<'_> {
                 LocalRecordPresence::Records
             }
             Some(TracedLookupResult::NoData) => {
-                let rows = self
+                let mut types: Vec<String> = self
                     .served()
-                    .map(|entry| type_and_value(&entry.row.rdata).0.to_owned());
-                let mut types: Vec<String> = rows.collect();
+                    .map(|entry| type_and_value(&entry.row.rdata).0.to_owned())
+                    .collect();
                 types.sort_unstable();
                 types.dedup();
                 LocalRecordPresence::OtherTypes(types)
@@ -384,8 +390,9 @@ impl QueryFactCollector<'_> {
     /// answered.
     fn served(&self) -> impl Iterator<Item = &RecordWithProvenance> {
         let decider = self.trace.local.decider;
-        let rows = self.rows.iter();
-        rows.filter(move |entry| Some(entry.row.layer) == decider && entry.row.hidden.is_none())
+        self.rows
+            .iter()
+            .filter(move |entry| Some(entry.row.layer) == decider && entry.row.hidden.is_none())
     }
 
     /// Returns whether a row has the queried type or is a CNAME.
@@ -498,10 +505,8 @@ impl QueryFactCollector<'_> {
     /// Describes a container or service that matches the queried name as a record source for the
     /// API.
     fn owner_of(&self, container_match: &ContainerNameMatch) -> RecordProvenance {
-        let (id, name) = (
-            Arc::clone(&container_match.id),
-            container_match.container.as_str(),
-        );
+        let id = Arc::clone(&container_match.id);
+        let name = container_match.container.as_str();
         owner(
             &container_match.kind.source("".into(), id, name.into()),
             self.host,
@@ -509,10 +514,12 @@ impl QueryFactCollector<'_> {
     }
 
     fn mislabeled(&self) -> Option<(String, String)> {
-        let mut containers = self.source_matches.containers.iter();
-        containers.find_map(|(_, found)| {
-            Some((self.owner_of(found).phrase(), found.unpublished.clone()?))
-        })
+        self.source_matches
+            .containers
+            .iter()
+            .find_map(|(_, found)| {
+                Some((self.owner_of(found).phrase(), found.unpublished.clone()?))
+            })
     }
 
     /// Returns the reason why a matching container does not provide the queried name, or `None` if
@@ -610,11 +617,11 @@ impl QueryFactCollector<'_> {
             });
         let similar = scan::run(move || similar_names(&name, &listing));
         if let Ok((names, has_siblings)) = similar.await {
-            (facts.similar, facts.has_siblings) = (names, has_siblings);
-            let unreachable_since = self
+            facts.similar = names;
+            facts.has_siblings = has_siblings;
+            facts.docker_unreachable_for = self
                 .block
-                .and_then(|block| self.layout.docker_unreachable_since(block));
-            facts.docker_unreachable_for = unreachable_since
+                .and_then(|block| self.layout.docker_unreachable_since(block))
                 .filter(|_| has_siblings)
                 .map(elapsed_since);
         }

@@ -20,7 +20,8 @@ pub(super) fn add_facts(
     trace: &QueryTrace,
     facts: &mut QueryFacts,
 ) {
-    let (name, mut published) = (&trace.effective_name, Vec::new());
+    let name = &trace.effective_name;
+    let mut published = Vec::new();
     for source in &layout.sources {
         let Some(handle) = source.inspector.kubernetes() else {
             continue;
@@ -37,7 +38,8 @@ pub(super) fn add_facts(
             facts.kubernetes = facts.kubernetes.take().or_else(|| errors_of(handle).next());
         }
         for (source, omission) in handle.omissions_for(name) {
-            let (cause, remedy) = (omission.reason.label(), omission.remedy);
+            let cause = omission.reason.label();
+            let remedy = omission.remedy;
             let (list, why) = match omission.reason {
                 SkippedNameReason::OnlyPublished if facts.known != LocalRecordPresence::Nothing => {
                     continue;

@@ -64,7 +64,8 @@ impl NameSearchMatches {
             match &source.inspector {
                 RecordSourceInspector::Engines(engines) => {
                     for engine in engines {
-                        let (watcher, name) = (engine.watcher.clone(), name.clone());
+                        let watcher = engine.watcher.clone();
+                        let name = name.clone();
                         searches.spawn(async move {
                             let snapshot = watcher.snapshot_for(&name).await;
                             let find =
@@ -74,7 +75,8 @@ impl NameSearchMatches {
                     }
                 }
                 RecordSourceInspector::Hosts(config) => {
-                    let (config, name) = (Arc::clone(config), name.clone());
+                    let config = Arc::clone(config);
+                    let name = name.clone();
                     searches.spawn(scan::run_on_files(move || {
                         NameSearchReply::Lines(layer, lines_with(&config, &name))
                     }));
@@ -87,7 +89,8 @@ impl NameSearchMatches {
                         _ => None,
                     });
                     for path in files {
-                        let (config, name) = (Arc::clone(config), name.clone());
+                        let config = Arc::clone(config);
+                        let name = name.clone();
                         let path = Arc::clone(path);
                         searches.spawn(scan::run_on_files(move || {
                             let router = router_with(&config, &path, &name);
@@ -148,8 +151,10 @@ impl NameSearchMatches {
                     (owner.here, owner.host) = (false, member.to_string());
                 }
 
-                let mut containers = self.containers.iter();
-                let found = containers.find(|(_, container_match)| container_match.id == *id);
+                let found = self
+                    .containers
+                    .iter()
+                    .find(|(_, container_match)| container_match.id == *id);
                 if let Some(ContainerMatchReason::Served(label)) =
                     found.map(|(_, container_match)| &container_match.reason)
                 {

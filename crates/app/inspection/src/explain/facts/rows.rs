@@ -32,8 +32,7 @@ pub(crate) async fn attributed(
     host: &str,
 ) -> Vec<RecordWithProvenance> {
     let all = async |name: &Name| -> Vec<RecordWithProvenance> {
-        let rows = view.builder.explain(name.clone()).await;
-        let rows = rows.unwrap_or_default();
+        let rows = view.builder.explain(name.clone()).await.unwrap_or_default();
         let of_name = TableRecordsOfName {
             snapshot: &view.server.table().load_full(),
             owner: name,

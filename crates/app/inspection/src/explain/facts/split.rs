@@ -21,8 +21,10 @@ pub(crate) fn hidden_types(
     block: &ActiveServerBlock,
     trace: &QueryTrace,
 ) -> Option<HiddenRecordTypes> {
-    let mut layers = block.layers.iter();
-    let layer = layers.find(|it| Some(it.layer) == trace.local.decider)?;
+    let layer = block
+        .layers
+        .iter()
+        .find(|it| Some(it.layer) == trace.local.decider)?;
     let is_forwarded_elsewhere = block.resolver.is_some() && trace.stanza.is_none();
     // Every type follows an alias, and a zone has records of all types itself.
     if layer.plugin != trace.plugin
@@ -64,26 +66,30 @@ pub(crate) fn bypassed(
     }
     let answers = trace.answers();
     let values = |records: &[AnswerRecord]| -> BTreeSet<String> {
-        let asked = records.iter().filter(|it| it.rtype == trace_request.qtype);
-        asked
+        records
+            .iter()
+            .filter(|it| it.rtype == trace_request.qtype)
             .map(|it| it.value.trim_end_matches('.').to_owned())
             .collect()
     };
-    let aliases = answers.iter().filter(|it| it.rtype == Rtype::CNAME);
-    aliases.take(MAX_CHAIN).find_map(|alias| {
-        let target = QueryTraceRequest {
-            qname: alias.value.parse::<Name>().ok()?,
-            ..trace_request.clone()
-        };
-        let local = server.trace(&target, Some(trace.listener))?;
-        let is_local = !is_forwarded(&local) && !local.is_special;
-        let local_values = values(&local.answers());
-        let differs = local.rcode() == Some(Rcode::NOERROR) && local_values != values(&answers);
-        (is_local && differs).then(|| BypassedLocalName {
-            name: display_name(&target.qname),
-            values: local_values.into_iter().collect(),
+    answers
+        .iter()
+        .filter(|it| it.rtype == Rtype::CNAME)
+        .take(MAX_CHAIN)
+        .find_map(|alias| {
+            let target = QueryTraceRequest {
+                qname: alias.value.parse::<Name>().ok()?,
+                ..trace_request.clone()
+            };
+            let local = server.trace(&target, Some(trace.listener))?;
+            let is_local = !is_forwarded(&local) && !local.is_special;
+            let local_values = values(&local.answers());
+            let differs = local.rcode() == Some(Rcode::NOERROR) && local_values != values(&answers);
+            (is_local && differs).then(|| BypassedLocalName {
+                name: display_name(&target.qname),
+                values: local_values.into_iter().collect(),
+            })
         })
-    })
 }
 
 fn is_forwarded(trace: &QueryTrace) -> bool {

@@ -48,8 +48,10 @@ pub(crate) fn deeper_name(zone: &ActiveZone, name: &Name) -> Option<BlockingZone
     let content = zone.content.as_ref().ok()?;
     // In canonical order a name comes before those below it.
     let first_within = |top: &Name| {
-        let mut owners = content.rrsets().map(|(owner, _)| owner);
-        owners.find(|owner| owner.is_within(top))
+        content
+            .rrsets()
+            .map(|(owner, _)| owner)
+            .find(|owner| owner.is_within(top))
     };
     let own = first_within(name);
     if own.as_ref() == Some(name) {
