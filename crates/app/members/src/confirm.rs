@@ -141,10 +141,8 @@ impl MemberReporter {
     ) -> Result<Vec<u8>, String> {
         let request: ConfirmationRequest =
             serde_json::from_slice(&request.body).map_err(|error| error.to_string())?;
-        let (deadline, mut snapshots) = (
-            Instant::now() + request.wait(),
-            self.view.settings.subscribe(),
-        );
+        let deadline = Instant::now() + request.wait();
+        let mut snapshots = self.view.settings.subscribe();
         let mut lacks_change = self.view.settings.accept_changes();
         if lacks_change {
             let arrival = snapshots.wait_for(|settings| {

@@ -82,7 +82,9 @@ fn clocks(own: ComparedMember<'_>, other: ComparedMember<'_>) -> Option<Problem>
         "behind"
     };
     (difference >= MAX_CLOCK_DIFFERENCE).then(|| {
-        let (own, other, difference) = (own.name, other.name, age(difference));
+        let own = own.name;
+        let other = other.name;
+        let difference = age(difference);
         Problem::new(CLOCKS_DIFFER, other, format!("The clocks of {own} and {other} differ."))
             .with_detail(format!(
                 "That of {other} is {difference} {direction} the other. Offline times begin and end at different \
@@ -94,7 +96,8 @@ fn clocks(own: ComparedMember<'_>, other: ComparedMember<'_>) -> Option<Problem>
 
 fn blocking(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> {
     (has.facts.blocking.as_ref()?.is_in_use && lacks.facts.blocking.is_none()).then(|| {
-        let (has, lacks) = (has.name, lacks.name);
+        let has = has.name;
+        let lacks = lacks.name;
         Problem::new(LACKS_BLOCKING, lacks, format!("{lacks} blocks nothing, unlike {has}."))
             .with_detail("No list, rule or offline time applies to a device that asks it.")
             .with_remedy(format!(
@@ -109,7 +112,8 @@ fn records(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem
         && has.facts.has_custom_records
         && !lacks.facts.serves_custom_records)
         .then(|| {
-            let (has, lacks) = (has.name, lacks.name);
+            let has = has.name;
+            let lacks = lacks.name;
             Problem::new(
                 LACKS_RECORDS,
                 lacks,
@@ -130,7 +134,8 @@ fn zones(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> 
             .as_ref()?
             .iter()
             .filter_map(|ZoneReport { zone, upstreams }| {
-                let (zone, upstreams): (Name, _) = (zone.parse().ok()?, upstreams.as_ref()?);
+                let zone: Name = zone.parse().ok()?;
+                let upstreams = upstreams.as_ref()?;
                 // A zone also resolves if it is served there, or if its queries end at the same upstream.
                 let resolves_it = |route: &ZoneReport| {
                     let is_equivalent = route
@@ -148,7 +153,9 @@ fn zones(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> 
             });
     let missing = Vec::from_iter(missing);
     (!missing.is_empty()).then(|| {
-        let (has, lacks, zones) = (has.name, lacks.name, join_abridged(&missing, MAX_NAMED_ZONES));
+        let has = has.name;
+        let lacks = lacks.name;
+        let zones = join_abridged(&missing, MAX_NAMED_ZONES);
         Problem::new(LACKS_ZONE, lacks, format!("{lacks} has no forward directive for {zones}, unlike {has}."))
             .with_detail("A device gets different answers for those names, depending on the server that it asks.")
             .with_remedy(format!("Copy the forward directive from {has} to {lacks}."))
@@ -168,7 +175,8 @@ fn listeners(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Probl
         .filter(|ip| !ip.is_some_and(|ip| ip.is_loopback()))
         .peekable();
     (for_network.peek().is_some() && for_network.all(|ip| *ip == Some(address))).then(|| {
-        let (has, lacks) = (has.name, lacks.name);
+        let has = has.name;
+        let lacks = lacks.name;
         Problem::new(
             ADDRESS_COPIED,
             lacks,
@@ -186,20 +194,20 @@ fn listeners(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Probl
 fn lists(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> {
     let copies = &lacks.facts.blocking.as_ref()?.lists;
     has.facts.blocking.as_ref()?.lists.iter().find_map(|list| {
-        let (more, fewer) = (
-            list.rules?,
-            copies
-                .iter()
-                .find(|copy| copy.source == list.source)?
-                .rules?,
-        );
+        let more = list.rules?;
+        let fewer = copies
+            .iter()
+            .find(|copy| copy.source == list.source)?
+            .rules?;
         let tolerance = if list.is_file {
             0
         } else {
             more / LIST_TOLERANCE
         };
         (more.saturating_sub(fewer) > tolerance).then(|| {
-            let (has, lacks, name) = (has.name, lacks.name, &list.name);
+            let has = has.name;
+            let lacks = lacks.name;
+            let name = &list.name;
             Problem::new(
                 LIST_DIFFERS,
                 lacks,
@@ -233,8 +241,8 @@ mod tests {
             clock: 0,
             facts,
         });
-        let found = between(a, b).into_iter();
-        found
+        between(a, b)
+            .into_iter()
             .map(|problem| format!("{} {}", problem.kind.code, problem.subject))
             .collect()
     }

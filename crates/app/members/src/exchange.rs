@@ -36,7 +36,8 @@ const MIN_CLOCK_STEP: u64 = 10;
 pub(crate) async fn run(reporter: Arc<MemberReporter>) {
     let reports = &reporter.reports;
     let mut schedule = RequestSchedule::new(TOPIC, REFRESH_INTERVAL, now());
-    let (mut revision, mut revised) = (0, (MemberReport::default(), now()));
+    let mut revision = 0;
+    let mut revised = (MemberReport::default(), now());
     loop {
         let is_alone = reports.members.lock().is_empty();
         tick(if is_alone {
@@ -95,7 +96,8 @@ impl MemberReporter {
     }
 
     fn compare_reports(&self, own: &MemberReport) {
-        let (host, members) = (self.view.host(), self.reports.members());
+        let host = self.view.host();
+        let members = self.reports.members();
         let own = ComparedMember {
             name: &host,
             clock: own.clock,

@@ -61,10 +61,11 @@ impl MemberReporter {
 
 /// Returns the ways in which a seed may be written for the host `name`: as that name, or as its address.
 fn seed_names_of(name: &str, hosts: &[MemberStatus]) -> Vec<String> {
-    let addresses = hosts
+    hosts
         .iter()
         .filter(|host| host.name == name)
         .filter_map(|host| host.address.as_ref()?.parse::<SocketAddr>().ok())
-        .map(|address| address.ip().to_string());
-    addresses.chain([name.to_owned()]).collect()
+        .map(|address| address.ip().to_string())
+        .chain([name.to_owned()])
+        .collect()
 }

@@ -66,13 +66,12 @@ impl MemberReporter {
             lists.sort_by_key(|list| list.rules.is_some());
             lists.truncate(MAX_LISTS);
         }
-        let own = self
+        let address = self
             .view
             .clusters
             .members()
             .into_iter()
-            .find(|member| member.state == MemberState::Local);
-        let address = own
+            .find(|member| member.state == MemberState::Local)
             .and_then(|member| member.address?.parse().ok())
             .as_ref()
             .map(SocketAddr::ip);
@@ -113,7 +112,7 @@ fn zones(config: &ActiveConfigSnapshot) -> Option<Vec<ZoneReport>> {
                     .states()
                     .into_iter()
                     .filter_map(|upstream| upstream.address.parse().ok());
-                let upstreams = BTreeSet::from_iter(addresses.take(MAX_UPSTREAMS));
+                let upstreams: BTreeSet<_> = addresses.take(MAX_UPSTREAMS).collect();
                 stanza
                     .forwarded_zones()
                     .iter()

@@ -11,7 +11,8 @@ impl MemberReporter {
     /// Returns the problems of all members and the differences between them, worst first, and the
     /// number of problems that did not fit into the reports.
     pub fn all_problems(&self, is_authorized: bool) -> (Vec<ServerProblemItem>, usize) {
-        let (redact, members) = (self.view.redact, self.reports.members());
+        let redact = self.view.redact;
+        let members = self.reports.members();
         let own = own(redact)
             .into_iter()
             .map(|problem| problem.into_item(is_authorized));
@@ -24,11 +25,10 @@ impl MemberReporter {
                 remote: true,
                 ..problem_item(active, redact)
             });
-        let reports = Vec::from_iter(
-            members
-                .iter()
-                .filter_map(|member| Some((&*member.name, member.report()?))),
-        );
+        let reports: Vec<_> = members
+            .iter()
+            .filter_map(|member| Some((&*member.name, member.report()?)))
+            .collect();
         let omitted = reports
             .iter()
             .map(|(_, report)| report.omitted_problems)
@@ -133,7 +133,8 @@ mod tests {
     fn every_kind_of_problem_is_shown_on_another_member_which_stays_healthy() {
         assert!(kinds().count() > 150);
         for kind in kinds() {
-            let (reporter, title) = (ProblemReporter::new(), format!("It has {}.", kind.code));
+            let reporter = ProblemReporter::new();
+            let title = format!("It has {}.", kind.code);
             reporter.raise(
                 Problem::new(kind, "reported", &*title)
                     .with_private_detail("A secret.")
@@ -145,10 +146,11 @@ mod tests {
             for is_authorized in [false, true] {
                 let problems = merge("nas", Vec::new(), &[("attic", &report)], is_authorized);
                 let mut overview = ServerStatusOverview::default();
-                (overview.problems, overview.names) = (problems, 1);
+                overview.problems = problems;
+                overview.names = 1;
                 let status = overview.describe(ServerStatus::default());
-                let (shown, expected) =
-                    (crate::report::json(&status), format!("On attic: {title}"));
+                let shown = crate::report::json(&status);
+                let expected = format!("On attic: {title}");
                 assert!(
                     shown.contains(&expected) && shown.contains("Fix it."),
                     "{shown}"

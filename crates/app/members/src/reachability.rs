@@ -36,7 +36,8 @@ const PROBE: [u8; 12] = [0, 0, 0x10, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 
 /// Probes the members that should answer at their cluster address. Never returns.
 pub(crate) async fn run(reporter: Arc<MemberReporter>) {
-    let (reports, mut failures) = (&reporter.reports, BTreeMap::<IpAddr, u32>::new());
+    let reports = &reporter.reports;
+    let mut failures = BTreeMap::<IpAddr, u32>::new();
     for turn in (0..usize::MAX).cycle() {
         tick(INTERVAL).await;
         let own = reporter
@@ -45,18 +46,16 @@ pub(crate) async fn run(reporter: Arc<MemberReporter>) {
             .map(|member| member.id)
             .unwrap_or_default();
         let mut earlier = reports.members.lock().clone();
-        let members = Vec::from_iter(
-            earlier
-                .split_off(&own)
-                .into_values()
-                .chain(earlier.into_values()),
-        );
+        let members: Vec<_> = earlier
+            .split_off(&own)
+            .into_values()
+            .chain(earlier.into_values())
+            .collect();
         let reporting = members.iter().filter(|member| member.is_reporting());
-        let servers = Vec::from_iter(
-            reporting
-                .clone()
-                .filter_map(|member| Some((dns_address(&member.report()?.facts)?, &member.name))),
-        );
+        let servers: Vec<_> = reporting
+            .clone()
+            .filter_map(|member| Some((dns_address(&member.report()?.facts)?, &member.name)))
+            .collect();
         failures.retain(|address, _| servers.iter().any(|(known, _)| known == address));
         let mut probes = JoinSet::new();
         for (index, &(address, name)) in servers.iter().enumerate() {
@@ -97,8 +96,10 @@ pub(crate) async fn run(reporter: Arc<MemberReporter>) {
 impl MemberReport {
     /// Returns whether the sender gets no DNS responses from the member `name`.
     pub(crate) fn cannot_query(&self, name: &str) -> bool {
-        let mut problems = self.problems.iter().map(|problem| &problem.item);
-        problems.any(|problem| problem.code == DNS_UNREACHABLE.code && problem.subject == name)
+        self.problems
+            .iter()
+            .map(|problem| &problem.item)
+            .any(|problem| problem.code == DNS_UNREACHABLE.code && problem.subject == name)
     }
 }
 

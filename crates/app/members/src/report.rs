@@ -111,7 +111,8 @@ const MAX_PER_CODE: usize = 3;
 impl MemberReport {
     /// Returns a report with as many of `problems` as fit. They must be ordered by severity.
     pub(crate) fn of_problems(problems: Vec<DetailedProblem>) -> Self {
-        let (mut report, mut bytes) = (Self::default(), 0);
+        let mut report = Self::default();
+        let mut bytes = 0;
         for problem in problems {
             let alike = report
                 .problems
@@ -144,12 +145,11 @@ impl MemberReport {
     /// change all the time.
     pub(crate) fn has_same_facts_and_titles(&self, other: &Self) -> bool {
         let titles = |report: &Self| {
-            Vec::from_iter(
-                report
-                    .problems
-                    .iter()
-                    .map(|problem| problem.item.title.clone()),
-            )
+            report
+                .problems
+                .iter()
+                .map(|problem| problem.item.title.clone())
+                .collect::<Vec<_>>()
         };
         self.facts == other.facts
             && self.revisions == other.revisions

@@ -157,7 +157,8 @@ mod tests {
         let start = now();
         let mut schedule = RequestSchedule::new("test", Duration::from_secs(10), start);
         let round = |second| {
-            let (time, revision) = (start + Duration::from_secs(second), revision_at(second));
+            let time = start + Duration::from_secs(second);
+            let revision = revision_at(second);
             let members = (0..members).map(|id| (id.to_string(), revision)).collect();
             let due = schedule.take_due(&members, false, time);
             for id in &due {
@@ -184,7 +185,8 @@ mod tests {
 
     #[test]
     fn overload_stops_the_requests_and_they_resume_one_at_a_time() {
-        let (start, members) = (now(), (0..49).map(|id| (id.to_string(), 0)).collect());
+        let start = now();
+        let members = (0..49).map(|id| (id.to_string(), 0)).collect();
         let mut schedule = RequestSchedule::new("test", Duration::from_secs(10), start);
         let sent = [0, 1, 2, 3].map(|second| {
             let time = start + Duration::from_secs(second);

@@ -22,7 +22,10 @@ impl MemberReporter {
         let readiness = self.readiness.status();
         // Without its engine a server is not ready either, but only its own containers are affected.
         let is_loading = readiness != ReadinessStatus::Ready && !config.is_docker_unreachable();
-        let results = Vec::from_iter(config.resolvers().filter_map(Resolver::resolves_all_names));
+        let results: Vec<_> = config
+            .resolvers()
+            .filter_map(Resolver::resolves_all_names)
+            .collect();
         match (results.contains(&false), results.contains(&true)) {
             _ if readiness == ReadinessStatus::ShuttingDown => ServiceLevel::Stopping,
             (true, false) => ServiceLevel::NoUpstream,
@@ -34,7 +37,8 @@ impl MemberReporter {
 
     /// Returns why the queries should now go to another member, if they should.
     pub fn reason_to_yield(&self) -> Option<&'static str> {
-        let (own, members) = (self.own_facts(), self.reports.members());
+        let own = self.own_facts();
+        let members = self.reports.members();
         let mut lists = own.blocking.iter().flat_map(|blocking| &blocking.lists);
         let is_loading = own.service == ServiceLevel::Starting
             || lists.any(|list| list.rules.is_none() && !list.has_failed);
@@ -46,8 +50,9 @@ impl MemberReporter {
             return Some("the server is starting, and has not heard from the other members yet");
         }
         let reporting = members.iter().filter(|member| member.is_reporting());
-        let reports =
-            Vec::from_iter(reporting.filter_map(|member| Some((&member.name, member.report()?))));
+        let reports: Vec<_> = reporting
+            .filter_map(|member| Some((&member.name, member.report()?)))
+            .collect();
         let found = self.reports.differences().active();
         let is_unreachable = |name: &str| {
             found.iter().any(|active| {
@@ -148,12 +153,11 @@ mod tests {
 
     /// Returns a member whose lists have these numbers of rules.
     fn member(service: &str, rules: &[Option<usize>]) -> MemberFacts {
-        let lists = Vec::from_iter(
-            rules
-                .iter()
-                .enumerate()
-                .map(|(source, rules)| json!({"source": source, "rules": rules})),
-        );
+        let lists: Vec<_> = rules
+            .iter()
+            .enumerate()
+            .map(|(source, rules)| json!({"source": source, "rules": rules}))
+            .collect();
         let blocking = (!lists.is_empty()).then(|| json!({"lists": lists}));
         serde_json::from_value(
             json!({"is_resolver": true, "service": service, "blocking": blocking}),
@@ -168,11 +172,10 @@ mod tests {
         let [broken, .., full] = &members;
         assert!(decide((full, true), &[(full, false)]).is_some());
         assert_eq!(decide((full, true), &[(broken, false)]), None);
-        let states = Vec::from_iter(
-            members
-                .iter()
-                .flat_map(|facts| [(facts, false), (facts, true)]),
-        );
+        let states: Vec<_> = members
+            .iter()
+            .flat_map(|facts| [(facts, false), (facts, true)])
+            .collect();
         for &first in &states {
             assert_eq!(decide(first, &[]), None);
             for &second in &states {
@@ -187,7 +190,8 @@ mod tests {
 
     #[test]
     fn of_two_running_members_at_most_one_yields() {
-        let (loaded, lacking) = (Some(1), None);
+        let loaded = Some(1);
+        let lacking = None;
         for (first, second, does_first_yield) in [
             (member("no_upstream", &[loaded]), member("full", &[]), true),
             (

@@ -76,7 +76,9 @@ impl MemberReporter {
 /// Announces a new revision when a device appears or the addresses of the containers change. The mere
 /// times of queries can wait for the refresh. Never returns.
 pub(crate) async fn announce(reporter: Arc<MemberReporter>) {
-    let (clients, mut announced, started) = (&reporter.view.clients, None, now());
+    let clients = &reporter.view.clients;
+    let mut announced = None;
+    let started = now();
     for revision in 1.. {
         tick(CHECK_INTERVAL).await;
         let current = clients.is_maintained().then(|| {
@@ -96,7 +98,8 @@ pub(crate) async fn announce(reporter: Arc<MemberReporter>) {
 
 /// Fetches the sightings and addresses of the other members. Never returns.
 pub(crate) async fn compare(reporter: Arc<MemberReporter>) {
-    let (clients, directory) = (&reporter.view.clients, reporter.view.settings.directory());
+    let clients = &reporter.view.clients;
+    let directory = reporter.view.settings.directory();
     directory.wait_for_final_user().await;
     // A member whose server does not return after a power cut still needs names, to repair itself.
     let file = Arc::new(RecoveryFile::<MemberAddresses>::new(
@@ -104,7 +107,9 @@ pub(crate) async fn compare(reporter: Arc<MemberReporter>) {
         ADDRESSES_FILE_NAME,
     ));
     let mut servers = read(&file).await;
-    let (mut saved, mut last_seen, started) = (servers.clone(), BTreeMap::new(), now());
+    let mut saved = servers.clone();
+    let mut last_seen = BTreeMap::new();
+    let started = now();
     let mut schedule = RequestSchedule::new(TOPIC, REFRESH_INTERVAL, started);
     let mut hosts = MemberAddresses::new();
     loop {
@@ -158,8 +163,11 @@ fn host_names<'a>(
         .iter()
         .filter(|member| member.state != MemberState::Local)
         .flat_map(|member| {
-            let others = reported.get(&member.name).into_iter().flatten().copied();
-            others
+            reported
+                .get(&member.name)
+                .into_iter()
+                .flatten()
+                .copied()
                 .chain(advertised_ip(member))
                 .map(|address| (address, member.name.as_str()))
         })
@@ -172,7 +180,8 @@ fn advertised_ip(member: &MemberStatus) -> Option<IpAddr> {
 
 /// Loads the sightings, and keeps their file current until `tasks` are cancelled.
 pub(crate) async fn store(reporter: Arc<MemberReporter>, tasks: Tasks) {
-    let (clients, directory) = (&reporter.view.clients, reporter.view.settings.directory());
+    let clients = &reporter.view.clients;
+    let directory = reporter.view.settings.directory();
     let file = Arc::new(RecoveryFile::<Vec<Sighting>>::new(directory, FILE_NAME));
     // The settings say which devices are restricted, and so which old sightings are still needed.
     let started = async {
@@ -187,7 +196,8 @@ pub(crate) async fn store(reporter: Arc<MemberReporter>, tasks: Tasks) {
     }
     let mut saved = read(&file).await;
     clients.add_sightings(saved.clone());
-    let (mut saved_at, mut is_running) = (None, true);
+    let mut saved_at = None;
+    let mut is_running = true;
     while is_running {
         is_running = tasks
             .token()

@@ -63,7 +63,8 @@ impl MemberReports {
             .report()
             .is_none_or(|known| known.number < report.number)
         {
-            (member.report, member.failure) = (Some((Arc::new(report), now())), None);
+            member.report = Some((Arc::new(report), now()));
+            member.failure = None;
         }
     }
 
@@ -83,12 +84,16 @@ impl MemberReports {
     /// Returns the members that may reply to requests about `topic`. An earlier release has the revision 0.
     pub fn revisions(&self, topic: &str) -> MemberRevisions {
         let members = self.members.lock();
-        let tried = members.iter().filter(|(_, member)| member.was_tried());
-        let revisions = tried.filter_map(|(id, member)| {
-            let announced = member.report().and_then(|report| report.revisions.as_ref());
-            let revision = announced.map_or(Some(&0), |revisions| revisions.get(topic))?;
-            Some((id.clone(), *revision))
-        });
+        let revisions = members
+            .iter()
+            .filter(|(_, member)| member.was_tried())
+            .filter_map(|(id, member)| {
+                let revision = member
+                    .report()
+                    .and_then(|report| report.revisions.as_ref())
+                    .map_or(Some(&0), |revisions| revisions.get(topic))?;
+                Some((id.clone(), *revision))
+            });
         revisions.collect()
     }
 
