@@ -91,7 +91,8 @@ mod tests {
 
     #[test]
     fn a_client_waits_for_the_rest_of_the_minute_after_ten_failures() {
-        let (mut attempts, now) = (FailedAttempts::default(), Instant::now());
+        let mut attempts = FailedAttempts::default();
+        let now = Instant::now();
         for _ in 0..MAX_FAILURES {
             assert_eq!(attempts.wait(source("192.0.2.1"), now), None);
             attempts.record(source("192.0.2.1"), now);
@@ -111,7 +112,8 @@ mod tests {
 
     #[test]
     fn clients_beyond_the_size_of_the_table_share_one_limit() {
-        let (mut attempts, now) = (FailedAttempts::default(), Instant::now());
+        let mut attempts = FailedAttempts::default();
+        let now = Instant::now();
         for user in 0..2_000 {
             attempts.record(AttemptSource::User(user), now);
         }

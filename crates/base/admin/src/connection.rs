@@ -79,7 +79,8 @@ impl AdminClientLocation {
     }
 
     fn from_addresses(peer: IpAddr, local: IpAddr) -> Self {
-        let (peer, local) = (peer.to_canonical(), local.to_canonical());
+        let peer = peer.to_canonical();
+        let local = local.to_canonical();
         if peer.is_loopback() || peer == local {
             Self::Local
         } else {
@@ -106,7 +107,8 @@ impl AcceptLoop {
         tls: AdminTlsConfig,
         stop: CancellationToken,
     ) -> Self {
-        let (connections, by_age) = (JoinSet::new(), VecDeque::new());
+        let connections = JoinSet::new();
+        let by_age = VecDeque::new();
         Self {
             streams: EventStreamLimiter::new(stop.clone()),
             listener,
@@ -157,7 +159,8 @@ impl AcceptLoop {
                 oldest.abort();
             }
         }
-        let (router, stop) = (self.router.clone(), self.stop.clone());
+        let router = self.router.clone();
+        let stop = self.stop.clone();
         let connections = &mut self.connections;
         let streams = self.streams.for_connection();
         let known = |client, info| (client, info, streams.clone());
@@ -308,7 +311,8 @@ mod tests {
             ),
             ("2001:db8::2", "2001:db8::1", AdminClientLocation::Remote),
         ] {
-            let (peer, local) = (peer.parse().unwrap(), local.parse().unwrap());
+            let peer = peer.parse().unwrap();
+            let local = local.parse().unwrap();
             assert_eq!(
                 AdminClientLocation::from_addresses(peer, local),
                 expected,

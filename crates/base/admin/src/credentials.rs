@@ -253,8 +253,11 @@ impl AdminCredentials {
         } else if accepts_password && state.is_known_password(given) {
             Some((AcceptedSecret::Password, AccessPeriod::default()))
         } else {
-            let named = state.named_tokens.get(&digest).cloned();
-            named.map(|(token, period)| (AcceptedSecret::Named(token), period))
+            state
+                .named_tokens
+                .get(&digest)
+                .cloned()
+                .map(|(token, period)| (AcceptedSecret::Named(token), period))
         };
         if found.is_none() && state.removed_tokens.contains(&digest) {
             return Err(TokenRejection::Removed);
@@ -312,8 +315,10 @@ impl AdminCredentials {
     pub(crate) fn find_login(&self, id: &str, now: Instant) -> Option<AccessPeriod> {
         let mut state = self.0.lock();
         state.logins.retain(|login| login.period.is_valid(now));
-        let mut logins = state.logins.iter();
-        let login = logins.find(|login| login.id.as_bytes().ct_eq(id.as_bytes()).into())?;
+        let login = state
+            .logins
+            .iter()
+            .find(|login| login.id.as_bytes().ct_eq(id.as_bytes()).into())?;
         Some(login.period.clone())
     }
 }
@@ -414,7 +419,8 @@ mod tests {
 
     #[test]
     fn guesses_lock_out_the_token_of_the_file_but_no_named_token() {
-        let (credentials, now) = (credentials(), Instant::now());
+        let credentials = credentials();
+        let now = Instant::now();
         let (token, secret) = NamedToken::generate("dashboard", false);
         credentials.set_named_tokens([token].into_iter());
         let check = |given: &str| {
@@ -434,7 +440,8 @@ mod tests {
 
     #[test]
     fn a_wrong_password_counts_again_only_after_the_password_has_changed() {
-        let (credentials, now) = (credentials(), Instant::now());
+        let credentials = credentials();
+        let now = Instant::now();
         let check = |given: &[u8]| {
             credentials
                 .check_secret(given, true, AdminConnectionInfo::default(), now)
@@ -451,7 +458,8 @@ mod tests {
 
     #[test]
     fn a_login_expires_after_its_lifetime() {
-        let (credentials, now) = (credentials(), Instant::now());
+        let credentials = credentials();
+        let now = Instant::now();
         let id = log_in(&credentials, now);
         let last_second = now + LOGIN_LIFETIME - Duration::from_secs(1);
         assert!(credentials.find_login(&id, last_second).is_some());
@@ -460,7 +468,8 @@ mod tests {
 
     #[test]
     fn logins_survive_a_reload_but_not_a_change_of_the_token() {
-        let (credentials, now) = (credentials(), Instant::now());
+        let credentials = credentials();
+        let now = Instant::now();
         let id = log_in(&credentials, now);
         credentials.set_token(Some(Arc::from(*b"secret")));
         let period = credentials.find_login(&id, now).unwrap();
@@ -471,7 +480,8 @@ mod tests {
 
     #[test]
     fn a_login_beyond_the_limit_ends_the_oldest() {
-        let (credentials, now) = (credentials(), Instant::now());
+        let credentials = credentials();
+        let now = Instant::now();
         let ids: Vec<_> = (0..=MAX_LOGINS)
             .map(|_| log_in(&credentials, now))
             .collect();

@@ -33,7 +33,8 @@ impl AdminThread {
         let handle = runtime.handle().clone();
         let tasks = TaskTracker::new();
         let stop = CancellationToken::new();
-        let (tracked, stopped) = (tasks.clone(), stop.clone());
+        let tracked = tasks.clone();
+        let stopped = stop.clone();
         let serve = async move {
             stopped.cancelled().await;
             tracked.close();

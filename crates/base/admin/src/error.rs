@@ -94,7 +94,8 @@ impl UrlParameterError {
     /// Creates the error for an invalid value of `parameter`, with a message that makes sense on
     /// its own, such as `choose at least one day`.
     pub fn new(parameter: &str, message: impl Into<String>) -> Self {
-        let (parameter, sentence) = (format!("{parameter:.48}"), message.into());
+        let parameter = format!("{parameter:.48}");
+        let sentence = message.into();
         Self {
             detail: format!("{parameter}: {sentence}"),
             parameter: Some(parameter),

@@ -141,7 +141,8 @@ impl RequestIdentity {
     ///
     /// Fails if it is neither, or the client has failed too often.
     pub fn authenticate(&mut self, given: &str) -> Result<(), TokenRejection> {
-        let (given, now) = (given.as_bytes(), Instant::now());
+        let given = given.as_bytes();
+        let now = Instant::now();
         self.accept((self.credentials).check_secret(given, true, self.connection, now)?);
         Ok(())
     }
@@ -205,7 +206,8 @@ impl RequestIdentity {
     ///
     /// Fails if it differs, or the client has failed too often.
     pub fn check_token(&self, given: &str) -> Result<(), TokenRejection> {
-        let (credentials, now) = (&self.credentials, Instant::now());
+        let credentials = &self.credentials;
+        let now = Instant::now();
         (credentials.check_token(given.as_bytes(), self.connection, now)).map(drop)
     }
 
@@ -224,7 +226,8 @@ impl RequestIdentity {
     ///
     /// Fails if `token` is not the server's token, or the client has failed too often.
     pub fn log_in(&self, token: &str) -> Result<String, TokenRejection> {
-        let (credentials, now) = (&self.credentials, Instant::now());
+        let credentials = &self.credentials;
+        let now = Instant::now();
         let period = credentials.check_token(token.as_bytes(), self.connection, now)?;
         self.end_login();
         Ok(self.start_cookie(&credentials.start_login(&period, now)))
@@ -306,12 +309,14 @@ fn basic_password(fields: &HeaderMap) -> Option<SentPassword> {
 /// Returns the values of the login cookies. The cookies of other programs on this host may contain
 /// any bytes.
 fn login_ids(fields: &HeaderMap) -> impl Iterator<Item = &str> {
-    let lines = fields.get_all(COOKIE).into_iter();
-    let cookies = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
-    cookies.filter_map(|cookie| {
-        let (name, value) = str::from_utf8(cookie).ok()?.trim().split_once('=')?;
-        name.starts_with(COOKIE_PREFIX).then_some(value)
-    })
+    fields
+        .get_all(COOKIE)
+        .into_iter()
+        .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'))
+        .filter_map(|cookie| {
+            let (name, value) = str::from_utf8(cookie).ok()?.trim().split_once('=')?;
+            name.starts_with(COOKIE_PREFIX).then_some(value)
+        })
 }
 
 #[cfg(test)]

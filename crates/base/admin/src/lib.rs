@@ -230,10 +230,11 @@ impl AdminServer {
         let waiting_count = IntGauge::new(
             "portolan_admin_endpoints_waiting",
             "Admin endpoints whose port is in use by another program.",
-        );
-        let waiting_count = waiting_count.map_err(AdminBindError::Metrics)?;
-        let registered = registry.register(Box::new(waiting_count.clone()));
-        registered.map_err(AdminBindError::Metrics)?;
+        )
+        .map_err(AdminBindError::Metrics)?;
+        registry
+            .register(Box::new(waiting_count.clone()))
+            .map_err(AdminBindError::Metrics)?;
         let engine = AdminThread::start().map_err(AdminBindError::Thread)?;
         let (polled, targets) = watch::channel(Vec::new());
         let mut admin = Self {
@@ -350,9 +351,11 @@ impl AdminServer {
     /// Returns the addresses at which an endpoint is open. An address that waits for its port
     /// is not among them.
     pub fn addresses(&self, endpoint: EndpointKind) -> Vec<SocketAddr> {
-        let listeners = self.listening.values();
-        let serving = listeners.filter(|listener| listener.serves.contains(&endpoint));
-        serving.map(|listener| listener.local).collect()
+        self.listening
+            .values()
+            .filter(|listener| listener.serves.contains(&endpoint))
+            .map(|listener| listener.local)
+            .collect()
     }
 
     /// Returns whether any endpoint is waiting for its port.
@@ -480,8 +483,7 @@ impl AdminServer {
 
     /// Returns whether a listener that `plan` keeps conflicts with `listen`.
     fn is_planned(&self, listen: ListenAddress, plan: &ListenerPlan) -> bool {
-        let mut kept = self.listening.iter();
-        kept.any(|(served, listening)| {
+        self.listening.iter().any(|(served, listening)| {
             listen.overlaps(listening.local) && plan.contains_key(served)
         })
     }

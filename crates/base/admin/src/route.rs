@@ -289,9 +289,11 @@ impl AdminRequest {
         };
         // A condition that is not text must fail instead of being ignored.
         let condition = |name| {
-            let lines = fields.get_all(name).into_iter();
-            let lines = lines.map(|line| String::from_utf8_lossy(line.as_bytes()).into_owned());
-            lines.reduce(|all, line| format!("{all}, {line}"))
+            fields
+                .get_all(name)
+                .into_iter()
+                .map(|line| String::from_utf8_lossy(line.as_bytes()).into_owned())
+                .reduce(|all, line| format!("{all}, {line}"))
         };
         Self {
             path: String::new(),
@@ -314,12 +316,14 @@ impl AdminRequest {
 
     /// Returns whether the client's `If-None-Match` header matches `tag`.
     pub fn matches_etag(&self, tag: &str) -> bool {
-        let mut tags = self.if_none_match.iter().flat_map(|tags| tags.split(','));
-        tags.any(|known| {
-            let known = known.trim();
-            let known = known.strip_prefix("W/").unwrap_or(known);
-            known == "*" || known.trim_matches('"') == tag
-        })
+        self.if_none_match
+            .iter()
+            .flat_map(|tags| tags.split(','))
+            .any(|known| {
+                let known = known.trim();
+                let known = known.strip_prefix("W/").unwrap_or(known);
+                known == "*" || known.trim_matches('"') == tag
+            })
     }
 }
 

@@ -35,13 +35,18 @@ pub(crate) fn router(serves: &BTreeSet<EndpointKind>, services: &AdminServices) 
     let own = serves
         .iter()
         .filter_map(|&serves| builtin_route(serves, services));
-    let others = services.routes.iter();
-    let others = others.filter(|route| serves.contains(&route.serves));
+    let others = services
+        .routes
+        .iter()
+        .filter(|route| serves.contains(&route.serves));
     let has_console = serves.contains(&EndpointKind::Console);
     let others =
         others.filter(|route| !(has_console && route.serves == EndpointKind::PublicAddressPage));
-    let fallback = others.clone().find(|route| route.path == FALLBACK_PATH);
-    let (fallback, policy) = (fallback.cloned(), services.access_policy.clone());
+    let fallback = others
+        .clone()
+        .find(|route| route.path == FALLBACK_PATH)
+        .cloned();
+    let policy = services.access_policy.clone();
     let others = others.filter(|route| route.path != FALLBACK_PATH);
     let mut paths = BTreeSet::new();
     let others = others.map(|route| {
@@ -85,10 +90,12 @@ fn builtin_route(
 /// the first route of a path answers the methods that have no route.
 fn supplied_route(route: &AdminRoute, policy: &AdminAccessPolicy, is_first: bool) -> MethodRouter {
     let path = route.path;
-    let (supplied, policy) = (route.clone(), policy.clone());
+    let supplied = route.clone();
+    let policy = policy.clone();
     let respond = async move |request: Request| {
-        let response = respond(&supplied, &policy, request).await;
-        let mut response = response.unwrap_or_else(|refusal| refusal.into_response_for(path));
+        let mut response = respond(&supplied, &policy, request)
+            .await
+            .unwrap_or_else(|refusal| refusal.into_response_for(path));
         let has_challenge = supplied.access != RouteAccessLevel::Basic;
         if response.status() == StatusCode::UNAUTHORIZED && has_challenge {
             let scheme = HeaderValue::from_static("Bearer");
@@ -120,12 +127,16 @@ async fn respond(
     request: Request,
 ) -> Result<Response, AdminAccessDenied> {
     let (parts, body) = request.into_parts();
-    let (fields, extensions) = (&parts.headers, &parts.extensions);
+    let fields = &parts.headers;
+    let extensions = &parts.extensions;
     let info: AdminConnectionInfo = extensions.get().copied().unwrap_or_default();
-    let location = extensions.get().copied();
-    let location = location.unwrap_or(AdminClientLocation::Remote);
+    let location = extensions
+        .get()
+        .copied()
+        .unwrap_or(AdminClientLocation::Remote);
     let identity = authorize(route, location, info, policy, fields)?;
-    let (period, is_private) = (identity.period(), identity.author().is_some());
+    let period = identity.period();
+    let is_private = identity.author().is_some();
     let query = parts.uri.query().unwrap_or_default().to_owned();
     let mut request = AdminRequest::new(query, info.peer, fields);
     request.path = parts.uri.path().to_owned();

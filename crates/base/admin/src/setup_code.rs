@@ -35,7 +35,11 @@ impl SetupCode {
         let is_due = self.logged.is_none_or(|then| now >= then + LOG_INTERVAL);
         if is_due {
             self.logged = Some(now);
-            let groups = Vec::from_iter(self.letters.chunks(4).map(String::from_utf8_lossy));
+            let groups: Vec<_> = self
+                .letters
+                .chunks(4)
+                .map(String::from_utf8_lossy)
+                .collect();
             info!(
                 target: "plugin",
                 plugin = "console",
@@ -75,7 +79,8 @@ mod tests {
 
     #[test]
     fn a_code_is_logged_at_most_once_a_minute() {
-        let (mut code, now) = (SetupCode::new(), Instant::now());
+        let mut code = SetupCode::new();
+        let now = Instant::now();
         let times = [now, now + LOG_INTERVAL / 2, now + LOG_INTERVAL];
         assert_eq!(times.map(|time| code.log(time)), [true, false, true]);
     }

@@ -73,7 +73,8 @@ fn the_api_requires_an_allowed_host_name() {
     let allowed = send(&admin, "GET", path, "");
     let called =
         |host| request_with_fields(address(&admin), "GET", path, &format!("Host: {host}\r\n"));
-    let (stray, known) = (called("evil.example"), called("dns.example"));
+    let stray = called("evil.example");
+    let known = called("dns.example");
 
     assert_eq!((allowed.status, allowed.text()), (200, "x Some(127.0.0.1)"));
     assert_eq!(allowed.header("x-content-type-options"), Some("nosniff"));
@@ -114,8 +115,10 @@ async fn names_are_flushed_for_clients_on_this_host_only() {
         let service = TowerToHyperService::new(router.clone());
         let response = service.call(request).await.expect("an answer");
         let status = response.status().as_u16();
-        let body = axum::body::to_bytes(response.into_body(), 1 << 10).await;
-        let body = body.expect("a body").to_vec();
+        let body = axum::body::to_bytes(response.into_body(), 1 << 10)
+            .await
+            .expect("a body")
+            .to_vec();
         (status, String::from_utf8(body).expect("text"))
     };
     for (client, method, path, status, body) in [
@@ -155,7 +158,8 @@ fn a_slow_handler_does_not_block_other_requests() {
         named_tokens: NamedTokenAccess::Full,
         method_hint: None,
         handler: RouteHandler::new(move |query| {
-            let (begun, mut finished) = (begun.clone(), finished.clone());
+            let begun = begun.clone();
+            let mut finished = finished.clone();
             async move {
                 begun.send(()).expect("the test waits");
                 finished.wait_for(|it| *it).await.expect("the test ends it");
@@ -639,8 +643,9 @@ struct RawHttpResponse {
 
 impl RawHttpResponse {
     fn header(&self, name: &str) -> Option<&str> {
-        let mut fields = self.head.lines().filter_map(|line| line.split_once(": "));
-        fields
+        self.head
+            .lines()
+            .filter_map(|line| line.split_once(": "))
             .find(|(field, _)| *field == name)
             .map(|(_, value)| value)
     }
@@ -654,7 +659,8 @@ impl RawHttpResponse {
         if self.header("transfer-encoding") != Some("chunked") {
             return self.body.clone();
         }
-        let (mut body, mut rest) = (Vec::new(), self.body.as_slice());
+        let mut body = Vec::new();
+        let mut rest = self.body.as_slice();
         while let Some(end) = rest.windows(2).position(|window| window == b"\r\n") {
             let size = str::from_utf8(&rest[..end]).expect("a chunk size");
             let size = usize::from_str_radix(size, 16).expect("a chunk size");

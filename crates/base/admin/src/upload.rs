@@ -39,8 +39,10 @@ pub(crate) async fn read(
     body: Body,
     limit: usize,
 ) -> Result<Vec<u8>, UploadError> {
-    let media_type = fields.get(CONTENT_TYPE).and_then(|it| it.to_str().ok());
-    let boundary = media_type.and_then(|it| multer::parse_boundary(it).ok());
+    let boundary = fields
+        .get(CONTENT_TYPE)
+        .and_then(|it| it.to_str().ok())
+        .and_then(|it| multer::parse_boundary(it).ok());
     let is_too_large = body.size_hint().lower() > (limit + FORM_OVERHEAD) as u64;
     let mut chunks = body.into_data_stream();
     let file = timeout(UPLOAD_TIMEOUT, async {
@@ -83,7 +85,8 @@ async fn collect(
     mut chunks: impl Stream<Item = Result<Bytes, UploadError>> + Unpin,
     limit: usize,
 ) -> Result<Vec<u8>, UploadError> {
-    let (mut file, mut budget) = (Vec::new(), MemoryBudget::default());
+    let mut file = Vec::new();
+    let mut budget = MemoryBudget::default();
     while let Some(chunk) = chunks.next().await.transpose()? {
         if file.len() + chunk.len() > limit {
             return Err(UploadError::TooLarge);

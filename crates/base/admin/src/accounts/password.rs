@@ -92,8 +92,9 @@ pub async fn is_missing(settings: &SharedSettings) -> bool {
 /// Passes the password's hash and its logins to `credentials`.
 pub(crate) fn apply(settings: &SettingsSnapshot, credentials: &AdminCredentials) {
     let hash = settings.get(PASSWORD_KEY, now()).map(|it| it.value);
-    let logins = settings.below(LOGIN_PREFIX, now());
-    let logins = logins.filter_map(|(digest, login)| Some((digest, login.expires?.into())));
+    let logins = settings
+        .below(LOGIN_PREFIX, now())
+        .filter_map(|(digest, login)| Some((digest, login.expires?.into())));
     credentials.set_password(hash, logins);
 }
 
@@ -108,8 +109,8 @@ impl Accounts {
         is_first: bool,
     ) -> Result<StoredPassword, RequestError> {
         check_length(&password)?;
-        let hash = with_hasher(move || hash(&password)).await;
-        let hash = hash
+        let hash = with_hasher(move || hash(&password))
+            .await
             .flatten()
             .ok_or_else(|| failure(500, "the password could not be hashed"))?;
         let settings = &self.settings;
@@ -117,7 +118,8 @@ impl Accounts {
         if is_first {
             wait_for_members(&self.settings).await?;
         }
-        let (version, stored) = (self.settings.snapshot().version(), hash.clone());
+        let version = self.settings.snapshot().version();
+        let stored = hash.clone();
         let decide = move |current: &SettingsSnapshot, edits: &mut SettingEdits| {
             if is_first && current.get(PASSWORD_KEY, now()).is_some() {
                 return Err(failure(409, ALREADY_SET));
@@ -195,10 +197,8 @@ impl Accounts {
     /// Ends the sender's logins with the password on all members.
     pub async fn end_password_login(&self, identity: &RequestIdentity) {
         for digest in identity.password_logins() {
-            let (key, author) = (
-                format!("{LOGIN_PREFIX}{digest}"),
-                ChangeAuthor::Login.to_string(),
-            );
+            let key = format!("{LOGIN_PREFIX}{digest}");
+            let author = ChangeAuthor::Login.to_string();
             // A failure raises a problem, and the login still ends in this process.
             drop(self.settings.delete(&key, &author).await);
         }
@@ -256,8 +256,10 @@ mod tests {
     #[test]
     fn an_error_never_quotes_the_password() {
         for body in [r#"{"password":"secret"}"#, r#""secret and long""#, "secret"] {
-            let checked = read_password(body).and_then(|password| check_length(&password));
-            let detail = checked.unwrap_err().detail;
+            let detail = read_password(body)
+                .and_then(|password| check_length(&password))
+                .unwrap_err()
+                .detail;
             assert!(!detail.contains("secret"), "{detail}");
         }
     }

@@ -179,7 +179,8 @@ impl Accounts {
     ) -> Result<u64, RequestError> {
         let settings = &self.settings;
         settings.open().await;
-        let (author, version) = (identity.author_name(), self.settings.snapshot().version());
+        let author = identity.author_name();
+        let version = self.settings.snapshot().version();
         settings.update(&author, change).await?;
         self.apply_settings();
         let client = identity.client();
