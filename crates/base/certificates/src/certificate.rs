@@ -58,7 +58,8 @@ impl ServerCertificate {
         let subjects = fields
             .get_extension::<SubjectAltName>()
             .map_err(malformed)?;
-        let (mut names, mut addresses) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut addresses = Vec::new();
         for subject in subjects.into_iter().flat_map(|(_, subjects)| subjects.0) {
             match subject {
                 GeneralName::DnsName(name) => names.push(name.as_str().to_ascii_lowercase()),
@@ -70,8 +71,8 @@ impl ServerCertificate {
         let issuer = key
             .cert
             .get(1)
-            .map(|it| CertificateInner::<Raw>::from_der(it));
-        let issuer = issuer.and_then(Result::ok);
+            .map(|it| CertificateInner::<Raw>::from_der(it))
+            .and_then(Result::ok);
         let issuer = issuer.as_ref().map(CertificateInner::tbs_certificate);
         let issuer = issuer.filter(|issuer| issuer.subject() == fields.issuer());
         let issuer_end = issuer.map(|issuer| issuer.validity().not_after.to_system_time());
@@ -92,14 +93,19 @@ impl ServerCertificate {
     /// Returns the label for logs and metrics: the first DNS name, or else the first IP address.
     pub fn label(&self) -> String {
         let address = || self.addresses.first().map(IpAddr::to_string);
-        let label = self.names.first().cloned().or_else(address);
-        label.unwrap_or_else(|| "unnamed".to_owned())
+        self.names
+            .first()
+            .cloned()
+            .or_else(address)
+            .unwrap_or_else(|| "unnamed".to_owned())
     }
 
     /// Returns the first DNS name that is not a wildcard.
     pub fn host_name(&self) -> Option<&str> {
-        let mut names = self.names.iter().map(String::as_str);
-        names.find(|name| !name.starts_with('*'))
+        self.names
+            .iter()
+            .map(String::as_str)
+            .find(|name| !name.starts_with('*'))
     }
 
     /// Returns whether the certificate covers `name`, directly or by wildcard.
@@ -131,8 +137,9 @@ impl ServerCertificate {
 
 /// Parses the octets of an `iPAddress` (RFC 5280 §4.2.1.6).
 fn address(octets: &[u8]) -> Option<IpAddr> {
-    let v4 = <[u8; 4]>::try_from(octets).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(octets).map(IpAddr::from))
+    <[u8; 4]>::try_from(octets)
+        .map(IpAddr::from)
+        .or_else(|_| <[u8; 16]>::try_from(octets).map(IpAddr::from))
         .ok()
 }
 
@@ -159,8 +166,10 @@ mod tests {
                 key: Path::new("key"),
             };
             let key = key.serialize_pem();
-            let parsed = ServerCertificate::parse(files, chain.as_bytes(), key.as_bytes());
-            parsed.unwrap().validity.end
+            ServerCertificate::parse(files, chain.as_bytes(), key.as_bytes())
+                .unwrap()
+                .validity
+                .end
         };
         let issuer_end = SystemTime::from(date_time_ymd(2001, 1, 1));
         assert!(end(&leaf) > issuer_end);

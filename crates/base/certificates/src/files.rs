@@ -37,8 +37,9 @@ impl OpenCertificateFiles {
     /// Returns the metadata used to detect changes to a file, or `None` if the file is not
     /// accessible.
     pub(crate) fn stamp(&self, path: &Path) -> Option<FileStamp> {
-        let metadata = fs::metadata(path).ok();
-        let metadata = metadata.or_else(|| self.retained(path)?.metadata().ok())?;
+        let metadata = fs::metadata(path)
+            .ok()
+            .or_else(|| self.retained(path)?.metadata().ok())?;
         Some(metadata.into())
     }
 

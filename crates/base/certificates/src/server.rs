@@ -78,7 +78,8 @@ impl ServerTls {
                 authorities,
                 is_optional,
             }) => {
-                let (authorities, provider) = (Arc::new(authorities), Arc::clone(&provider));
+                let authorities = Arc::new(authorities);
+                let provider = Arc::clone(&provider);
                 let verifier = WebPkiClientVerifier::builder_with_provider(authorities, provider);
                 match is_optional {
                     true => verifier.allow_unauthenticated().build()?,
@@ -151,10 +152,12 @@ fn choose(
     address: Option<IpAddr>,
 ) -> Option<Arc<ServerCertificate>> {
     let now = wall_time();
-    let certificates = stores.iter().flat_map(|store| store.certificates());
-    certificates.min_by_key(|certificate| {
-        let has_name = name.is_some_and(|name| certificate.has_name(name));
-        let fits = has_name || address.is_some_and(|address| certificate.has_address(address));
-        (!has_name, !fits, !certificate.validity.contains(&now))
-    })
+    stores
+        .iter()
+        .flat_map(|store| store.certificates())
+        .min_by_key(|certificate| {
+            let has_name = name.is_some_and(|name| certificate.has_name(name));
+            let fits = has_name || address.is_some_and(|address| certificate.has_address(address));
+            (!has_name, !fits, !certificate.validity.contains(&now))
+        })
 }

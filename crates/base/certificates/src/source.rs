@@ -86,7 +86,8 @@ impl CertificateSource {
 fn pair(certificate: &Path, key: &Path, open: &mut OpenCertificateFiles) -> CertificateEntry {
     let files = CertificateKeyPaths { certificate, key };
     // Both are opened even if one is missing, while the process may still be root.
-    let (chain, key) = (open.read(certificate), open.read(key));
+    let chain = open.read(certificate);
+    let key = open.read(key);
     CertificateEntry {
         id: certificate.display().to_string(),
         certificate: chain.and_then(|chain| ServerCertificate::parse(files, &chain, &key?)),
@@ -97,7 +98,8 @@ fn pair(certificate: &Path, key: &Path, open: &mut OpenCertificateFiles) -> Cert
 fn self_signed() -> Result<CertificateEntry, CertificateLoadError> {
     let generated = rcgen::generate_simple_self_signed([OWN_NAME.to_owned()])
         .map_err(CertificateLoadError::GenerationFailed)?;
-    let (chain, key) = (generated.cert.pem(), generated.signing_key.serialize_pem());
+    let chain = generated.cert.pem();
+    let key = generated.signing_key.serialize_pem();
     let path = Path::new(OWN_NAME);
     let files = CertificateKeyPaths {
         certificate: path,

@@ -47,13 +47,14 @@ pub(crate) fn read(
 /// item in errors.
 fn certificate(location: &Path, stored: &Value) -> Result<ServerCertificate, CertificateLoadError> {
     let field = |name: &str| {
-        let decoded = STANDARD.decode(stored[name].as_str().unwrap_or_default());
-        decoded.map_err(|_| {
-            CertificateLoadError::NotTraefik(
-                PathBuf::from(location),
-                format!("'{name}' is not base64"),
-            )
-        })
+        STANDARD
+            .decode(stored[name].as_str().unwrap_or_default())
+            .map_err(|_| {
+                CertificateLoadError::NotTraefik(
+                    PathBuf::from(location),
+                    format!("'{name}' is not base64"),
+                )
+            })
     };
     let files = CertificateKeyPaths {
         certificate: location,

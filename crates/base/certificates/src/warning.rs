@@ -135,8 +135,10 @@ mod tests {
             .0
             .certificates()
             .remove(0);
-        let (start, end) = (certificate.validity.start, certificate.validity.end);
-        let (tenth, second) = (certificate.lifetime() / 10, Duration::from_secs(1));
+        let start = certificate.validity.start;
+        let end = certificate.validity.end;
+        let tenth = certificate.lifetime() / 10;
+        let second = Duration::from_secs(1);
         for (now, expected) in [
             (start - second, Some(CertificateWarning::NotYetValid(start))),
             (start, None),

@@ -127,8 +127,9 @@ impl CertificateWatcher {
 
     /// Refreshes all stores and updates their problems and metrics.
     fn poll(&self, now: SystemTime) {
-        let (mut certificates, mut leftovers, mut stale) =
-            (Vec::new(), BTreeSet::new(), Vec::new());
+        let mut certificates = Vec::new();
+        let mut leftovers = BTreeSet::new();
+        let mut stale = Vec::new();
         for store in self.stores() {
             let refreshed = store.refresh();
             for certificate in refreshed.renewed {
@@ -230,10 +231,10 @@ impl CertificateWatcher {
 fn leftover_labels(store: &CertificateStore, now: SystemTime) -> Vec<String> {
     let all = store.certificates();
     let has_valid = store.origin().is_proxy() && all.iter().any(|it| it.validity.contains(&now));
-    let unused = all
-        .iter()
-        .filter(|it| has_valid && !it.is_used.load(Ordering::Relaxed));
-    unused.map(|it| it.label()).collect()
+    all.iter()
+        .filter(|it| has_valid && !it.is_used.load(Ordering::Relaxed))
+        .map(|it| it.label())
+        .collect()
 }
 
 /// Returns whether a load error means that the certificate file is a named pipe. Unlike a missing

@@ -37,7 +37,8 @@ fn a_partial_acme_json_is_an_error_only_if_it_persists() {
 fn a_mismatched_key_does_not_block_other_renewals() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("acme.json");
-    let (a, b) = (identity("a.example"), identity("b.example"));
+    let a = identity("a.example");
+    let b = identity("b.example");
     fs::write(&path, acme(&[("a", &a), ("b", &b)])).unwrap();
     let (store, _) = CertificateStore::load(CertificateSource::Traefik(path.clone()));
 
@@ -94,7 +95,8 @@ fn ten_thousand_symlink_renewals_leak_nothing() {
         save(&directory.path().join(name), "dns", &identity(name));
     }
     symlink("a", &live).unwrap();
-    let (chain, key) = (live.join("dns.crt"), live.join("dns.key"));
+    let chain = live.join("dns.crt");
+    let key = live.join("dns.key");
     let (store, _) = CertificateStore::load(CertificateSource::Files { chain, key });
     for name in ["b", "a"].into_iter().cycle().take(10_000) {
         let old = Arc::downgrade(&store.certificates()[0].key);
@@ -104,8 +106,9 @@ fn ten_thousand_symlink_renewals_leak_nothing() {
         assert_eq!(labels(&store), [name]);
         assert_eq!(old.strong_count(), 0);
     }
-    let open = fs::read_dir("/proc/self/fd").unwrap();
-    let open = open.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
+    let open = fs::read_dir("/proc/self/fd")
+        .unwrap()
+        .filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
     assert_eq!(open.filter(|path| path.starts_with(&directory)).count(), 2);
 }
 
@@ -122,11 +125,14 @@ fn save(directory: &Path, stem: &str, identity: &PemIdentity) {
 
 /// An `acme.json`, with a second resolver that has obtained nothing.
 fn acme(certificates: &[(&str, &PemIdentity)]) -> Vec<u8> {
-    let stored = certificates.iter().map(|(main, identity)| {
-        let [chain, key] = [&identity.certificate, &identity.key].map(|pem| STANDARD.encode(pem));
-        json!({"domain": {"main": main}, "certificate": chain, "key": key})
-    });
-    let stored: Vec<_> = stored.collect();
+    let stored: Vec<_> = certificates
+        .iter()
+        .map(|(main, identity)| {
+            let [chain, key] =
+                [&identity.certificate, &identity.key].map(|pem| STANDARD.encode(pem));
+            json!({"domain": {"main": main}, "certificate": chain, "key": key})
+        })
+        .collect();
     let file = json!({"le": {"Certificates": stored}, "idle": {"Certificates": null}});
     file.to_string().into_bytes()
 }
