@@ -53,8 +53,9 @@ impl ServerEndpoint {
     ///
     /// Fails on timeout, or if name resolution, connecting or the TLS handshake fails.
     pub async fn connect(&self) -> io::Result<Box<dyn ByteStream>> {
-        let connected = timeout(CONNECT_TIMEOUT, self.open()).await;
-        connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "connect timed out"))?
+        timeout(CONNECT_TIMEOUT, self.open())
+            .await
+            .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "connect timed out"))?
     }
 
     async fn open(&self) -> io::Result<Box<dyn ByteStream>> {

@@ -124,8 +124,10 @@ impl CertificateKeyPaths<'_> {
         let key = self.load(certificate, key)?;
         let is_match = match key.keys_match() {
             Err(rustls::Error::InvalidCertificate(_)) => {
-                let certified = key.cert.first().and_then(|leaf| public_key(leaf));
-                let certified = certified
+                let certified = key
+                    .cert
+                    .first()
+                    .and_then(|leaf| public_key(leaf))
                     .ok_or_else(|| PemError::InvalidClientCertificate.in_file(self.certificate))?;
                 key.key.public_key().is_some_and(|own| *own == *certified)
             }
@@ -340,13 +342,12 @@ mod tests {
         let bad_key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";
         let from_windows = format!("\u{feff}{}", ours.certificate.replace('\n', "\r\n"));
         let locked = ours.key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
-        let (old, garbage) = (
-            PemIdentity::version_1("a").unwrap(),
-            bad_key.replace("PRIVATE KEY", "CERTIFICATE"),
-        );
+        let old = PemIdentity::version_1("a").unwrap();
+        let garbage = bad_key.replace("PRIVATE KEY", "CERTIFICATE");
         let one_line = ours.key.replace('\n', "");
         let directory = tempfile::tempdir().unwrap();
-        let (certificate, key) = (directory.path().join("cert"), directory.path().join("key"));
+        let certificate = directory.path().join("cert");
+        let key = directory.path().join("key");
         for (certificate_text, key_text, expected) in [
             (&*ours.certificate, &*ours.key, None),
             (&from_windows, &ours.key, None),
@@ -382,8 +383,9 @@ mod tests {
                 certificate: &certificate,
                 key: &key,
             };
-            let refusal = client_config(RootCertStore::empty(), Some(identity)).err();
-            let refusal = refusal.map(|error| error.to_string());
+            let refusal = client_config(RootCertStore::empty(), Some(identity))
+                .err()
+                .map(|error| error.to_string());
             match expected {
                 None => assert_eq!(refusal, None),
                 Some(reason) => {
@@ -397,7 +399,8 @@ mod tests {
     #[test]
     #[ignore = "needs openssl"]
     fn a_server_certificate_has_to_be_of_version_3() {
-        let (old, path) = (PemIdentity::version_1("a").unwrap(), Path::new("file"));
+        let old = PemIdentity::version_1("a").unwrap();
+        let path = Path::new("file");
         let paths = CertificateKeyPaths {
             certificate: path,
             key: path,

@@ -85,8 +85,10 @@ pub async fn exchange(
         .handshake(TokioIo::new(stream))
         .await?;
     let exchange = async {
-        let response = timeout(idle_timeout, sender.send_request(request)).await;
-        let (head, mut frames) = response.map_err(io::Error::from)??.into_parts();
+        let (head, mut frames) = timeout(idle_timeout, sender.send_request(request))
+            .await
+            .map_err(io::Error::from)??
+            .into_parts();
         let mut body = Vec::new();
         while body.len() < max_body
             && let Some(frame) = timeout(idle_timeout, frames.frame())

@@ -82,7 +82,8 @@ pub async fn look_up(host: &str, port: u16) -> Result<HostAddresses, LookupError
     if let Some(address) = socket_address(host, port) {
         return Ok(HostAddresses::local(vec![address]));
     }
-    let (name, host) = (parse_name(host)?, host.to_owned());
+    let name = parse_name(host)?;
+    let host = host.to_owned();
     let source = tokio::task::spawn_blocking(move || choose_source(Path::new("/etc"), &host));
     let found = match source.await.map_err(io::Error::from)?? {
         AddressSource::Local(addresses) => HostAddresses::local(addresses),
@@ -106,8 +107,10 @@ pub fn look_up_blocking(host: &str, port: u16) -> Result<HostAddresses, LookupEr
     };
     // The caller's thread may belong to a runtime, and runtimes cannot be nested.
     thread::scope(|scope| {
-        let joined = thread::Builder::new().spawn_scoped(scope, run)?.join();
-        joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        thread::Builder::new()
+            .spawn_scoped(scope, run)?
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
 
@@ -157,8 +160,8 @@ impl HostAddresses {
 
 fn parse_name(host: &str) -> Result<Name, LookupError> {
     let name = Name::from_str_relaxed(host).ok();
-    let name = name.filter(|name| name.num_labels() > 0);
-    name.ok_or(LookupError::InvalidName)
+    name.filter(|name| name.num_labels() > 0)
+        .ok_or(LookupError::InvalidName)
 }
 
 /// Reads the files `hosts` and `resolv.conf` in `directory`, as far as `host` needs them.
@@ -240,7 +243,8 @@ async fn query_name_servers(conf: &ResolvConf, name: &Name) -> Result<HostAddres
     let query =
         |&server| async move { (server, name_server::addresses(server, name, options).await) };
     let mut waiting = conf.name_servers.iter();
-    let (mut running, mut reasons) = (FuturesUnordered::new(), Vec::new());
+    let mut running = FuturesUnordered::new();
+    let mut reasons = Vec::new();
     loop {
         running.extend(waiting.next().map(query));
         let finished = tokio::select! {

@@ -59,8 +59,10 @@ impl HttpProxy {
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Option<Self>, ProxyError> {
         let first_set = |names: [&'static str; 2]| {
-            let mut values = names.into_iter().filter_map(|it| Some((it, variable(it)?)));
-            values.find(|(_, value)| !value.is_empty())
+            names
+                .into_iter()
+                .filter_map(|it| Some((it, variable(it)?)))
+                .find(|(_, value)| !value.is_empty())
         };
         let Some((name, url)) = first_set(["HTTPS_PROXY", "https_proxy"]) else {
             return Ok(None);
@@ -94,8 +96,10 @@ impl HttpProxy {
 
     /// Connects to the proxy itself.
     async fn connect(&self) -> Result<Box<dyn ByteStream>, ProxyError> {
-        let stream = ServerEndpoint::Tcp(self.address.clone()).connect().await;
-        stream.map_err(|error| self.failed(format!("cannot be reached: {error}")))
+        ServerEndpoint::Tcp(self.address.clone())
+            .connect()
+            .await
+            .map_err(|error| self.failed(format!("cannot be reached: {error}")))
     }
 
     /// Opens a tunnel to `server` (RFC 9110 §9.3.6). The proxy resolves the server's name.

@@ -115,8 +115,9 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let working = listener.local_addr().unwrap();
 
-        let stream = connect_tcp(vec![silent, working], Duration::from_secs(4)).await;
-        let stream = stream.unwrap();
+        let stream = connect_tcp(vec![silent, working], Duration::from_secs(4))
+            .await
+            .unwrap();
         assert_eq!(stream.peer_addr().unwrap(), working);
         assert!(stream.nodelay().unwrap());
     }

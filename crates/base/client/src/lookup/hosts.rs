@@ -18,7 +18,8 @@ const MAX_ADDRESSES: usize = 1_024;
 /// Returns the distinct addresses of all lines that list `host`.
 pub(super) fn find(path: &Path, host: &str) -> io::Result<Vec<SocketAddr>> {
     let mut file = BufReader::new(portolan_text::file::open(path)?.take(MAX_FILE));
-    let (mut line, mut found) = (Vec::new(), Vec::new());
+    let mut line = Vec::new();
+    let mut found = Vec::new();
     while found.len() < MAX_ADDRESSES && file.read_until(b'\n', &mut line)? > 0 {
         let address = address_of(&String::from_utf8_lossy(&line), host);
         found.extend(address.filter(|address| !found.contains(address)));

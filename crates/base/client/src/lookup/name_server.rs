@@ -125,8 +125,11 @@ async fn query(
 
     let lookup = builder.build()?.lookup(name.clone(), rtype).await?;
     let records = lookup.answers().iter();
-    let addresses = records.clone().filter_map(|it| it.data.ip_addr());
-    let addresses: Vec<_> = addresses.map(|ip| SocketAddr::new(ip, 0)).collect();
+    let addresses: Vec<_> = records
+        .clone()
+        .filter_map(|it| it.data.ip_addr())
+        .map(|ip| SocketAddr::new(ip, 0))
+        .collect();
     if addresses.is_empty() {
         return Err(QueryFailure::NoAddress(ResponseCode::NoError));
     }

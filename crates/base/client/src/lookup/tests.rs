@@ -120,8 +120,9 @@ async fn both_families_are_returned_with_the_lowest_ttl() {
         _ => (ReplyBuilder::to(query).answer(Rtype::AAAA, 30, &V6.octets())).send(),
     })
     .await;
-    let found = look_up_at(server.addr(), "web.test", 80, TEST_TIMEOUT).await;
-    let found = found.unwrap();
+    let found = look_up_at(server.addr(), "web.test", 80, TEST_TIMEOUT)
+        .await
+        .unwrap();
     assert_eq!(text(&found.addresses), "192.0.2.1:80 [2001:db8::1]:80");
     assert_eq!(found.ttl, Some(Duration::from_secs(30)));
     assert!(server.queries().iter().all(|it| it.edns_payload.is_none()));
@@ -204,7 +205,8 @@ async fn the_search_continues_after_a_denial_but_not_after_a_failure() {
         }
     })
     .await;
-    let (conf, servers) = ("search empty.test wildcard.test", [server.addr()]);
+    let conf = "search empty.test wildcard.test";
+    let servers = [server.addr()];
     assert_eq!(resolve(conf, &servers, "web").await, "192.0.2.1:0");
     assert_eq!(resolve(conf, &servers, "web.").await, "no such host");
     let found = resolve(conf, &servers, "api.down.test").await;
