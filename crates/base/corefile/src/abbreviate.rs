@@ -55,7 +55,8 @@ mod tests {
     #[test]
     fn a_long_word_is_elided_and_the_text_around_it_is_kept() {
         let message = format!("unknown word '{}' (did you mean 'é'?)", "é".repeat(5_000));
-        let (start, end) = ("é".repeat(59), "é".repeat(18));
+        let start = "é".repeat(59);
+        let end = "é".repeat(18);
         assert_eq!(
             abbreviate(message),
             format!("unknown word '{start}...{end}' (did you mean 'é'?)"),

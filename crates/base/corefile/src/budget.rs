@@ -79,8 +79,13 @@ impl Diagnostics {
 /// directives expand to, against the limit on zones.
 pub fn count_written_zones(blocks: &[RawServerBlock], sink: &mut Diagnostics) {
     for block in blocks {
-        let binds = block.directives.iter().filter(|it| it.name.text == "bind");
-        let addresses = binds.map(|it| it.arguments.len()).sum::<usize>().max(1);
+        let addresses = block
+            .directives
+            .iter()
+            .filter(|it| it.name.text == "bind")
+            .map(|it| it.arguments.len())
+            .sum::<usize>()
+            .max(1);
         for key in &block.keys {
             let zones = zones_of_range(key).unwrap_or(1);
             if !sink.count_zones(zones.saturating_mul(addresses), &key.position) {
@@ -88,8 +93,7 @@ pub fn count_written_zones(blocks: &[RawServerBlock], sink: &mut Diagnostics) {
             }
         }
         for directive in &block.directives {
-            let properties = directive.block.iter().flatten();
-            let properties = properties.filter(|property| {
+            let properties = directive.block.iter().flatten().filter(|property| {
                 let is_named = |name: &&str| property.name.text.eq_ignore_ascii_case(name);
                 !ADDRESS_LISTS.iter().any(is_named)
             });

@@ -332,8 +332,10 @@ impl Diagnostics {
 
     /// Iterates over the positions of all errors and then all warnings.
     fn positions(&self) -> impl Iterator<Item = &SourcePosition> {
-        let errors = self.errors.iter().map(|error| &error.position);
-        errors.chain(self.warnings.iter().map(|warning| &warning.position))
+        self.errors
+            .iter()
+            .map(|error| &error.position)
+            .chain(self.warnings.iter().map(|warning| &warning.position))
     }
 }
 

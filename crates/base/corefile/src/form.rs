@@ -177,8 +177,8 @@ impl DirectiveSyntax {
         if word == self.name() {
             return Some(self.syntax);
         }
-        let mut properties = self.properties.iter();
-        properties
+        self.properties
+            .iter()
             .find(|property| property.name() == word)
             .map(|property| property.syntax)
     }

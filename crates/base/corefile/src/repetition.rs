@@ -28,8 +28,10 @@ impl<'d> SingleValues<'d> {
         name: &'d Token,
         arguments: &'d [Token],
     ) {
-        let mut properties = form.properties.iter();
-        let syntax = properties.find(|syntax| syntax.is_single && syntax.name() == name.text);
+        let syntax = form
+            .properties
+            .iter()
+            .find(|syntax| syntax.is_single && syntax.name() == name.text);
         self.0.extend(syntax.map(|syntax| PropertyOccurrence {
             syntax,
             name,

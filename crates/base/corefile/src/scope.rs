@@ -77,7 +77,8 @@ impl DirectiveParseContext<'_> {
     /// Warns that arguments are ignored, for a directive that accepts only properties.
     pub fn warn_of_arguments(&mut self, directive: &RawDirective) {
         for token in &directive.arguments {
-            let (plugin, word) = (self.plugin.name(), &token.text);
+            let plugin = self.plugin.name();
+            let word = &token.text;
             let mut message = format!("argument '{word}' has no effect: {plugin} takes none");
             if self.plugin.form.has_property(word) {
                 message.push_str(&format!("; {MISPLACED_PROPERTY_HINT}"));

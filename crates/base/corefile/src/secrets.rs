@@ -94,8 +94,12 @@ impl ConfigSecrets {
     /// Adds the secrets of another configuration.
     pub fn extend(&mut self, other: &Self) {
         let room = MAX_PIECES.saturating_sub(self.pieces.len());
-        let new = other.pieces.difference(&self.pieces).take(room);
-        let new: Vec<_> = new.copied().collect();
+        let new: Vec<_> = other
+            .pieces
+            .difference(&self.pieces)
+            .take(room)
+            .copied()
+            .collect();
         self.pieces.extend(new);
         for phrase in &other.phrases {
             self.add_phrase(phrase);
@@ -228,8 +232,9 @@ fn looks_random(word: &str, is_padded: bool, is_label: bool) -> bool {
     // In base 64, about three of five neighbors differ in being a digit, a capital or a small
     // letter. In names and paths far fewer do.
     let class = |byte: &u8| (byte.is_ascii_digit(), byte.is_ascii_uppercase());
-    let pairs = bytes.iter().zip(bytes.iter().skip(1));
-    let changes = pairs
+    let changes = bytes
+        .iter()
+        .zip(bytes.iter().skip(1))
         .filter(|(a, b)| a.is_ascii_alphanumeric() && b.is_ascii_alphanumeric())
         .filter(|(a, b)| class(a) != class(b))
         .count();

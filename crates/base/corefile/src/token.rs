@@ -87,8 +87,11 @@ impl RawDirective {
     }
 
     fn words(&self) -> impl Iterator<Item = &str> {
-        let lines = self.block.iter().flatten();
-        let lines = lines.flat_map(|line| std::iter::once(&line.name).chain(&line.arguments));
+        let lines = self
+            .block
+            .iter()
+            .flatten()
+            .flat_map(|line| std::iter::once(&line.name).chain(&line.arguments));
         self.arguments.iter().chain(lines).map(|it| &*it.text)
     }
 }

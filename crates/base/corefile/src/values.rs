@@ -44,22 +44,25 @@ pub fn network(words: &ArgumentCursor<'_>, token: &Token) -> Result<IpNet, Confi
 
 /// Parses all remaining words as address ranges.
 pub fn networks(words: &mut ArgumentCursor<'_>) -> Result<Vec<IpNet>, ConfigError> {
-    let tokens = words.rest().iter();
-    tokens.map(|token| network(words, token)).collect()
+    words
+        .rest()
+        .iter()
+        .map(|token| network(words, token))
+        .collect()
 }
 
 /// Parses a number from 1 to `max`.
 pub fn read_number(words: &mut ArgumentCursor<'_>, max: u8) -> Result<u8, ConfigError> {
-    let (what, text) = (&words.current().text, &words.expect()?.text);
-    let number = text
-        .parse()
+    let what = &words.current().text;
+    let text = &words.expect()?.text;
+    text.parse()
         .ok()
-        .filter(|number| (1..=max).contains(number));
-    number.ok_or_else(|| {
-        words.error(format!(
-            "'{text}': write a number from 1 to {max} after {what}"
-        ))
-    })
+        .filter(|number| (1..=max).contains(number))
+        .ok_or_else(|| {
+            words.error(format!(
+                "'{text}': write a number from 1 to {max} after {what}"
+            ))
+        })
 }
 
 /// Reads the `[ADDRESS]` of one of CoreDNS's HTTP endpoints, whose port may also be empty or
