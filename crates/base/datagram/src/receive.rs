@@ -84,18 +84,22 @@ impl<P: SockaddrLike> DatagramBatchReceiver<P> {
                 ]
             })
             .collect();
-        let named = peers.iter_mut().zip(&mut controls).zip(&mut parts);
-        let headers = named.map(|((peer, control), parts)| {
-            let mut header = empty_header();
-            header.msg_name = ptr::from_mut(peer).cast();
-            header.msg_iov = parts.as_mut_ptr();
-            header.msg_iovlen = 2;
-            header.msg_control = control.as_mut_ptr().cast();
-            libc::mmsghdr {
-                msg_hdr: header,
-                msg_len: 0,
-            }
-        });
+        let headers =
+            peers
+                .iter_mut()
+                .zip(&mut controls)
+                .zip(&mut parts)
+                .map(|((peer, control), parts)| {
+                    let mut header = empty_header();
+                    header.msg_name = ptr::from_mut(peer).cast();
+                    header.msg_iov = parts.as_mut_ptr();
+                    header.msg_iovlen = 2;
+                    header.msg_control = control.as_mut_ptr().cast();
+                    libc::mmsghdr {
+                        msg_hdr: header,
+                        msg_len: 0,
+                    }
+                });
         Self {
             headers: headers.collect(),
             octets,
@@ -246,7 +250,8 @@ mod tests {
 
     #[test]
     fn datagrams_are_received_with_source_and_destination() {
-        let (server, client) = (bind("0.0.0.0"), bind("127.0.0.1"));
+        let server = bind("0.0.0.0");
+        let client = bind("127.0.0.1");
         setsockopt(&server, sockopt::Ipv4PacketInfo, &true).unwrap();
         let port = server.local_addr().unwrap().port();
         client.send_to(b"query", ("127.0.0.9", port)).unwrap();
@@ -275,7 +280,8 @@ mod tests {
     #[test]
     #[ignore = "needs ipv6"]
     fn ipv6_datagrams_report_their_destination() {
-        let (server, client) = (bind("::"), bind("::1"));
+        let server = bind("::");
+        let client = bind("::1");
         setsockopt(&server, sockopt::Ipv6RecvPacketInfo, &true).unwrap();
         let port = server.local_addr().unwrap().port();
         client.send_to(b"query", ("::1", port)).unwrap();
@@ -292,7 +298,8 @@ mod tests {
 
     #[test]
     fn the_kernel_segments_and_coalesces_datagrams() {
-        let (server, client) = (bind("127.0.0.1"), bind("127.0.0.1"));
+        let server = bind("127.0.0.1");
+        let client = bind("127.0.0.1");
         setsockopt(&client, sockopt::UdpGroSegment, &true).unwrap();
         let control = SendControlMessages {
             local: None,
@@ -322,7 +329,8 @@ mod tests {
 
     #[test]
     fn all_lengths_arrive_as_they_were() {
-        let (server, client) = (bind("127.0.0.1"), bind("127.0.0.1"));
+        let server = bind("127.0.0.1");
+        let client = bind("127.0.0.1");
         setsockopt(&client, sockopt::RcvBuf, &(1 << 20)).unwrap();
         let texts: Vec<Vec<u8>> = [0, 1, SLOT_LEN - 1, SLOT_LEN, SLOT_LEN + 1, 4_095, 4_096]
             .iter()
@@ -340,7 +348,8 @@ mod tests {
 
     #[test]
     fn oversized_datagrams_are_truncated_and_batches_are_limited() {
-        let (server, client) = (bind("127.0.0.1"), bind("127.0.0.1"));
+        let server = bind("127.0.0.1");
+        let client = bind("127.0.0.1");
         setsockopt(&client, sockopt::RcvBuf, &(1 << 20)).unwrap();
         let long = [b'a'; SLOT_LEN + 1];
         let many = std::iter::repeat_n((&long[..], address(&client)), MAX_SEND_BATCH + 1);

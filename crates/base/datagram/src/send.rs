@@ -61,7 +61,8 @@ impl<P: SockaddrLike + Copy> DatagramBatchSender<P> {
         }
         let call = libc::SYS_sendmmsg;
         let descriptor = libc::c_long::from(socket.as_raw_fd());
-        let (headers, count) = (self.headers.as_mut_ptr(), self.headers.len());
+        let headers = self.headers.as_mut_ptr();
+        let count = self.headers.len();
         let flags = libc::c_long::from(FLAGS);
         #[expect(unsafe_code, reason = "musl makes many calls of it")]
         // SAFETY: invariant 1. The headers point to `parts`, `peers` and `control`, none of which
