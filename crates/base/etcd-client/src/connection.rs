@@ -153,8 +153,9 @@ impl Connection {
         &self,
         watch: &mut Streaming<WatchResponse>,
     ) -> Result<WatchResponse, EtcdError> {
-        let response = self.while_open(watch.message()).await?;
-        response.ok_or_else(|| self.close("etcd ended the watch"))
+        self.while_open(watch.message())
+            .await?
+            .ok_or_else(|| self.close("etcd ended the watch"))
     }
 
     /// Closes the connection. Requests that still wait fail as unavailable, because etcd may yet
@@ -239,8 +240,9 @@ impl Connection {
         limit: Duration,
         response: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, EtcdError> {
-        let result = timeout(limit, self.while_open(response)).await;
-        result.unwrap_or_else(|_| Err(self.close("the request timed out")))
+        timeout(limit, self.while_open(response))
+            .await
+            .unwrap_or_else(|_| Err(self.close("the request timed out")))
     }
 
     async fn while_open<T>(

@@ -98,8 +98,11 @@ pub(crate) fn root_cause(mut error: &(dyn Error + 'static)) -> String {
 
 /// Shortens a message from etcd and removes its control characters.
 pub(crate) fn printable(message: &str) -> String {
-    let characters = message.chars().filter(|it| !it.is_control());
-    characters.take(MAX_MESSAGE_LENGTH).collect()
+    message
+        .chars()
+        .filter(|it| !it.is_control())
+        .take(MAX_MESSAGE_LENGTH)
+        .collect()
 }
 
 #[cfg(test)]

@@ -162,7 +162,8 @@ impl Mirror {
             start_revision: revision.saturating_add(1),
         };
         let mut watch = connection.watch(create).await?;
-        let (handle, prefix) = (self.handle(), self.prefix.clone());
+        let handle = self.handle();
+        let prefix = self.prefix.clone();
         let heartbeat = heartbeat(&connection, &handle, prefix, cluster_id, revision);
         let changes = async {
             loop {
@@ -207,7 +208,8 @@ impl Mirror {
             revision,
             count_only: false,
         };
-        let (mut is_first, mut sizes) = (true, KeySizes::default());
+        let mut is_first = true;
+        let mut sizes = KeySizes::default();
         let mut memory = MemoryBudget::default();
         loop {
             let page: RangeResponse =

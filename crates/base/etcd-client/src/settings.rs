@@ -84,8 +84,7 @@ impl ConnectionSettings {
         let name = words.current();
         match name.text.as_str() {
             "endpoint" => {
-                let tokens = words.expect_rest()?.iter();
-                let endpoints = tokens.map(|token| {
+                let endpoints = words.expect_rest()?.iter().map(|token| {
                     // Otherwise, the password after it would be looked up as a host name.
                     if matches!(&*token.text, "credentials" | "tls") {
                         let message = format!("put '{}' on a line of its own", token.text);
@@ -144,8 +143,12 @@ impl ConnectionSettings {
     /// Returns the paths of the configured certificate and key files.
     pub fn files(&self) -> Vec<PathBuf> {
         let files = self.tls.clone().unwrap_or_default();
-        let identity = files.identity.into_iter().flat_map(<[PathBuf; 2]>::from);
-        identity.chain(files.authority).collect()
+        files
+            .identity
+            .into_iter()
+            .flat_map(<[PathBuf; 2]>::from)
+            .chain(files.authority)
+            .collect()
     }
 
     /// Checks that the certificate and key files can be loaded, if an endpoint uses TLS.
@@ -202,8 +205,10 @@ impl ConnectionSettings {
                 EtcdError::Certificates(message.to_owned())
             })?,
         };
-        let identity = files.identity.as_ref();
-        let identity = identity.map(|(certificate, key)| CertificateKeyPaths { certificate, key });
+        let identity = files
+            .identity
+            .as_ref()
+            .map(|(certificate, key)| CertificateKeyPaths { certificate, key });
         let mut config = client_config(roots, identity).map_err(failed)?;
         // RFC 9113 §3.2: HTTP/2 over TLS is negotiated with ALPN.
         config.alpn_protocols = vec![b"h2".to_vec()];

@@ -38,7 +38,8 @@ impl Transaction {
 
     /// Writes a key that etcd deletes when `lease` ends.
     pub fn put_leased(&mut self, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>, lease: i64) {
-        let (key, value) = (key.into(), value.into());
+        let key = key.into();
+        let value = value.into();
         self.0.success.push(RequestOp {
             put: Some(PutRequest { key, value, lease }),
             ..RequestOp::default()

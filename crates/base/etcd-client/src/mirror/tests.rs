@@ -58,10 +58,8 @@ impl Running {
     fn start(settings: &ConnectionSettings, limits: MirrorLimits) -> Self {
         let runtime = Runtime::new().unwrap();
         let client = EtcdClient::new(settings, &Tasks::default());
-        let (mirror, copy) = (
-            Mirror::new(client.clone(), "/p/", limits),
-            Copied::default(),
-        );
+        let mirror = Mirror::new(client.clone(), "/p/", limits);
+        let copy = Copied::default();
         let handle = mirror.handle();
         runtime.spawn(mirror.run(copy.clone()));
         Self {
