@@ -117,7 +117,11 @@ impl ComparisonBuilder {
 
 /// Reads an address, which may be in brackets.
 fn address(text: &str) -> Option<IpAddr> {
-    let inner = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-    let address: IpAddr = inner.unwrap_or(text).parse().ok()?;
+    let address: IpAddr = text
+        .strip_prefix('[')
+        .and_then(|it| it.strip_suffix(']'))
+        .unwrap_or(text)
+        .parse()
+        .ok()?;
     Some(address.to_canonical())
 }

@@ -91,10 +91,11 @@ impl QueryCondition {
                 TextOperand::Literal(text),
             ) => Some(vec![text.parse::<IpAddr>().ok()?.into()]),
             Self::All(conditions) => conditions.iter().find_map(Self::client_networks),
-            Self::Any(conditions) => {
-                let networks = conditions.iter().map(Self::client_networks);
-                networks.collect::<Option<Vec<_>>>().map(|it| it.concat())
-            }
+            Self::Any(conditions) => conditions
+                .iter()
+                .map(Self::client_networks)
+                .collect::<Option<Vec<_>>>()
+                .map(|it| it.concat()),
             _ => None,
         }
     }
@@ -117,7 +118,8 @@ impl QueryCondition {
             }
             Self::Matches(text, pattern) => pattern.is_match(&text.evaluate(input)),
             Self::Substring(text, position, part) => {
-                let (text, part) = (text.evaluate(input), part.evaluate(input));
+                let text = text.evaluate(input);
+                let part = part.evaluate(input);
                 match position {
                     SubstringPosition::Start => text.starts_with(&*part),
                     SubstringPosition::End => text.ends_with(&*part),

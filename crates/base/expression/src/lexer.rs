@@ -130,11 +130,14 @@ impl Lexer<'_> {
             self.next_char();
             return Ok(TokenKind::Symbol(pair));
         }
-        let one = SYMBOLS.iter().find(|sign| sign.chars().eq([first]));
-        one.map(|sign| TokenKind::Symbol(sign)).ok_or_else(|| {
-            let message = format!("'{first}' is not supported in conditions on queries");
-            error(at, message)
-        })
+        SYMBOLS
+            .iter()
+            .find(|sign| sign.chars().eq([first]))
+            .map(|sign| TokenKind::Symbol(sign))
+            .ok_or_else(|| {
+                let message = format!("'{first}' is not supported in conditions on queries");
+                error(at, message)
+            })
     }
 
     fn next_char(&mut self) -> Option<char> {

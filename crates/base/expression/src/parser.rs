@@ -78,9 +78,11 @@ pub(crate) fn parse(
 impl ExpressionParser {
     /// Parses a subexpression at the lowest precedence level: `||`, then `&&`.
     fn term(&mut self) -> Result<Subexpression, ExpressionError> {
-        let (join, operators) = (QueryCondition::Any as fn(_) -> _, ["||", "or"]);
+        let join = QueryCondition::Any as fn(_) -> _;
+        let operators = ["||", "or"];
         self.joined(join, operators, |parser| {
-            let (join, operators) = (QueryCondition::All as fn(_) -> _, ["&&", "and"]);
+            let join = QueryCondition::All as fn(_) -> _;
+            let operators = ["&&", "and"];
             parser.joined(join, operators, Self::comparison)
         })
     }
@@ -107,7 +109,8 @@ impl ExpressionParser {
 
     /// Parses a value and an optional comparison with a second value.
     fn comparison(&mut self) -> Result<Subexpression, ExpressionError> {
-        let (start, copied) = (self.position(), self.copied);
+        let start = self.position();
+        let copied = self.copied;
         let left = self.value()?;
         let left_length = self.position() - start + (self.copied - copied);
         let at = left.at;
@@ -281,8 +284,9 @@ impl ExpressionParser {
 
     /// Returns whether the next token is `wanted`, without consuming it.
     fn next_is(&self, wanted: &str) -> bool {
-        let next = self.tokens.get(self.next);
-        next.is_some_and(|token| token.kind.plain() == Some(wanted))
+        self.tokens
+            .get(self.next)
+            .is_some_and(|token| token.kind.plain() == Some(wanted))
     }
 
     /// Consumes the next token if it is `wanted`, and returns whether it was.
@@ -305,8 +309,9 @@ impl ExpressionParser {
 
     /// Returns the position of the next token, or the end of the input.
     fn position(&self) -> usize {
-        let next = self.tokens.get(self.next);
-        next.map_or(self.end, |token| token.at)
+        self.tokens
+            .get(self.next)
+            .map_or(self.end, |token| token.at)
     }
 }
 
@@ -336,7 +341,8 @@ impl BinaryOperator {
                 found.collect::<Result<_, _>>().map(QueryCondition::Any)
             }
             Self::Matches => {
-                let (position, pattern) = (right.at, right.fixed()?);
+                let position = right.at;
+                let pattern = right.fixed()?;
                 let pattern = compile_regex(&pattern)
                     .map_err(|reason| error(position, format!("error parsing regexp: {reason}")))?;
                 Ok(QueryCondition::Matches(left.text()?, pattern))
@@ -463,8 +469,9 @@ fn build_comparison(
 
 /// Parses a string literal as an integer.
 fn parse_number(text: &str, at: usize) -> Result<NumberOperand, ExpressionError> {
-    let number = text.parse().map(NumberOperand::Literal);
-    number.map_err(|_| error(at, format!("'{text}' is not a valid number")))
+    text.parse()
+        .map(NumberOperand::Literal)
+        .map_err(|_| error(at, format!("'{text}' is not a valid number")))
 }
 
 /// Builds the condition for a call to `incidr`.

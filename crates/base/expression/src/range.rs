@@ -9,8 +9,10 @@ use ipnet::{IpNet, Ipv4Net};
 /// A range in IPv4-mapped form (RFC 4291 section 2.5.5.2) becomes the IPv4 range, because the
 /// addresses of clients are converted in the same way before they are compared.
 pub fn parse_range(text: &str) -> Option<IpNet> {
-    let range = text.parse::<IpNet>().ok();
-    let range = range.or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))?;
+    let range = text
+        .parse::<IpNet>()
+        .ok()
+        .or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))?;
     let range = range.trunc();
     if let IpNet::V6(range) = range
         && let Some(address) = range.addr().to_ipv4_mapped()

@@ -6,8 +6,9 @@ use portolan_proto::Rtype;
 pub fn record_type(text: &str) -> Option<Rtype> {
     text.parse().ok().or_else(|| {
         let upper = text.to_ascii_uppercase();
-        let mut types = RARE_TYPES.iter();
-        let (_, number) = types.find(|(name, _)| *name == text || *name == upper)?;
+        let (_, number) = RARE_TYPES
+            .iter()
+            .find(|(name, _)| *name == text || *name == upper)?;
         Some(Rtype(*number))
     })
 }

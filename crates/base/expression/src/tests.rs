@@ -90,8 +90,8 @@ fn conditions_evaluate_query_properties() {
         ("(true || true) && false", false),
         ("!(true || false)", false),
     ] {
-        let read = Expression::parse(condition);
-        let read = read.unwrap_or_else(|error| panic!("{condition}: {error}"));
+        let read =
+            Expression::parse(condition).unwrap_or_else(|error| panic!("{condition}: {error}"));
         assert_eq!(holds(&read), expected, "{condition}");
     }
 }
@@ -200,10 +200,8 @@ fn holds(condition: &Expression) -> bool {
 
 #[test]
 fn client_networks_are_found_only_where_they_are_required() {
-    let (one, two) = (
-        "incidr(client_ip(), '10.1.0.0/16')",
-        "client_ip() == '192.0.2.7'",
-    );
+    let one = "incidr(client_ip(), '10.1.0.0/16')";
+    let two = "client_ip() == '192.0.2.7'";
     for (text, expected) in [
         (format!("{one} && type() == 'A'"), Some("[10.1.0.0/16]")),
         (
