@@ -127,8 +127,10 @@ impl FileMonitor {
             &errors,
             self.has_unread_siblings,
         );
-        let stale = self.stale_mounts.iter();
-        let stale = stale.map(|path| problems::stale_mount(path).with_plugin(self.target.plugin));
+        let stale = self
+            .stale_mounts
+            .iter()
+            .map(|path| problems::stale_mount(path).with_plugin(self.target.plugin));
         self.reporter.replace(problems::STALE_MOUNT, stale);
     }
 
@@ -214,17 +216,21 @@ impl FileMonitor {
         let target = Arc::clone(&self.target);
         let (listings, watch_paths, has_unread_siblings, stale) = blocking(move || {
             let mut watch_paths = WatchPaths::default();
-            let listings = target.paths.iter().map(|path| {
-                let listing = paths::list(path, &target.selection);
-                watch_paths.add_configured(path, &listing);
-                listing
-            });
-            let listings: Vec<_> = listings.collect();
+            let listings: Vec<_> = target
+                .paths
+                .iter()
+                .map(|path| {
+                    let listing = paths::list(path, &target.selection);
+                    watch_paths.add_configured(path, &listing);
+                    listing
+                })
+                .collect();
             let stale = stale_mounts(&listings);
             (listings, watch_paths, has_unread_siblings(&target), stale)
         })
         .await?;
-        (self.watch_paths, self.has_unread_siblings) = (watch_paths, has_unread_siblings);
+        self.watch_paths = watch_paths;
+        self.has_unread_siblings = has_unread_siblings;
         self.stale_mounts = stale;
         Ok(listings)
     }
@@ -238,7 +244,8 @@ impl FileMonitor {
         if requests.is_empty() {
             return Ok(Vec::new());
         }
-        let (max_size, accepts_partial) = (self.target.max_size, self.target.accepts_partial);
+        let max_size = self.target.max_size;
+        let accepts_partial = self.target.accepts_partial;
         let writers = self.watcher.writers();
         let attempts: Vec<_> = blocking(move || {
             let attempt = |request: FileReadRequest| {
@@ -262,8 +269,7 @@ impl FileMonitor {
     }
 
     fn unreadable_paths(&self) -> BTreeSet<Arc<str>> {
-        let errors = self.errors().into_iter();
-        let unreadable = errors.filter(|it| {
+        let unreadable = self.errors().into_iter().filter(|it| {
             matches!(
                 it.kind,
                 PathErrorKind::TooLarge | PathErrorKind::Unreadable(..)
@@ -277,16 +283,22 @@ impl FileMonitor {
 /// which are not configured. Blocks.
 fn has_unread_siblings(target: &FileMonitorConfig) -> bool {
     let is_optional = |path: &&str| target.optional.contains(path);
-    let optional = target.paths.iter().map(String::as_str).filter(is_optional);
-    let missing = optional.map(Path::new).filter(|path| !path.exists());
-    let directories = missing.filter_map(|path| path.parent()?.to_str());
-    directories.filter(is_optional).any(|directory| {
-        let PathListing::Files { found, .. } = paths::list(directory, &target.selection) else {
-            return false;
-        };
-        let is_configured = |path: &str| target.paths.iter().any(|it| it == path);
-        !is_configured(directory) && found.iter().any(|file| !is_configured(&file.path))
-    })
+    target
+        .paths
+        .iter()
+        .map(String::as_str)
+        .filter(is_optional)
+        .map(Path::new)
+        .filter(|path| !path.exists())
+        .filter_map(|path| path.parent()?.to_str())
+        .filter(is_optional)
+        .any(|directory| {
+            let PathListing::Files { found, .. } = paths::list(directory, &target.selection) else {
+                return false;
+            };
+            let is_configured = |path: &str| target.paths.iter().any(|it| it == path);
+            !is_configured(directory) && found.iter().any(|file| !is_configured(&file.path))
+        })
 }
 
 /// Returns the listed files that are bind mounts whose source has been replaced. Blocks the thread.
@@ -295,8 +307,10 @@ fn stale_mounts(listings: &[PathListing]) -> Vec<Arc<str>> {
         PathListing::Files { found, .. } => found.as_slice(),
         PathListing::Missing | PathListing::Unreadable(_) => &[],
     });
-    let stale = files.filter(|file| is_stale_mount(Path::new(&*file.path)));
-    stale.map(|file| Arc::clone(&file.path)).collect()
+    files
+        .filter(|file| is_stale_mount(Path::new(&*file.path)))
+        .map(|file| Arc::clone(&file.path))
+        .collect()
 }
 
 /// Reads a file, and parses it if its content has changed. Blocks.

@@ -69,7 +69,9 @@ impl InotifySubscription {
     ) -> io::Result<(Self, Vec<io::Error>)> {
         let instance = InotifyInstance::get()?;
         let id = instance.table.lock().begin_subscription();
-        let (mut keys, mut watches, mut errors) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut watches = BTreeMap::new();
+        let mut errors = Vec::new();
         // The lock is not held here, because resolving a path can hang on a network file system.
         for path in watch_paths.paths() {
             match inotify::add_watch(&instance.descriptor, path, CHANGES) {
@@ -106,13 +108,17 @@ impl InotifySubscription {
         let path = fs::canonicalize(path).ok()?;
         // A new file has no watch yet, and the directory of a bind-mounted file gets no events.
         let own = self.watches.get(&path).map(|watch| (*watch, None));
-        let directory = path.parent().and_then(|it| self.watches.get(it));
-        let entry = directory.map(|watch| (*watch, path.file_name().map(OsStr::to_owned)));
+        let entry = path
+            .parent()
+            .and_then(|it| self.watches.get(it))
+            .map(|watch| (*watch, path.file_name().map(OsStr::to_owned)));
         let mut table = self.instance.table.lock();
         // The thread may not have read the event of a write that the caller has already seen.
         self.instance.read_events(&mut table);
-        let keys = own.into_iter().chain(entry);
-        keys.filter_map(|key| table.written_since(&key)).min()
+        own.into_iter()
+            .chain(entry)
+            .filter_map(|key| table.written_since(&key))
+            .min()
     }
 }
 
@@ -157,7 +163,8 @@ impl InotifyInstance {
     fn read_events(&self, table: &mut InotifySubscriberTable) {
         let mut buffer = [MaybeUninit::uninit(); 4096];
         let mut reader = Reader::new(&self.descriptor, &mut buffer);
-        let (now, mut count) = (Instant::now(), 0);
+        let now = Instant::now();
+        let mut count = 0;
         while count < MAX_EVENTS || !reader.is_buffer_empty() {
             let Ok(event) = reader.next() else {
                 return;

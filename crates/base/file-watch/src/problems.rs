@@ -44,13 +44,15 @@ pub(crate) fn report_paths(
     path_errors: &[PathError],
     has_unread_siblings: bool,
 ) {
-    let described = path_errors.iter().filter_map(|path_error| {
-        Some((
-            path_error,
-            path_problem(target, path_error, has_unread_siblings)?,
-        ))
-    });
-    let described: Vec<_> = described.collect();
+    let described: Vec<_> = path_errors
+        .iter()
+        .filter_map(|path_error| {
+            Some((
+                path_error,
+                path_problem(target, path_error, has_unread_siblings)?,
+            ))
+        })
+        .collect();
     for kind in [FILE_MISSING, FILE_UNREADABLE, FILE_TOO_LARGE, NO_FILES] {
         // The registry would not keep more, and would log the excess again on each scan.
         let of_kind = || {
@@ -81,7 +83,9 @@ pub(crate) fn too_many_includes(target: &FileMonitorConfig, path: &str, limit: u
 
 /// Logs the problem that was raised for a path error.
 pub fn log_path(target: &FileMonitorConfig, path_error: &PathError, problem: &Problem) {
-    let (plugin, kind, path) = (target.plugin, target.kind, &path_error.path);
+    let plugin = target.plugin;
+    let kind = target.kind;
+    let path = &path_error.path;
     let (problem, hint) = (problem.kind.code, &*problem.remedy);
     let error = match &path_error.kind {
         PathErrorKind::Missing => {
@@ -100,7 +104,8 @@ pub fn log_path(target: &FileMonitorConfig, path_error: &PathError, problem: &Pr
 
 /// Returns a sentence that says what is wrong with a path.
 pub fn cause(target: &FileMonitorConfig, path_error: &PathError) -> String {
-    let (path, limit) = (&path_error.path, target.selection.max_files);
+    let path = &path_error.path;
+    let limit = target.selection.max_files;
     match &path_error.kind {
         PathErrorKind::Missing if is_pattern(path) => {
             format!("The directory of {path} does not exist.")
@@ -185,7 +190,8 @@ pub(crate) fn raise_watch_fails(
     target: &FileMonitorConfig,
     error: &WatchError,
 ) {
-    let (plugin, paths) = (target.plugin, subject(target));
+    let plugin = target.plugin;
+    let paths = subject(target);
     let title = format!("Changes to {paths} are noticed late.");
     let interval = target.reload.unwrap_or_default();
     let problem = Problem::new(FILE_WATCH_FAILS, paths, title)
@@ -217,7 +223,8 @@ pub async fn while_loading<T>(
     if let Ok(done) = tokio::time::timeout(slow_after, &mut load).await {
         return done;
     }
-    let (reporter, paths) = (ProblemReporter::new(), subject(target));
+    let reporter = ProblemReporter::new();
+    let paths = subject(target);
     reporter.raise(
         Problem::new(
             FILE_LOADING,
@@ -253,7 +260,8 @@ pub async fn report_stopped(target: Arc<FileMonitorConfig>, error: FileTaskError
     if matches!(error, FileTaskError::NoReceiver) {
         return;
     }
-    let (reporter, paths) = (ProblemReporter::new(), subject(&target));
+    let reporter = ProblemReporter::new();
+    let paths = subject(&target);
     reporter.raise(
         Problem::new(
             FILE_UNREADABLE,

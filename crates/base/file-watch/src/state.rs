@@ -225,8 +225,9 @@ impl FileTracker {
 
     /// Returns whether a file is left unread for now because a program is writing it.
     pub(crate) fn is_being_written(&self, path: &str) -> bool {
-        let entry = self.entries.get(path);
-        entry.is_some_and(|it| it.emptied.is_some() || (it.is_open && it.due.is_some()))
+        self.entries
+            .get(path)
+            .is_some_and(|it| it.emptied.is_some() || (it.is_open && it.due.is_some()))
     }
 
     /// Records the outcome of a read request.
@@ -278,8 +279,9 @@ impl FileTracker {
 
     /// Returns the loaded files, in the order of the configured paths.
     pub(crate) fn in_order(&self) -> Vec<Arc<str>> {
-        let entries = self.entries.iter();
-        let mut loaded: Vec<_> = entries
+        let mut loaded: Vec<_> = self
+            .entries
+            .iter()
             .filter(|(_, entry)| entry.loaded.is_some())
             .map(|(path, entry)| (entry.root, path))
             .collect();
@@ -292,8 +294,10 @@ impl FileTracker {
 
     /// Returns the number of loaded files.
     pub(crate) fn loaded_count(&self) -> usize {
-        let entries = self.entries.values();
-        entries.filter(|entry| entry.loaded.is_some()).count()
+        self.entries
+            .values()
+            .filter(|entry| entry.loaded.is_some())
+            .count()
     }
 
     /// Updates the state of one listed file, and adds a read request to `plan` if needed.

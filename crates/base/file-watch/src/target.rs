@@ -37,6 +37,8 @@ pub struct FileMonitorConfig {
 
 /// Converts configured paths to the text form that a monitor uses.
 pub fn path_texts(paths: &[PathBuf]) -> Vec<String> {
-    let texts = paths.iter().map(|path| path.to_string_lossy().into_owned());
-    texts.collect()
+    paths
+        .iter()
+        .map(|path| path.to_string_lossy().into_owned())
+        .collect()
 }

@@ -149,7 +149,8 @@ fn subscribe(
     watch_paths: WatchPaths,
 ) -> io::Result<(InotifySubscription, WatchPaths, Option<WatchError>)> {
     let (subscription, mut errors) = InotifySubscription::new(&watch_paths, wake)?;
-    let (failed, all) = (errors.len(), watch_paths.paths().count());
+    let failed = errors.len();
+    let all = watch_paths.paths().count();
     let last = errors.pop();
     let shortfall = last.map(|cause| WatchError::Partial { failed, all, cause });
     Ok((subscription, watch_paths, shortfall))
@@ -224,7 +225,8 @@ mod tests {
     async fn watchers_of_one_directory_are_independent() {
         let dir = TempDir::new().unwrap();
         let [one, other] = ["one", "other"].map(|name| dir.path().join(name));
-        let (mut first, mut second) = (PathWatcher::new(true), PathWatcher::new(true));
+        let mut first = PathWatcher::new(true);
+        let mut second = PathWatcher::new(true);
         first.set_paths(watch_paths(&one)).await.unwrap();
         second.set_paths(watch_paths(&other)).await.unwrap();
         woken(&first).await.unwrap();
@@ -243,7 +245,8 @@ mod tests {
         let path = dir.path().join("hosts");
         let mut watcher = PathWatcher::new(true);
         watcher.set_paths(watch_paths(&path)).await.unwrap();
-        let (writers, now) = (watcher.writers(), Instant::now().into_std());
+        let writers = watcher.writers();
+        let now = Instant::now().into_std();
         let mut file = fs::File::create(&path).unwrap();
         file.write_all(b"first\n").unwrap();
         assert!(writers.is_writing(&path, now));

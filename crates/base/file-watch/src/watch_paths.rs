@@ -60,8 +60,11 @@ impl WatchPaths {
     /// Returns the entries of a watched directory whose changes matter, which may include
     /// [`ANY_NAME`].
     pub(crate) fn names(&self, directory: &Path) -> impl Iterator<Item = &OsStr> {
-        let names = self.0.get(directory).into_iter().flat_map(|it| &it.names);
-        names.map(OsString::as_os_str)
+        self.0
+            .get(directory)
+            .into_iter()
+            .flat_map(|it| &it.names)
+            .map(OsString::as_os_str)
     }
 
     /// Adds the paths that `path` depends on, resolving it from the root and following symbolic

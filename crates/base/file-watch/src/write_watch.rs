@@ -59,7 +59,8 @@ impl FileWriteWatch {
     }
 
     async fn is_written(&self) -> bool {
-        let (writers, path) = (self.watcher.writers(), Arc::clone(&self.path));
+        let writers = self.watcher.writers();
+        let path = Arc::clone(&self.path);
         let now = Instant::now().into_std();
         let is_writing = blocking(move || writers.is_writing(&path, now));
         is_writing.await.unwrap_or(false)

@@ -88,8 +88,11 @@ impl InotifySubscriberTable {
     pub(super) fn handle(&mut self, key: InotifyWatchKey, event: ReadFlags, now: Instant) {
         if event.contains(ReadFlags::QUEUE_OVERFLOW) {
             self.written.clear();
-            let all = self.subscribers.values().flat_map(BTreeMap::values);
-            return all.for_each(|wake| wake.notify_one());
+            return self
+                .subscribers
+                .values()
+                .flat_map(BTreeMap::values)
+                .for_each(|wake| wake.notify_one());
         }
         self.wake(&key);
         if key.1.is_some() {
@@ -125,11 +128,9 @@ mod tests {
 
     #[test]
     fn a_watch_is_removed_with_its_last_subscriber_once_no_subscription_is_in_progress() {
-        let (mut table, wake, keys) = (
-            InotifySubscriberTable::default(),
-            Arc::default(),
-            [(7, None)],
-        );
+        let mut table = InotifySubscriberTable::default();
+        let wake = Arc::default();
+        let keys = [(7, None)];
         let [first, second] = [(); 2].map(|()| table.begin_subscription());
         table.end_subscription(first, &keys, &wake);
         table.unsubscribe(first, &keys);
@@ -143,7 +144,8 @@ mod tests {
 
     #[test]
     fn a_write_is_unfinished_until_the_file_is_closed_or_replaced() {
-        let (key, start): (InotifyWatchKey, _) = ((7, Some("hosts".into())), Instant::now());
+        let key: InotifyWatchKey = (7, Some("hosts".into()));
+        let start = Instant::now();
         for end in [
             ReadFlags::CLOSE_WRITE,
             ReadFlags::MOVED_TO,
