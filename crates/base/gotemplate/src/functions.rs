@@ -267,8 +267,10 @@ fn call_string(name: &str, texts: &[&str], budget: &mut RenderBudget) -> Functio
         },
         // A Traefik extension: each run of non-alphanumeric characters becomes one hyphen.
         ("normalize", [text]) => {
-            let words = text.split(|c: char| !c.is_alphanumeric() && !crate::is_marker(c));
-            let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+            let words: Vec<&str> = text
+                .split(|c: char| !c.is_alphanumeric() && !crate::is_marker(c))
+                .filter(|word| !word.is_empty())
+                .collect();
             words.join("-")
         }
         _ => return Ok(None),
