@@ -44,7 +44,8 @@ pub fn interfaces() -> io::Result<Vec<HostInterfaceAddress>> {
     // Without IPv6 there is no table.
     let unstable = parse_unstable_addresses(&fs::read_to_string(IF_INET6).unwrap_or_default());
     let addresses = getifaddrs()?.filter_map(|entry| {
-        let (address, flags) = (ip(entry.address?)?, entry.flags);
+        let address = ip(entry.address?)?;
+        let flags = entry.flags;
         let network = entry
             .netmask
             .and_then(|mask| IpNet::with_netmask(address, ip(mask)?).ok());
@@ -126,8 +127,10 @@ pub(crate) fn is_reachable(address: IpAddr) -> bool {
 
 /// Returns the IP address in a socket address, or `None` for other address families.
 fn ip(address: SockaddrStorage) -> Option<IpAddr> {
-    let v4 = address.as_sockaddr_in().map(|v4| IpAddr::from(v4.ip()));
-    v4.or_else(|| Some(address.as_sockaddr_in6()?.ip().into()))
+    address
+        .as_sockaddr_in()
+        .map(|v4| IpAddr::from(v4.ip()))
+        .or_else(|| Some(address.as_sockaddr_in6()?.ip().into()))
 }
 
 /// Parses the kernel's table of IPv6 addresses and returns the unstable ones. Each line contains

@@ -127,7 +127,8 @@ impl HostAddressConsumer {
         if host.public.is_empty() {
             return own;
         }
-        let (targets, mut public) = (host.public.clone(), context.public.clone());
+        let targets = host.public.clone();
+        let mut public = context.public.clone();
         let (sender, addresses) =
             watch::channel(union(&own.borrow(), &public.borrow().resolve(&targets)));
         let follow = async move {
@@ -173,8 +174,10 @@ impl HostAddressConsumer {
                     FOREIGN_HOST_ADDRESS,
                     others.map(|it| problems::foreign_address(self.plugin, *it)),
                 );
-                let addresses = addresses.into_iter().filter(|_| is_used);
-                let found = addresses.map(|it| problems::lost_address(self.plugin, it));
+                let found = addresses
+                    .into_iter()
+                    .filter(|_| is_used)
+                    .map(|it| problems::lost_address(self.plugin, it));
                 reporter.replace(LOST_HOST_ADDRESS, found);
                 tokio::select! {
                     Ok(()) = lost.changed() => {}

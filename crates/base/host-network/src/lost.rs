@@ -30,9 +30,10 @@ impl LostAddressTracker {
             missing.remove(&oldest);
         }
         self.present = present;
-        let lost = missing
+        missing
             .iter()
-            .filter(|(_, since)| **since + GRACE_PERIOD <= now);
-        lost.map(|(address, _)| *address).collect()
+            .filter(|(_, since)| **since + GRACE_PERIOD <= now)
+            .map(|(address, _)| *address)
+            .collect()
     }
 }

@@ -108,7 +108,8 @@ impl HostIps {
                 .map(|gone| now.saturating_duration_since(gone));
             gone.is_some_and(|gone| gone >= MISSING_ADDRESS_GRACE)
         };
-        let (has_v4, has_v6) = (is_present(&v4), is_present(&v6));
+        let has_v4 = is_present(&v4);
+        let has_v6 = is_present(&v6);
         self.v4 = v4.filter(|held| !(has_v6 && is_over(held)));
         self.v6 = v6.filter(|held| !(has_v4 && is_over(held)));
         let selected = self.addresses();
@@ -136,8 +137,9 @@ fn select_address(
     };
     let mut routed = host.preferred().filter(usable);
     let Some(mut held) = held else {
-        let found = routed.find(|found| has_none || !found.is_tunnel);
-        return found.map(SelectedAddress::from_local);
+        return routed
+            .find(|found| has_none || !found.is_tunnel)
+            .map(SelectedAddress::from_local);
     };
     let there = host.find(held.address);
     if there.is_some_and(|there| there.is_stable) {

@@ -72,10 +72,10 @@ impl HostAddressSnapshot {
             routed: Vec::new(),
             uplinks: Vec::new(),
         };
-        let stable = sources
+        host.routed = sources
             .into_iter()
-            .filter_map(|source| host.stable_equivalent(source));
-        host.routed = stable.collect();
+            .filter_map(|source| host.stable_equivalent(source))
+            .collect();
         // This runs every second, and a router may have a large table.
         if host
             .routed
@@ -102,12 +102,11 @@ impl HostAddressSnapshot {
                         && is_reachable(it.address)
                 })
             };
-            let lan = self
-                .uplinks
+            self.uplinks
                 .iter()
                 .filter(|_| routed.is_tunnel)
-                .find_map(on_uplink);
-            lan.unwrap_or(routed)
+                .find_map(on_uplink)
+                .unwrap_or(routed)
         })
     }
 
@@ -129,8 +128,10 @@ impl HostAddressSnapshot {
                 && found.is_stable
                 && is_reachable(found.address)
         };
-        let neighbor = self.addresses.iter().find(is_neighbor);
-        neighbor.map(|found| found.address)
+        self.addresses
+            .iter()
+            .find(is_neighbor)
+            .map(|found| found.address)
     }
 }
 
@@ -146,7 +147,7 @@ pub fn is_veth(address: IpAddr) -> bool {
 /// Parses the kernel's table of routes and returns the interfaces of the default routes. Each line
 /// contains the interface and the destination, and has the metric and the mask in fields 7 and 8.
 pub(crate) fn parse_uplinks(routes: &str) -> Vec<String> {
-    let parse_line = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
+    let parse_line = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
         [interface, "00000000", _, _, _, _, metric, "00000000", ..] => {
             Some((metric.parse::<u32>().ok()?, interface.to_owned()))
         }

@@ -61,11 +61,9 @@ fn present_address_is_kept_when_routes_change() {
 
 #[test]
 fn the_lan_address_wins_whether_the_vpn_starts_before_or_after_it() {
-    let (lan, vpn, vpn6) = (
-        ("192.168.1.10", "eth0"),
-        ("10.8.0.2", "tun0"),
-        ("2001:db8::2", "tun0"),
-    );
+    let lan = ("192.168.1.10", "eth0");
+    let vpn = ("10.8.0.2", "tun0");
+    let vpn6 = ("2001:db8::2", "tun0");
     for first in [&[lan][..], &[vpn, vpn6], &[vpn, vpn6, lan]] {
         let mut world = SimulatedHost::default();
         assert_eq!(world.select_at(0, first, &[first[0].0]).len(), 1);
@@ -101,7 +99,8 @@ fn another_interface_takes_over_once_the_address_is_gone_for_a_while() {
 #[test]
 fn missing_family_is_dropped_unless_it_is_the_last() {
     let mut world = SimulatedHost::default();
-    let (v4, v6) = (("192.0.2.1", "eth0"), ("2001:db8::1", "eth0"));
+    let v4 = ("192.0.2.1", "eth0");
+    let v6 = ("2001:db8::1", "eth0");
     assert_eq!(world.select_at(0, &[v4, v6], &[v4.0, v6.0]), [v4.0, v6.0]);
     assert_eq!(world.select_at(1, &[v4], &[v4.0]), [v4.0, v6.0]);
     assert_eq!(world.select_at(4, &[v4], &[v4.0]), [v4.0]);
@@ -114,7 +113,8 @@ fn missing_family_is_dropped_unless_it_is_the_last() {
 #[test]
 fn deprecated_prefix_is_replaced_as_soon_as_there_is_another() {
     let mut world = SimulatedHost::default();
-    let (old, new) = (("2001:db8:1::1", "eth0"), ("2001:db8:2::1", "eth0"));
+    let old = ("2001:db8:1::1", "eth0");
+    let new = ("2001:db8:2::1", "eth0");
     assert_eq!(world.select_at(0, &[old], &[old.0]), [old.0]);
     assert_eq!(world.select_at(1, &[old, new], &[new.0]), [old.0]);
     world.deprecated.push(old.0);
