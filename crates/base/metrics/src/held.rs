@@ -75,7 +75,8 @@ mod tests {
     fn a_series_lasts_until_its_last_holder_is_dropped() {
         let registry = Registry::new();
         let vector = HeldGaugeVec::declare(&registry, ("serial", "Serial.", ["zone"])).unwrap();
-        let (old, other) = (vector.hold(&["a"]), vector.hold(&["b"]));
+        let old = vector.hold(&["a"]);
+        let other = vector.hold(&["b"]);
         old.gauge().set(7);
         assert_eq!(gauge_values(&registry), [7.0]);
 
