@@ -39,8 +39,10 @@ impl SensitiveNameKind {
 /// Returns whether the name with these labels is below a top-level domain that has public hosts.
 /// That is true of `example.org`, but not of `nas.lan`, `nas.home.arpa` or the single label `media`.
 pub fn is_in_public_domain<'a>(labels: impl Iterator<Item = &'a [u8]>) -> bool {
-    let top_level = labels.skip(1).last();
-    top_level.is_some_and(|label| label != b"arpa" && is_public_suffix(&[label]))
+    labels
+        .skip(1)
+        .last()
+        .is_some_and(|label| label != b"arpa" && is_public_suffix(&[label]))
 }
 
 /// Returns whether the names directly below the domain with these labels belong to unrelated parties.
