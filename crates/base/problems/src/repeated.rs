@@ -41,15 +41,18 @@ impl RepeatedFailures {
             count: 0,
             last: now,
         });
-        (subject.count, subject.last) = (subject.count.saturating_add(1), now);
+        subject.count = subject.count.saturating_add(1);
+        subject.last = now;
         if subject.count == MIN_FAILURES {
             self.reporter.raise(problem);
         } else if subject.count > MIN_FAILURES {
             // A client that keeps failing must not be able to fill the log.
             self.reporter.raise_with(problem, |_| {});
         }
-        let oldest = failures.iter().min_by_key(|(_, it)| it.last);
-        let oldest = oldest.map(|(subject, _)| subject.clone());
+        let oldest = failures
+            .iter()
+            .min_by_key(|(_, it)| it.last)
+            .map(|(subject, _)| subject.clone());
         if failures.len() > MAX_SUBJECTS
             && let Some((subject, it)) = oldest.and_then(|it| failures.remove_entry(&it))
         {

@@ -147,7 +147,9 @@ fn log_raised(problem: &Problem) {
 }
 
 fn log_with_severity(problem: &Problem, severity: Severity) {
-    let (plugin, code, hint) = (problem.plugin, problem.kind.code, &*problem.remedy);
+    let plugin = problem.plugin;
+    let code = problem.kind.code;
+    let hint = &*problem.remedy;
     let subject = Some(&*problem.subject).filter(|subject| !subject.is_empty());
     let message = format!("{} {}", problem.title, problem.detail);
     let message = message.trim_end();
@@ -162,7 +164,8 @@ fn log_with_severity(problem: &Problem, severity: Severity) {
 
 fn log_cleared(problem: &Problem) {
     let subject = Some(&*problem.subject).filter(|subject| !subject.is_empty());
-    let (plugin, problem) = (problem.plugin, problem.kind.code);
+    let plugin = problem.plugin;
+    let problem = problem.kind.code;
     tracing::info!(plugin, problem, subject, "problem cleared");
 }
 
@@ -191,7 +194,8 @@ mod tests {
 
     #[test]
     fn replacing_logs_only_new_problems_and_clears_the_rest() {
-        let (reporter, mut logged) = (ProblemReporter::new(), Vec::new());
+        let reporter = ProblemReporter::new();
+        let mut logged = Vec::new();
         for subjects in [["a", "b"], ["b", "c"]] {
             let log = |problem: &Problem| logged.push(problem.subject.clone());
             reporter.replace_with(BROKEN, subjects.map(broken), log);
