@@ -55,8 +55,9 @@ pub fn is_global_or_documentation(address: IpAddr) -> bool {
 /// Parses the RDATA of an A or AAAA record. Returns `None` if it has any other length.
 #[inline]
 pub fn address_from_rdata(rdata: &[u8]) -> Option<IpAddr> {
-    let v4 = <[u8; 4]>::try_from(rdata).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(rdata).map(IpAddr::from))
+    <[u8; 4]>::try_from(rdata)
+        .map(IpAddr::from)
+        .or_else(|_| <[u8; 16]>::try_from(rdata).map(IpAddr::from))
         .ok()
 }
 

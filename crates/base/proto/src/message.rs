@@ -449,8 +449,9 @@ fn read_options(opt: &RawRecord<'_>) -> (Option<ExtendedDnsError>, Option<u16>) 
     let options = edns.options;
     let number = |octets: &[u8; 2]| u16::from_be_bytes(*octets);
     // RFC 8914 §2: a response may have several extended errors.
-    let errors = options.iter().filter(|(code, _)| *code == OPTION_EDE);
-    let ede = errors
+    let ede = options
+        .iter()
+        .filter(|(code, _)| *code == OPTION_EDE)
         .filter_map(|(_, data)| Some(ExtendedDnsError(number(data.first_chunk()?))))
         .min_by_key(|error| !error.is_validation_failure());
     let idle = options.find(OPTION_TCP_KEEPALIVE);
@@ -472,7 +473,10 @@ pub(crate) fn expand_name(message: &[u8], at: usize) -> Option<Vec<u8>> {
 /// Decompresses a name. Each pointer must point before the labels that it terminates, which rules
 /// out loops. At most [`MAX_POINTERS`] are followed, enough for a name of 127 labels (RFC 9267 §2).
 fn expand_name_into<'b>(message: &[u8], at: usize, buffer: &'b mut [u8]) -> Option<&'b mut [u8]> {
-    let (mut next, mut limit, mut pointers, mut end) = (at, at, 0, 0);
+    let mut next = at;
+    let mut limit = at;
+    let mut pointers = 0;
+    let mut end = 0;
     loop {
         let length = *message.get(next)?;
         match length {

@@ -52,7 +52,8 @@ impl Qname {
         // Without its first byte, the wire form is the text with a length in place of each dot.
         let (first, rest) = self.as_wire().split_first().unwrap_or((&0, &[]));
         let mut text = NameText(SmallVec::from_slice(rest));
-        let (mut at, mut labels) = (usize::from(*first), 0);
+        let mut at = usize::from(*first);
+        let mut labels = 0;
         while let Some(octet) = text.0.get_mut(at) {
             at += 1 + usize::from(*octet);
             *octet = b'.';

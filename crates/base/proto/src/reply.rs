@@ -95,7 +95,8 @@ impl ReplyRecord {
     /// Appends the record to a response for `qname`. An owner at or below `qname` is compressed to
     /// point to the question, which preserves the client's letter case.
     fn write_to(&self, wire: &mut Vec<u8>, qname: &Qname) -> Option<()> {
-        let (owner, query_name) = (self.owner.as_wire(), qname.as_wire());
+        let owner = self.owner.as_wire();
+        let query_name = qname.as_wire();
         match owner.get(..owner.len().wrapping_sub(query_name.len())) {
             Some(labels) if wire_is_within(owner, query_name) => {
                 wire.extend_from_slice(labels);

@@ -289,7 +289,8 @@ impl<'b> ResponseWriter<'b> {
     /// Builds a query for a name and type in class IN, without an OPT record. `bits` is the
     /// header's flags word.
     pub fn build_query(id: u16, bits: u16, qname: &Name, qtype: Rtype) -> Vec<u8> {
-        let (qtype, qclass) = (qtype.0.to_be_bytes(), Class::IN.0.to_be_bytes());
+        let qtype = qtype.0.to_be_bytes();
+        let qclass = Class::IN.0.to_be_bytes();
         let question = [qname.as_wire(), &qtype, &qclass].concat();
         let mut octets = Vec::new();
         Self::query(&mut octets, id, bits, &question, None);

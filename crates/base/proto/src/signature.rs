@@ -45,7 +45,8 @@ impl<'a> TsigRecord<'a> {
         let records = sections
             .iter()
             .map(|count| usize::from(u16::from_be_bytes(*count)));
-        let (last, count) = (sections.last()?, records.sum::<usize>());
+        let last = sections.last()?;
+        let count = records.sum::<usize>();
         for index in 1..=count {
             let record = RawRecord::read(message, at)?;
             if record.rtype == Rtype::TSIG {

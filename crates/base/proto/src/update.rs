@@ -123,8 +123,9 @@ impl<'a> Query<'a> {
     }
 
     fn read_zone_section(message: &'a [u8]) -> Result<Self, UpdateFormatError> {
-        let split = message.split_first_chunk::<HEADER_LEN>();
-        let (&[i0, i1, f0, f1, z0, z1, ..], body) = split.ok_or(UpdateFormatError::Header)?;
+        let (&[i0, i1, f0, f1, z0, z1, ..], body) = message
+            .split_first_chunk::<HEADER_LEN>()
+            .ok_or(UpdateFormatError::Header)?;
         let flags = Flags(u16::from_be_bytes([f0, f1]));
         if flags.has(Flags::RESPONSE) || flags.opcode() != Opcode::UPDATE {
             return Err(UpdateFormatError::Header);

@@ -45,8 +45,10 @@ impl Message {
         };
         out.truncate(begin);
         let first = self.records().skip(address).take(1);
-        let others = self.records().enumerate();
-        let others = others.filter(|(index, _)| *index != address);
+        let others = self
+            .records()
+            .enumerate()
+            .filter(|(index, _)| *index != address);
         let records = first.chain(others.map(|(_, record)| record));
         write_records(records, out, limit, ttl, false)
     }

@@ -81,7 +81,9 @@ fn is_stable(
 /// octets that may be rewritten, as `is_stable` decides. Each pointer must point before the labels
 /// that it terminates, which rules out loops.
 fn name_end(message: &[u8], at: usize, is_stable: impl Fn(&Range<usize>) -> bool) -> Option<usize> {
-    let (mut next, mut limit, mut length) = (at, at, 0);
+    let mut next = at;
+    let mut limit = at;
+    let mut length = 0;
     let mut end = None;
     for pointers in 0..=MAX_POINTERS {
         // Only a pointer can lead into a TTL or an address.
@@ -110,7 +112,8 @@ fn name_end(message: &[u8], at: usize, is_stable: impl Fn(&Range<usize>) -> bool
                         return None;
                     }
                     end = end.or(Some(next + 2));
-                    (next, limit) = (target, target);
+                    next = target;
+                    limit = target;
                     break;
                 }
                 64..=0xbf => return None,

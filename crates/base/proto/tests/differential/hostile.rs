@@ -40,7 +40,8 @@ proptest! {
 
 #[test]
 fn a_mutated_query_is_accepted_where_hickory_accepts_it() {
-    let (agreed, refused) = (Cell::new(0), Cell::new(0));
+    let agreed = Cell::new(0);
+    let refused = Cell::new(0);
     let input = (strategy::query(), vec(strategy::mutation(), 1..4));
     TestRunner::new(ProptestConfig::with_cases(1500))
         .run(&input, |(message, mutations)| {

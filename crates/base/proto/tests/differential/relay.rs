@@ -44,7 +44,8 @@ proptest! {
         let mut cached = upstream.clone();
         let aged = |ttl: u32| ttl.saturating_sub(7);
         cached.map_ttls(aged);
-        let (mut before, mut meanwhile) = (Vec::new(), Vec::new());
+        let mut before = Vec::new();
+        let mut meanwhile = Vec::new();
         let reply = EdnsReply::default();
         ResponseWriter::relay(&mut before, &query, head, &cached, limit, &reply);
         ResponseWriter::relay_cached(&mut meanwhile, &query, head, (&upstream, aged), limit, &reply);

@@ -135,7 +135,8 @@ pub(crate) fn response() -> impl Strategy<Value = op::Message> {
             } else {
                 rcode & 0xf
             };
-            let (high, low) = (rcode >> 4, rcode & 0xf);
+            let high = rcode >> 4;
+            let low = rcode & 0xf;
             message.metadata.response_code = op::ResponseCode::from(
                 u8::try_from(high).expect("few bits"),
                 u8::try_from(low).expect("few bits"),

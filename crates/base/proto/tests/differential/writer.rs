@@ -220,7 +220,8 @@ fn to_tuple(record: &rr::Record) -> RecordTuple {
 
 /// Checks the header and the question.
 fn assert_head(decoded: &op::Message, asked: &op::Message, plan: &ResponseSpec) {
-    let (found, sent) = (&decoded.metadata, &asked.metadata);
+    let found = &decoded.metadata;
+    let sent = &asked.metadata;
     assert_eq!(found.id, sent.id);
     assert_eq!(found.message_type, op::MessageType::Response);
     assert_eq!(found.op_code, op::OpCode::Query);

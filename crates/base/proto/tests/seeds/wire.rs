@@ -2,14 +2,18 @@
 
 /// Builds a header with the counts of the question, answer, authority and additional sections.
 pub(crate) fn header(flags: u16, counts: [u16; 4]) -> Vec<u8> {
-    let words = [0x1234, flags].into_iter().chain(counts);
-    words.flat_map(u16::to_be_bytes).collect()
+    [0x1234, flags]
+        .into_iter()
+        .chain(counts)
+        .flat_map(u16::to_be_bytes)
+        .collect()
 }
 
 /// Encodes a name without compression.
 pub(crate) fn name(text: &str) -> Vec<u8> {
-    let labels = text.split('.').filter(|label| !label.is_empty());
-    let mut octets: Vec<u8> = labels
+    let mut octets: Vec<u8> = text
+        .split('.')
+        .filter(|label| !label.is_empty())
         .flat_map(|label| {
             let length = u8::try_from(label.len()).expect("seeds are short");
             [&[length], label.as_bytes()].concat()
