@@ -16,8 +16,10 @@ impl<K: PartialEq, V> UsagePool<K, V> {
     /// Returns the value that is in use for `key`.
     pub fn get(&self, key: &K) -> Option<Arc<V>> {
         let entries = self.0.lock();
-        let mut same = entries.iter().filter(|(other, _)| other == key);
-        same.find_map(|(_, value)| value.upgrade())
+        entries
+            .iter()
+            .filter(|(other, _)| other == key)
+            .find_map(|(_, value)| value.upgrade())
     }
 
     /// Returns the value that is in use for `key`, or starts one.
@@ -62,7 +64,8 @@ mod tests {
     #[test]
     fn a_value_is_shared_until_its_last_user_drops_it() {
         let pool = UsagePool::default();
-        let (before, other) = (pool.get_or_start("a", || 1), pool.get_or_start("b", || 2));
+        let before = pool.get_or_start("a", || 1);
+        let other = pool.get_or_start("b", || 2);
         let after = pool.get_or_start("a", || 3);
         drop(before);
         assert_eq!(pool.values(), [Arc::new(1), other]);

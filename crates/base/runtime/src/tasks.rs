@@ -115,7 +115,8 @@ mod tests {
     #[tokio::test]
     async fn cancelling_a_group_ends_its_children_but_not_its_parent() {
         let root = Tasks::default();
-        let (child, detached) = (root.child(), root.detached());
+        let child = root.child();
+        let detached = root.detached();
         let grandchild = child.child().spawn(pending::<()>());
         drop(child.cancel_on_drop());
         assert_eq!(grandchild.await.unwrap(), None);

@@ -166,7 +166,8 @@ impl ClockJudge {
         let trusted = self.trusted.at(instant);
         let mut is_in_doubt = clock + MAX_BEHIND < trusted || clock > trusted + MAX_AHEAD;
         if is_in_doubt && clock >= self.floor && is_confirmed() {
-            (self.trusted, is_in_doubt) = (reading, false);
+            self.trusted = reading;
+            is_in_doubt = false;
         }
         let was_in_doubt = std::mem::replace(&mut self.is_in_doubt, is_in_doubt);
         let remembered = is_in_doubt.then_some(trusted);
@@ -205,7 +206,8 @@ mod tests {
 
     /// Returns the remembered time at each pair of an uptime and a reading of the clock.
     fn doubts<const N: usize>(stored: Option<u64>, readings: [(u64, u64); N]) -> [Option<u64>; N] {
-        let (start, seconds) = (now(), Duration::from_secs);
+        let start = now();
+        let seconds = Duration::from_secs;
         let readings = readings.map(|(uptime, clock)| Reading {
             unix: seconds(clock),
             instant: start + seconds(uptime),
