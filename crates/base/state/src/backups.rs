@@ -29,7 +29,9 @@ pub(crate) fn list(root: &Path) -> Vec<SettingsBackup> {
         .into_iter()
         .flatten()
         .flatten();
-    let mut backups = Vec::from_iter(entries.filter_map(|entry| SettingsBackup::at(entry.path())));
+    let mut backups: Vec<_> = entries
+        .filter_map(|entry| SettingsBackup::at(entry.path()))
+        .collect();
     backups.sort_unstable_by(|one, other| other.cmp(one));
     backups
 }
@@ -40,7 +42,8 @@ pub(crate) fn save<'a>(
     digest: u64,
     settings: impl Iterator<Item = (&'a str, Option<StoredSetting>)>,
 ) -> Result<(), DatabaseError> {
-    let (directory, earlier) = (root.join(RECOVERY_DIRECTORY), list(root));
+    let directory = root.join(RECOVERY_DIRECTORY);
+    let earlier = list(root);
     let number = earlier
         .first()
         .map_or(1, |newest| newest.number.saturating_add(1));

@@ -260,11 +260,10 @@ fn ensure_not_empty(path: &Path) -> Result<(), DatabaseError> {
 
 /// Copies a file in pieces, so that it is in memory only once.
 fn read_into_memory(path: &Path) -> Result<InMemoryBackend, Box<dyn std::error::Error>> {
-    let (mut file, memory) = (
-        BufReader::with_capacity(1 << 20, File::open(path)?),
-        InMemoryBackend::new(),
-    );
-    let (length, mut offset) = (file.get_ref().metadata()?.len(), 0);
+    let mut file = BufReader::with_capacity(1 << 20, File::open(path)?);
+    let memory = InMemoryBackend::new();
+    let length = file.get_ref().metadata()?.len();
+    let mut offset = 0;
     ensure_room(usize::try_from(length)?)?;
     memory.set_len(length)?;
     while let piece @ [_, ..] = file.fill_buf()? {

@@ -90,7 +90,8 @@ impl StateDirectory {
     /// while a configuration is being built.
     pub async fn subdirectory(&self, name: &str) -> Option<PathBuf> {
         self.wait_for_final_user().await;
-        let (directory, name) = (self.clone(), name.to_owned());
+        let directory = self.clone();
+        let name = name.to_owned();
         let prepared = tokio::task::spawn_blocking(move || directory.prepare(Some(&name)));
         prepared.await.ok().flatten()
     }
@@ -132,7 +133,8 @@ impl StateDirectory {
     pub(crate) fn prepare(&self, name: Option<&str>) -> Option<PathBuf> {
         let Some(root) = self.path() else {
             self.0.problems.raise_with(not_set(), |problem| {
-                let (code, hint) = (problem.kind.code, &problem.remedy);
+                let code = problem.kind.code;
+                let hint = &problem.remedy;
                 tracing::warn!(problem = code, hint, "{} {}", problem.title, problem.detail);
             });
             return None;

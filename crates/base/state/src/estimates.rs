@@ -103,7 +103,8 @@ impl Estimates {
             .filter(|lifetime| lifetime.is_from_future(time))
         {
             lifetime.remaining_ms = milliseconds(lifetime.end(time, now) - now);
-            (lifetime.written_at_ms, lifetime.read_at) = (milliseconds(time.clock), now);
+            lifetime.written_at_ms = milliseconds(time.clock);
+            lifetime.read_at = now;
         }
         for key in self.0.keys() {
             let entry = settings.entry(key);
@@ -153,7 +154,8 @@ mod tests {
 
     #[test]
     fn in_doubt_a_pause_ends_and_a_restriction_runs_by_the_remembered_time() {
-        let (now, seconds) = (now(), Duration::from_secs);
+        let now = now();
+        let seconds = Duration::from_secs;
         // Each was written at 1,000 s with 300 s left.
         for (clock, remembered, pause, restriction) in [
             (1_100, None, 200, 200),

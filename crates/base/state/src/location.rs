@@ -43,9 +43,9 @@ pub fn directories_of_other_ports(own: &Path) -> impl Iterator<Item = (u16, Path
         .into_iter()
         .flatten()
         .flatten();
-    let mut found = Vec::from_iter(
-        entries.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path()))),
-    );
+    let mut found: Vec<_> = entries
+        .filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path())))
+        .collect();
     found.sort_by_cached_key(|(_, path)| {
         Reverse(path.metadata().ok().map(|metadata| metadata.mtime()))
     });

@@ -15,15 +15,18 @@ pub(crate) fn is_denied(path: &Path) -> bool {
 
 /// Returns an entry of `directory` that [is denied](is_denied).
 pub(crate) fn denied_entry(directory: &Path) -> Option<PathBuf> {
-    let entries = directory.read_dir().ok()?.flatten();
-    entries
+    directory
+        .read_dir()
+        .ok()?
+        .flatten()
         .map(|entry| entry.path())
         .find(|path| is_denied(path))
 }
 
 /// Returns the advice for giving the state directory `root` to the user of this process.
 pub(crate) fn remedy(root: &Path) -> String {
-    let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
+    let uid = geteuid().as_raw();
+    let gid = getegid().as_raw();
     let absolute = root
         .canonicalize()
         .or_else(|_| std::path::absolute(root))

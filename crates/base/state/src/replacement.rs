@@ -84,7 +84,8 @@ mod tests {
     #[test]
     fn only_a_commit_replaces_the_file_and_no_temporary_file_remains() {
         let directory = tempfile::tempdir().unwrap();
-        let (path, temporary) = (directory.path().join("a"), directory.path().join("a.new"));
+        let path = directory.path().join("a");
+        let temporary = directory.path().join("a.new");
         fs::write(&path, "old").unwrap();
         for (is_committed, expected) in [(false, "old"), (true, "new")] {
             std::os::unix::fs::symlink(&path, &temporary).unwrap();

@@ -197,8 +197,9 @@ impl SharedSettings {
 
     /// Keeps the file in place, makes the automatic backups and follows corrections of the clock.
     pub async fn maintain(self) {
-        let (mut changes, mut corrections, mut opened) =
-            (self.subscribe(), corrections(), self.opened());
+        let mut changes = self.subscribe();
+        let mut corrections = corrections();
+        let mut opened = self.opened();
         // No channel can close, and settings that are not open need no work.
         let backups = async {
             loop {
@@ -285,7 +286,8 @@ impl SharedSettings {
         author: &str,
         decide: impl FnOnce(&SettingsSnapshot, &mut SettingEdits) -> Result<T, E> + Send + 'static,
     ) -> Result<T, E> {
-        let (settings, mut edits) = (self.clone(), SettingEdits::new(self.tombstone("", author)));
+        let settings = self.clone();
+        let mut edits = SettingEdits::new(self.tombstone("", author));
         let mut store = Arc::clone(&self.0.store).lock_owned().await;
         let updated = tokio::task::spawn_blocking(move || {
             match store.as_mut() {
@@ -338,8 +340,10 @@ impl SharedSettings {
         }
         let edits = SettingEdits::new(self.tombstone("", MERGE_AUTHOR));
         self.with_store(move |store| {
-            let valid = records.into_iter().filter(|it| it.validate().is_ok());
-            let entries = valid.map(|record| SettingEntry::new(record, false, received_at));
+            let entries = records
+                .into_iter()
+                .filter(|it| it.validate().is_ok())
+                .map(|record| SettingEntry::new(record, false, received_at));
             store.merge(entries.collect(), edits)
         })
         .await

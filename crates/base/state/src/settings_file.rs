@@ -168,10 +168,8 @@ mod tests {
 
     #[test]
     fn a_file_of_version_1_is_read() {
-        let (database, mut settings) = (
-            SettingsDatabase::open_copy(Path::new(SAMPLE)).unwrap(),
-            Vec::new(),
-        );
+        let database = SettingsDatabase::open_copy(Path::new(SAMPLE)).unwrap();
+        let mut settings = Vec::new();
         database.read(|stored| settings.push(stored)).unwrap();
         assert_eq!(settings, sample_settings());
     }

@@ -89,18 +89,18 @@ impl SettingsSnapshot {
     /// Returns the rest of each deleted key that starts with `prefix`, with the
     /// [version](ActiveSetting::version) of its deletion.
     pub fn deleted_below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, u64)> {
-        let deleted = self
-            .entries_below(prefix)
-            .filter(|(_, entry)| entry.value.is_none());
-        deleted.map(|(rest, entry)| (rest, entry.first_version()))
+        self.entries_below(prefix)
+            .filter(|(_, entry)| entry.value.is_none())
+            .map(|(rest, entry)| (rest, entry.first_version()))
     }
 
     fn entries_below<'a>(
         &'a self,
         prefix: &'a str,
     ) -> impl Iterator<Item = (&'a str, &'a SettingEntry)> {
-        let later = (self.entries).range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
-        later.map_while(move |(key, entry)| Some((key.strip_prefix(prefix)?, &**entry)))
+        (self.entries)
+            .range::<str, _>((Bound::Included(prefix), Bound::Unbounded))
+            .map_while(move |(key, entry)| Some((key.strip_prefix(prefix)?, &**entry)))
     }
 
     /// Returns the result of `derive`, which all callers share for as long as it `is_current`. The
@@ -111,8 +111,9 @@ impl SettingsSnapshot {
         derive: impl FnOnce() -> T,
     ) -> Arc<T> {
         let mut slot = self.derived.0.lock();
-        let kept = slot.take().and_then(|value| value.downcast::<T>().ok());
-        let value = kept
+        let value = slot
+            .take()
+            .and_then(|value| value.downcast::<T>().ok())
             .filter(|value| is_current(value))
             .unwrap_or_else(|| Arc::new(derive()));
         *slot = Some(Arc::<T>::clone(&value));
@@ -134,10 +135,8 @@ impl SettingsSnapshot {
     /// Returns the keys and versions of the first `limit` changes that this process has accepted after
     /// the logical `version`.
     pub fn local_versions_after(&self, version: u64, limit: usize) -> Vec<(String, u64)> {
-        let changes = self
-            .entries()
-            .filter(|entry| entry.is_local && entry.version > version);
-        changes
+        self.entries()
+            .filter(|entry| entry.is_local && entry.version > version)
             .take(limit)
             .map(|entry| (entry.key.to_string(), entry.version))
             .collect()
@@ -167,10 +166,8 @@ impl SettingsSnapshot {
     /// Returns the changes that this process has accepted after the logical `version`. If they are
     /// many, it returns some, and comparisons find the others.
     pub fn local_changes_after(&self, version: u64, now: Instant) -> Vec<SettingRecord> {
-        let changes = self
-            .entries()
-            .filter(|entry| entry.is_local && entry.version > version);
-        changes
+        self.entries()
+            .filter(|entry| entry.is_local && entry.version > version)
             .take(MAX_SENT_ENTRIES)
             .map(|entry| entry.to_record(now))
             .collect()
@@ -180,7 +177,7 @@ impl SettingsSnapshot {
     /// returns those of some groups, and later comparisons find the others.
     pub fn differences(&self, other: &SettingsChecksums, now: Instant) -> Vec<SettingRecord> {
         let difference = |bucket: &usize| self.checksums.0[*bucket] ^ other.0[*bucket];
-        let mut buckets = Vec::from_iter((0..BUCKETS).filter(|it| difference(it) != 0));
+        let mut buckets: Vec<_> = (0..BUCKETS).filter(|it| difference(it) != 0).collect();
         // Both members get the same order, and any change shuffles it.
         let seed = buckets.iter().map(difference).fold(0, u64::wrapping_add) | 1;
         buckets.sort_unstable_by_key(|it| difference(it).wrapping_mul(seed));
@@ -189,8 +186,11 @@ impl SettingsSnapshot {
     }
 
     fn records(&self, now: Instant, select: impl Fn(&SettingEntry) -> bool) -> Vec<SettingRecord> {
-        let selected = self.entries.values().filter(|it| select(it));
-        selected.map(|it| it.to_record(now)).collect()
+        self.entries
+            .values()
+            .filter(|it| select(it))
+            .map(|it| it.to_record(now))
+            .collect()
     }
 
     /// Gives a local change its version and its history. `unix_ms` is the time of day, which must not be
@@ -258,7 +258,10 @@ impl SettingsSnapshot {
         entries: impl IntoIterator<Item = SettingEntry>,
         now: Instant,
     ) -> Vec<Arc<str>> {
-        let mut changed = Vec::from_iter(entries.into_iter().filter_map(|it| self.insert(it, now)));
+        let mut changed: Vec<_> = entries
+            .into_iter()
+            .filter_map(|it| self.insert(it, now))
+            .collect();
         changed.extend(self.evict());
         changed
     }
@@ -304,8 +307,11 @@ impl SettingsSnapshot {
         all.select_nth_unstable_by_key(excess, |(key, entry)| {
             (entry.is_permanent(), entry.version, *key)
         });
-        let oldest = all.into_iter().take(excess);
-        let keys: Vec<_> = oldest.map(|(key, _)| Arc::clone(key)).collect();
+        let keys: Vec<_> = all
+            .into_iter()
+            .take(excess)
+            .map(|(key, _)| Arc::clone(key))
+            .collect();
         for key in &keys {
             self.remove(key);
         }
@@ -395,7 +401,9 @@ mod tests {
         #[test]
         fn one_exchange_of_differences_gives_both_sides_the_union(a in records(), b in records()) {
             let union = map_of(b.iter().chain(&a).rev().cloned().collect());
-            let (mut a, mut b, now) = (map_of(a), map_of(b), now());
+            let mut a = map_of(a);
+            let mut b = map_of(b);
+            let now = now();
             let to_b = a.differences(b.checksums(), now);
             let to_a = b.differences(a.checksums(), now);
             merge(&mut a, to_a, now);
@@ -424,13 +432,15 @@ mod tests {
 
     #[test]
     fn a_pause_travels_as_its_remaining_time_and_is_never_extended() {
-        let (start, seconds) = (now(), Duration::from_secs);
+        let start = now();
+        let seconds = Duration::from_secs;
         let pause = SettingRecord {
             lifetime_ms: Some(300_000),
             remaining_ms: Some(300_000),
             ..record("pause", 1, "a", Some(""))
         };
-        let (mut a, mut b) = (SettingsSnapshot::default(), SettingsSnapshot::default());
+        let mut a = SettingsSnapshot::default();
+        let mut b = SettingsSnapshot::default();
         merge(&mut a, vec![pause.clone()], start);
         // The clock of the receiver shows a different time.
         let sent = a.differences(b.checksums(), start + seconds(100));

@@ -94,8 +94,10 @@ impl SettingsStore {
         edits: SettingEdits,
         durability: Durability,
     ) -> Result<(), SettingsError> {
-        let (mut next, now) = (self.current(), now());
-        let (mut changed, mut has_new_key) = (Vec::new(), false);
+        let mut next = self.current();
+        let now = now();
+        let mut changed = Vec::new();
+        let mut has_new_key = false;
         let time_ms = milliseconds(time_of_day().presumed());
         for record in edits.into_records() {
             let record = next.stamp(record, time_ms);
@@ -144,12 +146,16 @@ impl SettingsStore {
         let mut next = SettingsSnapshot::clone(&before);
         let conflict =
             |entry: &SettingEntry| LostChange::candidates(before.entry(&entry.key)?, entry, now());
-        let conflicts = Vec::from_iter(entries.iter().filter_map(conflict));
+        let conflicts: Vec<_> = entries.iter().filter_map(conflict).collect();
         let mut changed = next.merge(entries, now());
-        let lost = Vec::from_iter(conflicts.into_iter().filter_map(|[known, received]| {
-            let has_won = next.entry(&received.key)?.value.as_deref() == received.value.as_deref();
-            Some(if has_won { known } else { received })
-        }));
+        let lost: Vec<_> = conflicts
+            .into_iter()
+            .filter_map(|[known, received]| {
+                let has_won =
+                    next.entry(&received.key)?.value.as_deref() == received.value.as_deref();
+                Some(if has_won { known } else { received })
+            })
+            .collect();
         lost.iter()
             .filter(|change| change.matters)
             .for_each(|change| change.log(policy));
@@ -290,7 +296,8 @@ impl SettingsStore {
         settings: &SettingsSnapshot,
         keys: impl Iterator<Item = &'a str>,
     ) -> impl Iterator<Item = (&'a str, Option<StoredSetting>)> {
-        let (time, now) = (time_of_day(), now());
+        let time = time_of_day();
+        let now = now();
         keys.map(move |key| {
             (
                 key,

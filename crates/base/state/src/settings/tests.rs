@@ -34,8 +34,10 @@ fn keys(settings: &SharedSettings) -> Vec<String> {
 }
 
 fn has_problem(file: &Path) -> bool {
-    let mut problems = portolan_problems::active().into_iter().map(|it| it.problem);
-    problems.any(|it| it.kind.code == "settings_not_stored" && Path::new(&it.subject) == file)
+    portolan_problems::active()
+        .into_iter()
+        .map(|it| it.problem)
+        .any(|it| it.kind.code == "settings_not_stored" && Path::new(&it.subject) == file)
 }
 
 #[tokio::test]
@@ -143,7 +145,8 @@ async fn a_full_map_refuses_new_keys_until_one_is_deleted() {
 async fn a_change_stores_everything_again_after_the_file_was_deleted_or_replaced() {
     for is_replaced in [false, true] {
         let root = tempfile::tempdir().unwrap();
-        let (directory, backup) = (root.path().join("state"), root.path().join("backup"));
+        let directory = root.path().join("state");
+        let backup = root.path().join("backup");
         open(Some(&backup))
             .await
             .set(rule("restored"))

@@ -72,8 +72,10 @@ fn run(
                 }
                 let value = matches!(step, Step::Set(_)).then(|| time.to_string());
                 member.seen.extend(value.clone());
-                let old = member.map.get(&key.to_string(), now());
-                let old = old.filter(|_| value.is_none());
+                let old = member
+                    .map
+                    .get(&key.to_string(), now())
+                    .filter(|_| value.is_none());
                 deleted.extend(old.map(|old| (key, old.value.to_owned())));
                 values.extend(value.clone().map(|value| (value, false)));
                 change(member, key, value, clock(time));
@@ -171,7 +173,8 @@ fn a_restored_backup_does_not_revive_a_deleted_value() {
 fn a_value_that_was_raised_above_an_old_deletion_is_removed_by_a_new_one() {
     use Step::{Delete, Meet, Set};
     let start = [(1, Set(0)), (0, Set(0)), (0, Meet(2))];
-    let (old, new) = ([(1, Delete(0)), (1, Meet(2))], [(0, Delete(0))]);
+    let old = [(1, Delete(0)), (1, Meet(2))];
+    let new = [(0, Delete(0))];
     for steps in [[&start[..], &old, &new], [&start, &new, &old]] {
         let (map, _) = run(&steps.concat(), |time| 1_000 * (time as u64 + 1));
         assert_eq!(map.get("0", now()), None);

@@ -33,11 +33,11 @@ impl SettingsStore {
     /// Sets the damaged files aside if the database [is lost](Self::is_lost), and opens a new one.
     pub(crate) fn replace_if_lost(&mut self) -> Result<(), SettingsError> {
         if let Some(path) = self.path.clone().filter(|_| self.is_lost()) {
-            let backups = backups::list(path.parent().unwrap_or(&path))
+            backups::list(path.parent().unwrap_or(&path))
                 .into_iter()
-                .map(|backup| backup.path);
-            let mut files = backups.chain([path]).filter(|file| file.exists());
-            files
+                .map(|backup| backup.path)
+                .chain([path])
+                .filter(|file| file.exists())
                 .try_for_each(|file| set_aside(&file).map(drop))
                 .map_err(|error| self.fail(&error.into()))?;
         }
@@ -66,7 +66,8 @@ impl SettingsStore {
             .take_if(|database| database.is_detached())
             .is_some()
         {
-            (self.is_replaced, self.needs_full_write) = (true, true);
+            self.is_replaced = true;
+            self.needs_full_write = true;
         }
     }
 
@@ -119,14 +120,17 @@ impl SettingsStore {
             set_aside(path)?;
         }
         replacement.commit(path)?;
-        (self.is_loaded, self.is_replaced, self.needs_full_write) = (true, false, false);
+        self.is_loaded = true;
+        self.is_replaced = false;
+        self.needs_full_write = false;
         self.problems.replace(SETTINGS_NOT_STORED, None);
         self.open_database(path)
     }
 
     /// Publishes the newest backup that can be read. Fails if there are backups, and none can be.
     fn fall_back(&mut self, path: &Path) -> Result<(), DatabaseError> {
-        let (mut result, mut damaged) = (Ok(()), Vec::<PathBuf>::new());
+        let mut result = Ok(());
+        let mut damaged = Vec::<PathBuf>::new();
         for backup in backups::list(path.parent().unwrap_or(path)) {
             let copy = SettingsDatabase::open_copy(&backup.path);
             match copy.and_then(|copy| self.publish_stored(&copy)) {
@@ -150,15 +154,19 @@ impl SettingsStore {
 
     /// Merges the settings of a file into the map, and returns the time of its last write.
     fn publish_stored(&mut self, database: &SettingsDatabase) -> Result<Duration, DatabaseError> {
-        let (mut next, mut estimates, mut written_at_ms) =
-            (self.current(), self.estimates.clone(), 0);
-        let (time, now) = (time_of_day(), now());
+        let mut next = self.current();
+        let mut estimates = self.estimates.clone();
+        let mut written_at_ms = 0;
+        let time = time_of_day();
+        let now = now();
         database.read(|stored| {
             written_at_ms = written_at_ms.max(stored.written_at_ms);
             next.insert(estimates.read(stored, &self.shared.policy, time, now), now);
         })?;
         next.evict();
-        (self.estimates, self.is_loaded, self.is_replaced) = (estimates, true, false);
+        self.estimates = estimates;
+        self.is_loaded = true;
+        self.is_replaced = false;
         self.shared.published.send_replace(Arc::new(next));
         Ok(Duration::from_millis(written_at_ms))
     }
