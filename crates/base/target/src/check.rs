@@ -69,11 +69,13 @@ impl HealthCheck {
     pub fn parse(words: &[&str], name: &Name) -> Result<Self, HealthCheckParseError> {
         let word = |index: usize| words.get(index).copied().unwrap_or_default();
         let port = |text: &str| {
-            let port = text.parse().ok().filter(|port| *port > 0);
-            port.ok_or(HealthCheckParseError {
-                word: 1,
-                remedy: "expected a port from 1 to 65535 after the check type",
-            })
+            text.parse()
+                .ok()
+                .filter(|port| *port > 0)
+                .ok_or(HealthCheckParseError {
+                    word: 1,
+                    remedy: "expected a port from 1 to 65535 after the check type",
+                })
         };
         match (word(0), words.len()) {
             ("tcp", ..=2) => Ok(Self::Tcp(port(word(1))?)),
@@ -82,8 +84,9 @@ impl HealthCheck {
             ("dns", ..=4) => {
                 let qname = Name::from_ascii_or_idn(word(2))
                     .map_err(|_| invalid_argument(2, "expected a name to query"))?;
-                let qtype = words.get(3).map_or(Ok(Rtype::A), |text| text.parse());
-                let qtype = qtype
+                let qtype = words
+                    .get(3)
+                    .map_or(Ok(Rtype::A), |text| text.parse())
                     .map_err(|_| invalid_argument(3, "expected a record type, such as A or SOA"))?;
                 Ok(Self::Dns(port(word(1))?, Some((qname, qtype))))
             }
@@ -247,6 +250,7 @@ fn host(name: &Name) -> String {
 /// text is invalid.
 fn status(text: &str) -> Option<(u16, u16)> {
     let (low, high) = text.split_once('-').unwrap_or((text, text));
-    let (low, high) = (low.parse().ok()?, high.parse().ok()?);
+    let low = low.parse().ok()?;
+    let high = high.parse().ok()?;
     (100 <= low && low <= high && high <= 599).then_some((low, high))
 }

@@ -128,10 +128,12 @@ impl PoolDefinition {
     pub fn select_addresses(&self, addresses: &[IpAddr], random: u32) -> Option<Vec<IpAddr>> {
         let mut listed: Vec<(usize, IpAddr, u32)> = Vec::with_capacity(addresses.len());
         for &address in addresses {
-            let fitting = self.weights().enumerate();
-            let fitting = fitting.filter_map(|(position, (target, weight))| {
-                Some((target.match_score(address)?, position, weight))
-            });
+            let fitting = self
+                .weights()
+                .enumerate()
+                .filter_map(|(position, (target, weight))| {
+                    Some((target.match_score(address)?, position, weight))
+                });
             let (_, position, weight) = fitting.min_by_key(|(fit, ..)| !fit)?;
             let index = listed.partition_point(|(other, ..)| *other < position);
             listed.insert(index, (position, address, u32::from(weight)));
@@ -163,11 +165,10 @@ impl PoolDefinition {
             AllTargetsDownPolicy::Fallback(targets) => &targets[..],
             AllTargetsDownPolicy::All | AllTargetsDownPolicy::Last => &[],
         };
-        let listed = self
-            .targets
+        self.targets
             .iter()
-            .filter_map(|it| Some((it.source.address()?, it.weight)));
-        listed.chain(fallback.iter().map(|target| (*target, 1)))
+            .filter_map(|it| Some((it.source.address()?, it.weight)))
+            .chain(fallback.iter().map(|target| (*target, 1)))
     }
 }
 

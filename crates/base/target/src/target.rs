@@ -72,7 +72,8 @@ impl FromStr for AddressTarget {
 impl PublicAddresses {
     /// Resolves targets to their current addresses, without duplicates.
     pub fn resolve(&self, targets: &[AddressTarget]) -> Vec<IpAddr> {
-        let (v4, v6) = (self.v4.map(IpAddr::V4), self.v6.map(IpAddr::V6));
+        let v4 = self.v4.map(IpAddr::V4);
+        let v6 = self.v6.map(IpAddr::V6);
         let mut addresses = Vec::new();
         for target in targets {
             let found = match *target {

@@ -90,7 +90,8 @@ fn tallies(own: &HealthBallot, ballots: &[&HealthBallot]) -> BTreeMap<u64, Healt
 /// Returns whether a cluster member's health votes are ignored, because it sees most of the targets
 /// down that most other members see up.
 fn abstains(ballot: &HealthBallot, all: &BTreeMap<u64, HealthVoteTally>) -> bool {
-    let (mut alive, mut missed) = (0, 0);
+    let mut alive = 0;
+    let mut missed = 0;
     for (target, vote) in ballot {
         if let (Some(is_up), Some(tally)) = (*vote, all.get(target))
             && tally.up - u16::from(is_up) > tally.down - u16::from(!is_up)
