@@ -181,11 +181,14 @@ impl ErrorConsolidator {
         state: &mut ConsolidationState,
         over: impl Fn(&ConsolidationWindow) -> bool,
     ) -> Vec<ErrorLogLine> {
-        let windows = self.rules.iter().zip(&mut state.windows);
-        let ended = windows.filter_map(|(rule, window)| {
-            let window = window.take_if(|window| over(window))?;
-            rule.summary(window)
-        });
+        let ended = self
+            .rules
+            .iter()
+            .zip(&mut state.windows)
+            .filter_map(|(rule, window)| {
+                let window = window.take_if(|window| over(window))?;
+                rule.summary(window)
+            });
         ended.collect()
     }
 }

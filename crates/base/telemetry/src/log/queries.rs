@@ -114,7 +114,8 @@ impl QueuedQueries {
 
     /// Removes all queries, and keeps only as much memory as a few batches of this size need.
     pub(super) fn clear(&mut self) {
-        let (queries, texts) = (self.queries.len(), self.texts.len());
+        let queries = self.queries.len();
+        let texts = self.texts.len();
         self.queries.clear();
         self.texts.clear();
         self.queries.shrink_to(4 * queries);

@@ -202,7 +202,8 @@ impl<W: Write> LogWriter<W> {
     /// Writes until the queue is closed and empty.
     fn run(mut self, queue: &LogQueue, format: LogFormat) {
         let mut formatter = QueryLineFormatter::new(format);
-        let (mut spare, mut chunk) = (LogBatch::default(), Vec::new());
+        let mut spare = LogBatch::default();
+        let mut chunk = Vec::new();
         while let Some(mut batch) = queue.take(mem::take(&mut spare)) {
             let lost = self.write_batch(&batch, &mut formatter, &mut chunk);
             queue.dropped.add(lost);
@@ -223,7 +224,8 @@ impl<W: Write> LogWriter<W> {
         formatter: &mut QueryLineFormatter,
         chunk: &mut Vec<u8>,
     ) -> u64 {
-        let (mut lost, mut copied) = (0, 0);
+        let mut lost = 0;
+        let mut copied = 0;
         for query in batch.queries.iter() {
             chunk.extend_from_slice(&batch.lines[copied..query.preceding_bytes]);
             copied = query.preceding_bytes;

@@ -84,8 +84,11 @@ const RSS: usize = 24;
 
 impl ProcessCollector {
     pub(super) fn new() -> prometheus::Result<Self> {
-        let descriptions = METRICS.iter().map(|(name, help, _)| desc(name, help));
-        descriptions.collect::<prometheus::Result<_>>().map(Self)
+        METRICS
+            .iter()
+            .map(|(name, help, _)| desc(name, help))
+            .collect::<prometheus::Result<_>>()
+            .map(Self)
     }
 }
 
@@ -95,14 +98,18 @@ impl Collector for ProcessCollector {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let (stat, metrics) = (read("self/stat"), self.0.iter().zip(METRICS));
-        let families = metrics.filter_map(|(desc, (name, _, value))| {
-            let kind = match name.ends_with("_total") {
-                true => MetricType::COUNTER,
-                false => MetricType::GAUGE,
-            };
-            Some(family(desc, kind, value(&stat)?))
-        });
+        let stat = read("self/stat");
+        let families = self
+            .0
+            .iter()
+            .zip(METRICS)
+            .filter_map(|(desc, (name, _, value))| {
+                let kind = match name.ends_with("_total") {
+                    true => MetricType::COUNTER,
+                    false => MetricType::GAUGE,
+                };
+                Some(family(desc, kind, value(&stat)?))
+            });
         families.collect()
     }
 }
@@ -148,8 +155,10 @@ fn traffic(counter: &str) -> Option<f64> {
 /// Reads `/proc/net/netstat`, which has a line of names and a line of values for each group.
 fn ipv4_counter(netstat: &str, counter: &str) -> Option<f64> {
     let mut group = netstat.lines().filter(|line| line.starts_with("IpExt:"));
-    let mut names = group.next()?.split_whitespace();
-    let column = names.position(|name| name == counter)?;
+    let column = group
+        .next()?
+        .split_whitespace()
+        .position(|name| name == counter)?;
     group.next()?.split_whitespace().nth(column)?.parse().ok()
 }
 
