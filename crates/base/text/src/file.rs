@@ -78,7 +78,8 @@ pub fn read_to_limit(source: impl Read, limit: u64) -> io::Result<Vec<u8>> {
 ///
 /// The error of `source`, or [`ErrorKind::OutOfMemory`] if the bytes do not fit into the memory limit.
 pub fn read_start(source: impl Read, length: u64) -> io::Result<Vec<u8>> {
-    let (mut bytes, mut source) = (Vec::new(), source.take(length));
+    let mut bytes = Vec::new();
+    let mut source = source.take(length);
     loop {
         if (source
             .by_ref()

@@ -31,7 +31,8 @@ const TABLE_BYTES: usize = 2_000;
 ///
 /// See [`TomlSizeError`].
 pub fn check_size(text: &str) -> Result<(), TomlSizeError> {
-    let (mut tokens, mut tables) = (0, 0);
+    let mut tokens = 0;
+    let mut tables = 0;
     for token in Source::new(text).lex() {
         tokens += 1;
         // A dotted key makes a table for each dot.
