@@ -30,8 +30,9 @@ impl TsigAlgorithm {
 
     /// Returns the algorithm that a TSIG record names, or `None` if it is not supported.
     pub(crate) fn from_name(name: &Name) -> Option<Self> {
-        let mut all = Self::ALL.into_iter();
-        all.find(|algorithm| algorithm.wire() == name.as_wire())
+        Self::ALL
+            .into_iter()
+            .find(|algorithm| algorithm.wire() == name.as_wire())
     }
 
     /// Returns the algorithm's name in wire form.
@@ -79,8 +80,9 @@ impl FromStr for TsigAlgorithm {
 
     fn from_str(text: &str) -> Result<Self, UnknownAlgorithmError> {
         let text = text.trim_end_matches('.');
-        let mut all = Self::ALL.into_iter();
-        all.find(|algorithm| algorithm.to_string().eq_ignore_ascii_case(text))
+        Self::ALL
+            .into_iter()
+            .find(|algorithm| algorithm.to_string().eq_ignore_ascii_case(text))
             .ok_or(UnknownAlgorithmError)
     }
 }

@@ -117,7 +117,8 @@ impl TsigExchange {
         self.context = Self::chained_context(&self.key, tsig.mac);
         self.has_begun = true;
         self.unsigned = 0;
-        let (start, id) = (found.start, tsig.original_id);
+        let start = found.start;
+        let id = tsig.original_id;
         message.truncate(start);
         change_count(message, |count| count.wrapping_sub(1));
         if let Some(octets) = message.first_chunk_mut() {

@@ -57,7 +57,9 @@ impl fmt::Debug for TsigKey {
 
 /// Compares two MACs in constant time.
 pub(crate) fn constant_time_eq(one: &[u8], other: &[u8]) -> bool {
-    let pairs = one.iter().zip(other);
-    let differences = pairs.fold(0, |differences, (a, b)| differences | (a ^ b));
+    let differences = one
+        .iter()
+        .zip(other)
+        .fold(0, |differences, (a, b)| differences | (a ^ b));
     one.len() == other.len() && std::hint::black_box(differences) == 0
 }

@@ -39,12 +39,14 @@ pub fn keys(text: &str) -> Result<Vec<TsigKey>, (u32, String)> {
         if word == ";" {
             continue;
         }
-        let (name, brace) = (next(), next());
+        let name = next();
+        let brace = next();
         if word != "key" || brace != "{" {
             return Err(wrong("expected a key"));
         }
         let name = parse_key_name(&name).ok_or_else(|| wrong("the key has no name"))?;
-        let (mut algorithm, mut secret) = (TsigAlgorithm::default(), None);
+        let mut algorithm = TsigAlgorithm::default();
+        let mut secret = None;
         loop {
             let (property, value) = match next() {
                 end if end == "}" => break,
@@ -55,9 +57,9 @@ pub fn keys(text: &str) -> Result<Vec<TsigKey>, (u32, String)> {
             };
             match property.as_str() {
                 "algorithm" => {
-                    let parsed = value.parse();
-                    algorithm =
-                        parsed.map_err(|error| wrong(&format!("the algorithm is {error}")))?;
+                    algorithm = value
+                        .parse()
+                        .map_err(|error| wrong(&format!("the algorithm is {error}")))?;
                 }
                 "secret" => secret = decode_secret(&value),
                 _ => return Err(wrong("a key needs an algorithm and a secret")),
@@ -89,8 +91,9 @@ fn tokens(text: &str) -> Vec<KeyFileToken> {
     let mut line = 1;
     while let Some(first) = rest.chars().next() {
         let skip = |end: &str| {
-            let at = rest.find(end).map(|at| at + end.len());
-            at.unwrap_or(rest.len())
+            rest.find(end)
+                .map(|at| at + end.len())
+                .unwrap_or(rest.len())
         };
         let is_sign = |c: char| matches!(c, '{' | '}' | ';');
         let (length, word) = if rest.starts_with("//") || first == '#' {

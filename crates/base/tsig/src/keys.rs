@@ -37,10 +37,10 @@ impl TsigKeyring {
         let tsig = TsigRdata::read(found.rdata).ok_or_else(RejectedTsigRequest::malformed)?;
         let refuse = |error| RejectedTsigRequest::unsigned(error, &found.key, &tsig);
         // RFC 8945 §5.2.1
-        let known = self
+        let (key, algorithm) = self
             .get(&found.key)
-            .zip(TsigAlgorithm::from_name(&tsig.algorithm));
-        let (key, algorithm) = known.ok_or_else(|| refuse(TsigErrorCode::Key))?;
+            .zip(TsigAlgorithm::from_name(&tsig.algorithm))
+            .ok_or_else(|| refuse(TsigErrorCode::Key))?;
         // RFC 8945 §5.2.2.1 allows truncated MACs within these bounds. Our policy rejects them
         // below.
         let length = algorithm.length();

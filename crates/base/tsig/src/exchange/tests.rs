@@ -125,7 +125,8 @@ fn truncated_signatures_are_rejected() {
     let mut query = QUERY.to_vec();
     TsigExchange::begin(&key, &mut query, NOW);
     // The offsets of the MAC and of RDLENGTH.
-    let (mac, rdata) = (query.len() - 6 - 32, QUERY.len() + 11);
+    let mac = query.len() - 6 - 32;
+    let rdata = QUERY.len() + 11;
     query.drain(mac + 16..mac + 32);
     query[mac - 1] = 16;
     query[rdata + 1] -= 16;
