@@ -64,8 +64,12 @@ pub fn parse(text: &str) -> Result<YamlDocument<'_>, YamlError> {
         let (event, span) = event.map_err(|error| {
             // A key without its colon is noticed on the next line.
             let end = error.marker().line();
-            let lines = text.lines().take(end).skip(end.saturating_sub(2));
-            let odd = lines.filter_map(portolan_text::paste_error_hint).last();
+            let odd = text
+                .lines()
+                .take(end)
+                .skip(end.saturating_sub(2))
+                .filter_map(portolan_text::paste_error_hint)
+                .last();
             YamlError::Syntax(error, odd)
         })?;
         if event == Event::DocumentEnd {
