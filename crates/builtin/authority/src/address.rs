@@ -32,8 +32,8 @@ pub(crate) fn read_addresses_with_keys<T>(
                 "'key' must follow the addresses and needs a key name: write 'ADDRESS key NAME'";
             return Err(words.error_at(token, message));
         };
-        let key = Name::from_ascii_or_idn(&name.text);
-        let key = key.map_err(|error| words.error_at(name, format!("'{}': {error}", name.text)))?;
+        let key = Name::from_ascii_or_idn(&name.text)
+            .map_err(|error| words.error_at(name, format!("'{}': {error}", name.text)))?;
         for (_, missing) in found.iter_mut().skip(without_key) {
             *missing = Some(Located::new(key.clone(), &name.position));
         }
@@ -53,8 +53,10 @@ pub(crate) fn parse_server_address(
         let port = port.parse().ok().filter(|port| *port != 0)?;
         Some(SocketAddr::new(host.parse().ok()?, port))
     };
-    let alone = text.parse().ok();
-    let alone = alone.map(|address: IpAddr| SocketAddr::new(address, DEFAULT_PORT));
+    let alone = text
+        .parse()
+        .ok()
+        .map(|address: IpAddr| SocketAddr::new(address, DEFAULT_PORT));
     let canonical = |it: SocketAddr| SocketAddr::new(it.ip().to_canonical(), it.port());
     alone.or_else(with_port).map(canonical).ok_or_else(|| {
         let message =

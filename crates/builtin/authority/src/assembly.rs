@@ -132,10 +132,13 @@ impl ZoneAssembler {
 
     /// Returns the zones covered by `within` for which `server` has not reported its serial yet.
     fn unanswered(&self, within: &ZoneApexSet, server: SocketAddr) -> Vec<Name> {
-        let apexes = self.current.iter().map(|(apex, _)| apex);
-        let apexes = apexes.filter(|apex| within.covers(apex));
-        let open = apexes.filter(|apex| !self.serials.has_answered(server, apex));
-        open.cloned().collect()
+        self.current
+            .iter()
+            .map(|(apex, _)| apex)
+            .filter(|apex| within.covers(apex))
+            .filter(|apex| !self.serials.has_answered(server, apex))
+            .cloned()
+            .collect()
     }
 
     /// Records the SOA serial that a secondary reported, and returns whether the zone needs a new
@@ -281,7 +284,8 @@ impl ZoneAssembler {
     /// Returns the RRsets that take precedence over the dynamic records of `name`, or `None` if the
     /// zone `apex` is unavailable.
     fn other_rrsets(&self, apex: &Name, name: &Name) -> Option<OtherRrsets> {
-        let (zone, claims) = (self.zones.get(apex)?, self.names.claims(apex, name));
+        let zone = self.zones.get(apex)?;
+        let claims = self.names.claims(apex, name);
         Some(zone.merged.other_rrsets(&zone.base, name, &claims))
     }
 
@@ -313,7 +317,8 @@ impl ZoneAssembler {
         if restructured.is_empty() && !self.directive_zones.iter().any(has_update) {
             return touched;
         }
-        let (mut directive_zones, mut origins) = (ZoneMap::default(), BTreeMap::new());
+        let mut directive_zones = ZoneMap::default();
+        let mut origins = BTreeMap::new();
         for directive in &mut self.directive_zones {
             let zones = directive.zones.borrow_and_update();
             for (apex, _) in zones.iter() {
@@ -342,8 +347,11 @@ impl ZoneAssembler {
         }
         for (apex, zone) in directive_zones.iter() {
             let origin = origins.get(apex).copied().unwrap_or_default();
-            let known = self.zones.get(apex).filter(|known| known.origin == origin);
-            let known = known.filter(|_| !restructured.contains(apex));
+            let known = self
+                .zones
+                .get(apex)
+                .filter(|known| known.origin == origin)
+                .filter(|_| !restructured.contains(apex));
             match zone {
                 Ok(base) if known.is_none_or(|known| !Arc::ptr_eq(&known.base, base)) => {
                     let assembled = self.assemble(apex, base, origin);
@@ -393,8 +401,10 @@ impl ZoneAssembler {
     /// Returns the apexes of the zones that changed.
     fn sync_names(&mut self, fed: &FeedChanges, replaced_zones: &BTreeSet<Name>) -> BTreeSet<Name> {
         let names = self.names.take_changes(fed, !replaced_zones.is_empty());
-        let batches = names.chunks(MAX_MERGED_NAMES);
-        batches.flat_map(|names| self.merge_names(names)).collect()
+        names
+            .chunks(MAX_MERGED_NAMES)
+            .flat_map(|names| self.merge_names(names))
+            .collect()
     }
 
     /// Merges names into the zones, and returns the apexes of the zones that changed.
@@ -412,7 +422,8 @@ impl ZoneAssembler {
                 self.hidden.remove(&name);
             }
         }
-        let (mut touched, feeds) = (BTreeSet::new(), self.names.feeds.trees());
+        let mut touched = BTreeSet::new();
+        let feeds = self.names.feeds.trees();
         for (apex, claims) in by_apex {
             let Some(zone) = self.zones.get_mut(&apex) else {
                 continue;
@@ -452,7 +463,8 @@ impl ZoneAssembler {
                 .get_mut(apex)
                 .filter(|it| it.stored_serial != serial)
             {
-                (zone.stored_serial, zone.has_changed) = (serial, true);
+                zone.stored_serial = serial;
+                zone.has_changed = true;
                 touched.push(apex.clone());
             }
         }
@@ -478,7 +490,8 @@ impl ZoneAssembler {
         {
             let signer = signers.signer_for(zone.merged.base(), seconds);
             if signer != zone.signer {
-                (zone.signer, zone.has_changed) = (signer, true);
+                zone.signer = signer;
+                zone.has_changed = true;
                 touched.push(apex.clone());
             }
         }
@@ -501,12 +514,12 @@ impl ZoneAssembler {
     /// Assigns new serials to the changed zones that are not `withheld`, and returns their apexes.
     fn assign_serials(&mut self, withheld: &BTreeSet<Name>, now: ClockReading) -> Vec<Name> {
         let loading = self.names.loading();
-        let changed = self
+        let changed: Vec<Name> = self
             .zones
             .iter_mut()
             .filter(|(apex, _)| !withheld.contains(*apex))
-            .filter_map(|(apex, zone)| std::mem::take(&mut zone.has_changed).then(|| apex.clone()));
-        let changed: Vec<Name> = changed.collect();
+            .filter_map(|(apex, zone)| std::mem::take(&mut zone.has_changed).then(|| apex.clone()))
+            .collect();
         // A zone is assembled again when its feed has loaded, perhaps with a stored serial.
         for apex in changed.iter().filter(|apex| !loading.contains(*apex)) {
             if !self.begin_shared_version(apex, now)

@@ -26,7 +26,8 @@ pub(crate) fn default_zones(feeds: &[Arc<ZoneFeed>]) -> anyhow::Result<Vec<Direc
         aliases: Vec::new(),
     };
     let directive_zones = feeds.iter().map(|feed| {
-        let (apex, mut zones) = (feed.apex(), ZoneMap::default());
+        let apex = feed.apex();
+        let mut zones = ZoneMap::default();
         let loaded = Zone::from_records(apex, zone::records(&settings, apex))?;
         zones.insert(apex.clone(), Ok(Arc::new(loaded.zone)));
         let (zones_tx, zones) = watch::channel(zones);
@@ -76,21 +77,26 @@ impl LoadingFeedsStage {
     /// which stands for a denial, or a record that a wildcard has provided.
     fn depends_on_feed(&self, record: &ReplyRecord) -> bool {
         let zones = self.served.current();
-        let zone = zones.apex_of(&record.owner).and_then(|it| zones.zone(it));
-        let is_synthesized = zone.is_some_and(|it| it.rrset(&record.owner, record.rtype).is_none());
+        let is_synthesized = zones
+            .apex_of(&record.owner)
+            .and_then(|it| zones.zone(it))
+            .is_some_and(|it| it.rrset(&record.owner, record.rtype).is_none());
         record.rtype == Rtype::SOA
             || record.section == Section::Answer && record.rtype != Rtype::RRSIG && is_synthesized
     }
 
     /// Returns a feed of the zone of `qname` that has not loaded.
     fn loading_feed(&self, qname: &Qname) -> Option<&Arc<ZoneFeed>> {
-        let mut loading = self.feeds.iter().filter(|feed| !feed.is_loaded());
-        loading.find(|feed| {
-            let zones = self.served.current();
-            zones.apex_of(&qname.to_name()).is_some_and(|apex| {
-                apex == feed.apex() || self.aliases.contains(&(apex.clone(), feed.apex().clone()))
+        self.feeds
+            .iter()
+            .filter(|feed| !feed.is_loaded())
+            .find(|feed| {
+                let zones = self.served.current();
+                zones.apex_of(&qname.to_name()).is_some_and(|apex| {
+                    apex == feed.apex()
+                        || self.aliases.contains(&(apex.clone(), feed.apex().clone()))
+                })
             })
-        })
     }
 }
 

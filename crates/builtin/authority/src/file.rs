@@ -72,9 +72,10 @@ impl ZoneFileTasks {
         let mut provided = Vec::new();
         for (directive, position) in directives(files, directories) {
             let plugin = directive.plugin();
-            let running = self.reuse_or_start(directive).await;
-            let running =
-                running.with_context(|| ConfigLocation::at(plugin, position).to_string())?;
+            let running = self
+                .reuse_or_start(directive)
+                .await
+                .with_context(|| ConfigLocation::at(plugin, position).to_string())?;
             provided.push(DirectiveZones {
                 plugin,
                 zones: running.zones.clone(),

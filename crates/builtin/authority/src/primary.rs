@@ -145,8 +145,9 @@ impl PrimaryServer {
     /// §3).
     fn build_request(&self, apex: &Name, qtype: Rtype, base: Option<&Zone>) -> PrimaryRequest {
         let id = rand::random();
-        let soa = base.and_then(|base| base.rrset(apex, Rtype::SOA));
-        let soa = soa.map(RrsetRef::as_wire);
+        let soa = base
+            .and_then(|base| base.rrset(apex, Rtype::SOA))
+            .map(RrsetRef::as_wire);
         let mut octets = ResponseWriter::build_query(id, 0, apex, qtype);
         if let Some(soa) = soa {
             // The authority section has one record (RFC 1035 §4.1.1).
@@ -210,8 +211,9 @@ fn serial_of(message: &Message, apex: &Name) -> Result<u32, PrimaryError> {
         qname == Qname::from(apex) && rtype == Rtype::SOA
     };
     let is_answer = message.question().is_some_and(is_soa_question);
-    let serial = portolan_zone::serial_of(message, apex).filter(|_| is_answer);
-    serial.ok_or_else(|| PrimaryError::NoZone(message.rcode()))
+    portolan_zone::serial_of(message, apex)
+        .filter(|_| is_answer)
+        .ok_or_else(|| PrimaryError::NoZone(message.rcode()))
 }
 
 /// Runs `work` with a timeout.
@@ -219,8 +221,9 @@ async fn with_timeout<T>(
     time: Duration,
     work: impl Future<Output = Result<T, PrimaryError>>,
 ) -> Result<T, PrimaryError> {
-    let done = timeout(time, work).await;
-    done.unwrap_or(Err(PrimaryError::Timeout(time)))
+    timeout(time, work)
+        .await
+        .unwrap_or(Err(PrimaryError::Timeout(time)))
 }
 
 /// The timeout of each attempt over UDP.

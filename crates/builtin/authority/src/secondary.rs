@@ -81,7 +81,8 @@ impl SecondaryTasks {
         block_id: &ServerBlockId,
         keys: &TsigKeyring,
     ) -> (Vec<DirectiveZones>, Option<Arc<dyn NotifyHandler>>) {
-        let (mut directive_zones, mut zone_sets) = (Vec::new(), Vec::new());
+        let mut directive_zones = Vec::new();
+        let mut zone_sets = Vec::new();
         for directive in directives {
             let running = self.reuse_or_start(identity(directive, keys), block_id);
             running.blocks.lock().insert(block_id.clone());
@@ -129,8 +130,7 @@ impl SecondaryTasks {
         // Another block or view may have a different zone of the same name.
         let all = self.running.values();
         let previous = |apex: &Name| {
-            let mut newest_first = all.iter().rev();
-            newest_first.find_map(|it| {
+            all.iter().rev().find_map(|it| {
                 let snapshot = it.zone_set.snapshot(apex)?;
                 let is_same_zone =
                     it.blocks.lock().contains(block_id) || snapshot.is_from(&identity.primaries);

@@ -194,8 +194,10 @@ impl ZoneServices {
             return Ok(None);
         };
         let has_file_or_secondary = matches!(plugin, "file" | "auto" | "secondary");
-        let fallthrough = directive_zones.iter().flat_map(|it| it.fallthrough.clone());
-        let fallthrough = fallthrough.collect();
+        let fallthrough = directive_zones
+            .iter()
+            .flat_map(|it| it.fallthrough.clone())
+            .collect();
         let served = ServedZones::default();
         let mut active = ActiveZones {
             served: served.clone(),
@@ -318,8 +320,9 @@ impl ZoneDirectives<'_> {
 
     /// Returns the `server` label of the block's metrics: its first listener.
     fn server_label(&self) -> anyhow::Result<String> {
-        let first = self.keys.first();
-        let (scheme, port) = first
+        let (scheme, port) = self
+            .keys
+            .first()
             .map(|key| (key.value.scheme, key.value.port))
             .unwrap_or_default();
         let listeners = bind::listeners(self.bind, scheme, port)?;

@@ -105,7 +105,8 @@ impl TransferServices {
             secondaries.collect(),
             self.notifies.clone(),
         );
-        let (versions, activated) = (zones.served.versions(), activated.clone());
+        let versions = zones.served.versions();
+        let activated = activated.clone();
         let notify = async move {
             // A notified secondary queries immediately, so wait until the zones are served.
             activated.cancelled().await;

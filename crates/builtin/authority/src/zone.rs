@@ -25,9 +25,8 @@ pub(crate) fn for_block(
         for apex in directive.zones.iter().chain(&directive.aliases) {
             let records = records(directive, apex);
             // This can fail, because the mailbox name may have any length.
-            let loaded = Zone::from_records(apex, records);
-            let loaded =
-                loaded.with_context(|| ConfigLocation::directive("zone", directive).to_string())?;
+            let loaded = Zone::from_records(apex, records)
+                .with_context(|| ConfigLocation::directive("zone", directive).to_string())?;
             zones.insert(apex.clone(), Ok(Arc::new(loaded.zone)));
         }
         let (zones_tx, zones) = watch::channel(zones);
@@ -45,10 +44,11 @@ pub(crate) fn for_block(
 /// Returns a block's alias zones, as pairs of the alias and the zone whose names it mirrors.
 pub fn aliases(directives: &[Located<SynthesizedZone>]) -> Vec<(Name, Name)> {
     let pairs = directives.iter().flat_map(|directive| {
-        let aliases = directive.aliases.iter();
-        aliases.flat_map(|alias| {
-            let zones = directive.zones.iter();
-            zones.map(|zone| (alias.clone(), zone.clone()))
+        directive.aliases.iter().flat_map(|alias| {
+            directive
+                .zones
+                .iter()
+                .map(|zone| (alias.clone(), zone.clone()))
         })
     });
     pairs.collect()
@@ -73,8 +73,10 @@ pub(crate) fn records(directive: &SynthesizedZone, apex: &Name) -> Vec<ReplyReco
     } = directive.times;
     let primary = servers.first().map_or(apex, |server| &server.name);
     let default = [b"\x0ahostmaster", apex.as_wire()].concat();
-    let mailbox = directive.mailbox.as_ref();
-    let mailbox = mailbox.map_or(&default[..], Name::as_wire);
+    let mailbox = directive
+        .mailbox
+        .as_ref()
+        .map_or(&default[..], Name::as_wire);
     // The serial is assigned with the first version.
     let fields = [0, refresh, retry, expire, minimum].map(u32::to_be_bytes);
     let soa = [primary.as_wire(), mailbox, fields.as_flattened()].concat();
@@ -82,8 +84,10 @@ pub(crate) fn records(directive: &SynthesizedZone, apex: &Name) -> Vec<ReplyReco
     for server in &servers {
         let name = server.name.as_wire().to_vec();
         records.push(record(apex, Rtype::NS, NS_TTL, name));
-        let addresses = server.addresses.iter();
-        let addresses = addresses.filter(|_| server.name.is_within(apex));
+        let addresses = server
+            .addresses
+            .iter()
+            .filter(|_| server.name.is_within(apex));
         records.extend(addresses.map(|address| match address {
             IpAddr::V4(address) => record(&server.name, Rtype::A, NS_TTL, address.octets().into()),
             IpAddr::V6(address) => {

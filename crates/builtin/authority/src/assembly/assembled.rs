@@ -31,7 +31,8 @@ pub(super) struct AssembledZone {
 impl AssembledZone {
     /// Returns the zone to serve, rebuilding its NSEC chain if it is signed.
     pub(super) fn served(&mut self) -> &Zone {
-        let (plain, before) = (self.merged.zone(), self.chained.take());
+        let plain = self.merged.zone();
+        let before = self.chained.take();
         match &self.signer {
             Some(signer) => self
                 .chained

@@ -38,7 +38,8 @@ impl FeedTracker {
             let before = std::mem::replace(merged, feed.content());
             let is_restructured = match (before, merged) {
                 (Some(before), Some(now)) if !Arc::ptr_eq(&before, now) => {
-                    let (before, now) = (&before.records, &now.records);
+                    let before = &before.records;
+                    let now = &now.records;
                     let names = now.changed_names(before);
                     let cuts = names
                         .iter()
@@ -60,15 +61,20 @@ impl FeedTracker {
 
     /// Returns the names of all feeds of one kind.
     pub(super) fn names(&self, kind: ZoneFeedKind) -> impl Iterator<Item = Name> {
-        let feeds = self.0.iter().filter(move |(feed, _)| feed.kind() == kind);
-        let contents = feeds.filter_map(|(_, content)| content.as_ref());
-        contents.flat_map(|content| content.records.iter().map(|(name, _)| name))
+        self.0
+            .iter()
+            .filter(move |(feed, _)| feed.kind() == kind)
+            .filter_map(|(_, content)| content.as_ref())
+            .flat_map(|content| content.records.iter().map(|(name, _)| name))
     }
 
     /// Returns the records of all feeds.
     pub(super) fn trees(&self) -> Vec<&RecordTree> {
-        let contents = self.0.iter().filter_map(|(_, content)| content.as_ref());
-        contents.map(|content| &content.records).collect()
+        self.0
+            .iter()
+            .filter_map(|(_, content)| content.as_ref())
+            .map(|content| &content.records)
+            .collect()
     }
 
     /// Adds the RRsets that the feeds of the zone `apex` have for `name`.
@@ -106,13 +112,18 @@ impl FeedTracker {
 
     /// Returns the zones with a feed that has no content yet.
     pub(super) fn loading(&self) -> BTreeSet<Name> {
-        let loading = self.0.iter().filter(|(_, content)| content.is_none());
-        loading.map(|(feed, _)| feed.apex().clone()).collect()
+        self.0
+            .iter()
+            .filter(|(_, content)| content.is_none())
+            .map(|(feed, _)| feed.apex().clone())
+            .collect()
     }
 
     fn contents(&self, apex: &Name, kind: ZoneFeedKind) -> impl Iterator<Item = &ZoneFeedContent> {
-        let (feeds, apex) = (self.0.iter(), apex.clone());
-        let feeds = feeds.filter(move |(feed, _)| feed.kind() == kind && *feed.apex() == apex);
-        feeds.filter_map(|(_, content)| content.as_deref())
+        let feeds = self.0.iter();
+        let apex = apex.clone();
+        feeds
+            .filter(move |(feed, _)| feed.kind() == kind && *feed.apex() == apex)
+            .filter_map(|(_, content)| content.as_deref())
     }
 }

@@ -60,7 +60,8 @@ impl ShadowedLocalNames {
 /// Builds the problem report for a local name that is not answered because the zone `apex`
 /// overrides it.
 fn name_hidden(name: &Name, apex: &Name, plugin: &'static str) -> Problem {
-    let (name, zone) = (subject(name), subject(apex));
+    let name = subject(name);
+    let zone = subject(apex);
     Problem::new(NAME_HIDDEN, &*name, format!("The local name {name} is hidden by the zone {zone}."))
         .with_detail("The zone has its own records for the name, delegates it, or was signed elsewhere.")
         .with_remedy("Choose another name, or change the zone. portolan explain shows which source has the name.")

@@ -43,7 +43,8 @@ impl ZoneMetrics {
 
     /// Returns the gauges of a zone, holding a reference to its series.
     pub(crate) fn zone(&self, apex: &Name) -> ZoneGauges {
-        let ([server, view], zone) = (&self.block, apex.to_string());
+        let [server, view] = &self.block;
+        let zone = apex.to_string();
         ZoneGauges {
             records: self.records.hold(&[server, &zone, view]),
             serial: self.serial.hold(&[server, &zone, view]),

@@ -149,8 +149,10 @@ impl LocalNameTracker {
         let Some(now) = &self.snapshot else {
             return claims;
         };
-        let aliases = self.aliases.iter();
-        let others = aliases.filter_map(|(alias, zone)| rebase(name, alias, zone));
+        let others = self
+            .aliases
+            .iter()
+            .filter_map(|(alias, zone)| rebase(name, alias, zone));
         for name in std::iter::once(name.clone()).chain(others) {
             let entries = now.find(name.as_wire());
             for layer in self
@@ -159,13 +161,15 @@ impl LocalNameTracker {
                 .filter(|layer| !layer.yields(&self.layers, entries))
             {
                 let is_served = layer.zones.iter().any(|zone| name.is_within(zone));
-                let sets = entries.rrsets(layer.layer);
-                let sets = sets.filter(|set| {
-                    // CoreDNS answers reverse queries for `hosts` names regardless of the
-                    // directive's zones.
-                    is_served || layer.is_hosts && set.rtype() == Rtype::PTR
-                });
-                let sets: Vec<Rrset> = sets.map(|set| set.to_rrset()).collect();
+                let sets: Vec<Rrset> = entries
+                    .rrsets(layer.layer)
+                    .filter(|set| {
+                        // CoreDNS answers reverse queries for `hosts` names regardless of the
+                        // directive's zones.
+                        is_served || layer.is_hosts && set.rtype() == Rtype::PTR
+                    })
+                    .map(|set| set.to_rrset())
+                    .collect();
                 match () {
                     () if sets.is_empty() => {}
                     () if layer.is_hosts

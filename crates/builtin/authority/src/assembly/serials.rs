@@ -106,8 +106,9 @@ impl ZoneSerialAssigner {
         now: ClockReading,
         versions: Option<&ZoneVersionExchange>,
     ) -> u32 {
-        let (apex, origin_serial, content) =
-            (zone.base.apex(), zone.origin_serial(), zone.content());
+        let apex = zone.base.apex();
+        let origin_serial = zone.origin_serial();
+        let content = zone.content();
         if zone.has_signed_serial() {
             self.clear_problem(apex);
             return origin_serial;
@@ -198,7 +199,8 @@ impl ZoneSerialAssigner {
 
     /// Makes the next version of a transferred zone pass `serial`. Returns whether it would not have.
     pub(super) fn pass(&self, zone: &ZoneDraft<'_>, serial: u32, now: ClockReading) -> bool {
-        let (apex, clock) = (zone.base.apex(), self.transferred_clock_serial(zone, now));
+        let apex = zone.base.apex();
+        let clock = self.transferred_clock_serial(zone, now);
         let is_ahead = clock.is_some_and(|clock| is_newer(serial, clock));
         if is_ahead {
             self.state.lock().raise_secondary_serial(apex, serial);
@@ -264,15 +266,14 @@ impl ZoneSerialAssigner {
         versions: Option<&ZoneVersionExchange>,
     ) {
         let (mut state, apex) = (self.state.lock(), version.zone.apex());
-        let (content, serials) = (
-            version.content,
-            SoaSerialAllocator::new(serial, version.content),
-        );
+        let content = version.content;
+        let serials = SoaSerialAllocator::new(serial, version.content);
         let entry = state.assigned.entry(apex.clone());
         let entry = entry.or_insert_with(|| ZoneSerial::new(serials));
         // The configuration before a reload may get its answer late.
         if !is_newer(entry.serials.serial(), serial) {
-            (entry.serials, entry.mode) = (serials, ZoneSerialMode::Shared);
+            entry.serials = serials;
+            entry.mode = ZoneSerialMode::Shared;
         }
         let is_ahead = |zone: &Name, other: &mut u32| zone != apex || is_newer(*other, serial);
         state.secondary_serials.retain(is_ahead);
@@ -562,7 +563,8 @@ impl ZoneSerial {
     /// Assigns and returns the serial for the zone's current content. `clock` is the minimum serial
     /// if the zone uses time-based serials, and `None` otherwise.
     fn renumber(&mut self, zone: &ZoneDraft<'_>, clock: Option<u32>) -> u32 {
-        let (origin_serial, content) = (zone.origin_serial(), zone.content());
+        let origin_serial = zone.origin_serial();
+        let content = zone.content();
         let is_plain_secondary =
             zone.origin.serial_source == SerialSource::Primary && zone.is_plain();
         match clock {
@@ -604,7 +606,8 @@ fn announce(versions: Option<&ZoneVersionExchange>, apex: &Name, serial: u32, co
 }
 
 fn serial_ahead(zone: &ZoneDraft<'_>, serial: u32) -> Problem {
-    let (apex, written) = (zone.base.apex(), zone.written_serial());
+    let apex = zone.base.apex();
+    let written = zone.written_serial();
     let location = match zone.origin.serial_source {
         SerialSource::Primary => "on the primary",
         SerialSource::Origin | SerialSource::Clock | SerialSource::Stored => "in the zone file",

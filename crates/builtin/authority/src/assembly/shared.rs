@@ -49,18 +49,19 @@ impl SharedZoneVersions {
         names: &LocalNameTracker,
         serials: &ZoneSerialAssigner,
     ) -> BTreeMap<Name, Self> {
-        let zones = names.fed_zones();
-        let zones = zones.filter(|(apex, _)| serials.is_transferred(apex));
-        let shared = zones.filter_map(|(apex, feed)| {
-            let versions = Self {
-                store: Arc::clone(feed.shared_serials()?),
-                feed: feed.apex().clone(),
-                latest: watch::Sender::default(),
-                numbered: None,
-                is_waiting: false,
-            };
-            Some((apex, versions))
-        });
+        let shared = names
+            .fed_zones()
+            .filter(|(apex, _)| serials.is_transferred(apex))
+            .filter_map(|(apex, feed)| {
+                let versions = Self {
+                    store: Arc::clone(feed.shared_serials()?),
+                    feed: feed.apex().clone(),
+                    latest: watch::Sender::default(),
+                    numbered: None,
+                    is_waiting: false,
+                };
+                Some((apex, versions))
+            });
         shared.collect()
     }
 
@@ -111,9 +112,11 @@ impl ZoneAssembler {
         let apex = version.zone.apex();
         // Later commits that have left the content as it was are included too.
         let is_unchanged = self.zones.get(apex).is_some_and(|zone| !zone.has_changed);
-        let shared = self.shared.get(apex);
-        let current = shared.filter(|it| is_unchanged && it.is_latest(version));
-        let commits = current.map_or(version.commits, |it| it.commits(&self.names));
+        let commits = self
+            .shared
+            .get(apex)
+            .filter(|it| is_unchanged && it.is_latest(version))
+            .map_or(version.commits, |it| it.commits(&self.names));
         self.serials.shared_request(version, commits)
     }
 

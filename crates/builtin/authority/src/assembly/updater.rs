@@ -48,7 +48,8 @@ pub(crate) async fn serve(
     if !secondaries.is_empty() {
         assembler.begin_secondary_wait();
     }
-    let (changes, versions) = (assembler.changes(), assembler.versions().cloned());
+    let changes = assembler.changes();
+    let versions = assembler.versions().cloned();
     let key_changes = assembler.signers().map(SignerFactory::changes);
     let feeds: Vec<_> = assembler.names.feeds.feeds().cloned().collect();
     let shared = assembler.shared.values();
@@ -73,7 +74,8 @@ pub(crate) async fn serve(
         updater.update_on_change(changes);
     }
     if let Some(versions) = versions {
-        let (mut announcements, updater) = (versions.subscribe(), Arc::clone(&updater));
+        let mut announcements = versions.subscribe();
+        let updater = Arc::clone(&updater);
         tasks.spawn(async move {
             loop {
                 match announcements.recv().await {
@@ -205,7 +207,8 @@ impl ZoneUpdater {
     /// be queried may have a serial ahead of the clock, and would otherwise stay stale until the
     /// zone changes after the clock has passed that serial.
     async fn catch_up(self: Arc<Self>) {
-        let (started, configured) = (self.assembler().started(), now());
+        let started = self.assembler().started();
+        let configured = now();
         let times = (0..CATCH_UP_ROUNDS).map(|round| started + Duration::from_mins(1 << round));
         for time in times.filter(|time| *time > configured) {
             tokio::time::sleep_until(time).await;

@@ -296,7 +296,8 @@ mod tests {
     #[test]
     fn a_wait_ends_after_the_first_edit_and_long_before_the_zone_expires() {
         const WEEK: u32 = 604_800;
-        let (start, first) = (Instant::now(), ZoneDigests { base: 0, whole: 0 });
+        let start = Instant::now();
+        let first = ZoneDigests { base: 0, whole: 0 };
         for (expire, base, whole, is_edit, seconds) in [
             (WEEK, 0, 0, false, 3600),
             (WEEK, 0, 0, true, 3600),

@@ -22,7 +22,9 @@ pub fn check(
     let Some(dnssec) = dnssec else {
         return Vec::new();
     };
-    let (mut keys, mut warnings, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut warnings = Vec::new();
+    let mut errors = Vec::new();
     for source in &dnssec.keys {
         match LoadedDnssecKey::read(source, dnssec) {
             Ok(files) => {

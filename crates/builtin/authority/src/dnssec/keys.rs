@@ -86,7 +86,8 @@ impl LoadedDnssecKey {
                     }
                     _ => "name the key as dnssec-keygen printed it, with its directory",
                 };
-                let (position, path) = (&source.position, path.display());
+                let position = &source.position;
+                let path = path.display();
                 DnssecKeyError::Unreadable(
                     error.kind(),
                     format!("{position}: cannot read {path}: {error}: {remedy}"),

@@ -61,8 +61,9 @@ fn report(reporter: &ProblemReporter, zones: &ActiveZones, now: u32) {
     let served = zones.served.current();
     let expired = served.iter().filter_map(|(apex, zone)| {
         let zone = zone.ok()?;
-        let mut types = [Rtype::SOA, Rtype::DNSKEY].into_iter();
-        let (rtype, time) = types.find_map(|it| Some((it, expired_at(zone, it, now)?)))?;
+        let (rtype, time) = [Rtype::SOA, Rtype::DNSKEY]
+            .into_iter()
+            .find_map(|it| Some((it, expired_at(zone, it, now)?)))?;
         let plugin = zones.enclosing(apex)?.plugin;
         Some(problems::signatures_expired(apex, rtype, time, plugin))
     });

@@ -170,7 +170,8 @@ fn read_pem_key(
     words: &mut ArgumentCursor<'_>,
     scope: &DirectiveParseContext<'_>,
 ) -> Result<Located<DnssecKey>, ConfigError> {
-    let (file, name) = (words.expect()?, words.expect()?);
+    let file = words.expect()?;
+    let name = words.expect()?;
     let algorithm = DnssecKey::algorithm(&name.text).ok_or_else(|| {
         let names = ALGORITHMS.map(|(name, _)| name).join(", ");
         words.error_at(

@@ -114,9 +114,11 @@ impl SigningServices {
         served: &ServedZones,
         tasks: &Tasks,
     ) -> anyhow::Result<ServerBlockSigning> {
-        let (directive, before) = (dnssec.clone(), self.known_keys());
-        let keys = spawn_blocking(move || LoadedDnssecKey::load(&directive, &before)).await?;
-        let keys = keys.context("plugin/dnssec")?;
+        let directive = dnssec.clone();
+        let before = self.known_keys();
+        let keys = spawn_blocking(move || LoadedDnssecKey::load(&directive, &before))
+            .await?
+            .context("plugin/dnssec")?;
         let retained = self.retained_for(block);
         let policy = SigningPolicy {
             is_compact: dnssec.is_compact,
@@ -136,7 +138,8 @@ impl SigningServices {
                 .iter()
                 .flat_map(|it| it.zones.clone())
                 .collect();
-            let (cache, capacity) = (Arc::clone(&retained.cache), dnssec.cache_capacity);
+            let cache = Arc::clone(&retained.cache);
+            let capacity = dnssec.cache_capacity;
             let follow = Arc::clone(&retained.versions).run(
                 within,
                 move |zones| resize_cache(&cache, zones, capacity),
@@ -256,8 +259,8 @@ impl DnssecKeyReloader {
         let exposed = self
             .keys
             .iter()
-            .filter_map(LoadedDnssecKey::world_readable_path);
-        let exposed = exposed.map(|path| problems::exposed_key(&path.to_string_lossy()));
+            .filter_map(LoadedDnssecKey::world_readable_path)
+            .map(|path| problems::exposed_key(&path.to_string_lossy()));
         self.reporter
             .replace_with(problems::DNSSEC_KEY_EXPOSED, exposed, |problem| {
                 let (path, problem, hint) =
@@ -289,9 +292,12 @@ impl DnssecKeyReloader {
 
 /// Sizes the cache to hold all signatures of the signed zones, plus `capacity` more.
 fn resize_cache(cache: &SignatureCache, zones: &ZoneMap, capacity: u32) {
-    let zones = zones.iter().filter_map(|(_, zone)| zone.ok());
-    let signed = zones.filter(|zone| zone.signer().is_some());
-    let records: usize = signed.map(|zone| zone.record_count()).sum();
+    let records: usize = zones
+        .iter()
+        .filter_map(|(_, zone)| zone.ok())
+        .filter(|zone| zone.signer().is_some())
+        .map(|zone| zone.record_count())
+        .sum();
     cache.set_capacity(records.saturating_add(capacity as usize));
 }
 

@@ -144,8 +144,11 @@ fn read_directory(
 
 /// Warns about a template that uses no group, or one that the expression does not have.
 fn warn_about_template(scope: &mut DirectiveParseContext<'_>, template: &Token, groups: usize) {
-    let parts = template.text.split('{').skip(1);
-    let numbers = parts.filter_map(|part| part.split_once('}')?.0.parse::<usize>().ok());
+    let numbers = template
+        .text
+        .split('{')
+        .skip(1)
+        .filter_map(|part| part.split_once('}')?.0.parse::<usize>().ok());
     let message = match numbers.max() {
         Some(number) if number < groups => return,
         Some(number) => format!(

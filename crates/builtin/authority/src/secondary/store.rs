@@ -173,9 +173,11 @@ fn read(apex: &Name, path: &Path, mut octets: Vec<u8>) -> Result<StoredZone, Zon
             let line = std::str::from_utf8(lines.next()?).ok()?;
             line.strip_prefix(before)?.parse().ok()
         };
-        let version = number(VERSION_PREFIX).filter(|version| *version == VERSION);
-        version.ok_or(ZoneStoreError::UnknownFormat)?;
-        let (confirmed, records) = (number(CONFIRMED_PREFIX), number(RECORDS_PREFIX));
+        number(VERSION_PREFIX)
+            .filter(|version| *version == VERSION)
+            .ok_or(ZoneStoreError::UnknownFormat)?;
+        let confirmed = number(CONFIRMED_PREFIX);
+        let records = number(RECORDS_PREFIX);
         let header = confirmed.zip(records).ok_or(ZoneStoreError::Incomplete)?;
         (header, lines.filter(|line| !line.is_empty()).count())
     };

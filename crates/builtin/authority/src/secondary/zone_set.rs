@@ -83,7 +83,8 @@ impl SecondaryZoneSet {
         shared: SharedSecondaryResources,
         previous: impl Fn(&Name) -> Option<SecondaryZoneSnapshot>,
     ) -> Self {
-        let (zones_tx, mut snapshots) = (watch::Sender::default(), BTreeMap::new());
+        let zones_tx = watch::Sender::default();
+        let mut snapshots = BTreeMap::new();
         zones_tx.send_modify(|served: &mut ZoneMap| {
             for apex in &zones {
                 let snapshot = previous(apex);
@@ -92,7 +93,8 @@ impl SecondaryZoneSet {
                 snapshots.extend(snapshot.map(|it| (apex.clone(), it)));
             }
         });
-        let (untried, settled) = (AtomicUsize::new(zones.len()), zones.is_empty());
+        let untried = AtomicUsize::new(zones.len());
+        let settled = zones.is_empty();
         let zones = zones.into_iter().map(|apex| (apex, Notify::new()));
         Self {
             primaries,

@@ -112,7 +112,8 @@ impl SecondaryLagChecks {
             if check.due.take_if(|due| *due <= now).is_some()
                 && let Some(secondary) = secondaries.get(key.1)
             {
-                let (key, server) = (key.clone(), secondary.server);
+                let key = key.clone();
+                let server = secondary.server;
                 let peer = PrimaryServer {
                     server,
                     key: secondary.key.clone(),
@@ -155,7 +156,8 @@ impl SecondaryLagChecks {
             let pause = check
                 .pause
                 .map_or(MIN_PAUSE, |pause| (pause * 2).min(MAX_PAUSE));
-            (check.due, check.pause) = (Some(now + pause), Some(pause));
+            check.due = Some(now + pause);
+            check.pause = Some(pause);
         } else if check.latest == expected {
             self.checks.remove(key);
         } else {
@@ -186,7 +188,8 @@ mod tests {
 
     #[test]
     fn a_secondary_that_trails_a_changing_zone_is_not_stale() {
-        let (mut checks, start) = (SecondaryLagChecks::default(), now());
+        let mut checks = SecondaryLagChecks::default();
+        let start = now();
         checks.acknowledged(key(), 1, start);
         checks.acknowledged(key(), 9, start + GRACE);
         assert_eq!(checks.checks[&key()].due, Some(start + GRACE));

@@ -195,8 +195,10 @@ impl ZoneNotifier {
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
         let servers = self.secondaries.iter().enumerate();
         // The same server may be configured more than once.
-        let numbers = servers.filter(|(_, secondary)| secondary.server == from);
-        let numbers: Vec<usize> = numbers.map(|(number, _)| number).collect();
+        let numbers: Vec<usize> = servers
+            .filter(|(_, secondary)| secondary.server == from)
+            .map(|(number, _)| number)
+            .collect();
         for number in numbers {
             if let Some((apex, verdict, rcode)) = self.match_response(message.to_vec(), number) {
                 match verdict {
@@ -291,13 +293,15 @@ impl ZoneNotifier {
         if active.is_empty() {
             return;
         }
-        let served = zones.iter().filter(|(_, zone)| zone.is_ok());
-        let subjects = served.flat_map(|(apex, _)| {
-            self.secondaries
-                .iter()
-                .map(move |it| problems::secondary_subject(apex, it.server))
-        });
-        let subjects: BTreeSet<String> = subjects.collect();
+        let subjects: BTreeSet<String> = zones
+            .iter()
+            .filter(|(_, zone)| zone.is_ok())
+            .flat_map(|(apex, _)| {
+                self.secondaries
+                    .iter()
+                    .map(move |it| problems::secondary_subject(apex, it.server))
+            })
+            .collect();
         for problem in active.into_iter().map(|active| active.problem) {
             if !subjects.contains(&problem.subject) {
                 self.reporter.clear(problem.kind, &problem.subject);

@@ -96,14 +96,15 @@ impl NotifyQueue {
     ) -> Option<Result<PendingNotify, (Name, usize)>> {
         let retry = self.retry();
         let is_due = |state: &NotifyState| state.due.is_some_and(|due| due <= now);
-        let mut states = self.by_zone.iter_mut();
-        let ((apex, secondary), state) = states.find(|(_, state)| is_due(state))?;
+        let ((apex, secondary), state) =
+            self.by_zone.iter_mut().find(|(_, state)| is_due(state))?;
         let is_silent = state
             .unanswered_since
             .is_some_and(|since| now >= since + UNRESPONSIVE_TIMEOUT);
         if state.sent == MAX_ATTEMPTS || is_silent {
             if state.sent == MAX_ATTEMPTS {
-                (state.due, state.sent) = (Some(now + retry), 0);
+                state.due = Some(now + retry);
+                state.sent = 0;
             }
             state.unanswered_since = None;
             return Some(Err((apex.clone(), *secondary)));
@@ -137,11 +138,13 @@ impl NotifyQueue {
         let Some(state) = state.filter(is_awaited) else {
             return NotifyOutcome::Unsolicited;
         };
-        (state.awaited, state.unanswered_since) = (None, None);
+        state.awaited = None;
+        state.unanswered_since = None;
         let is_taken = rcode == Rcode::NOERROR;
         // If `sent` is zero, a newer version is already scheduled.
         if state.sent > 0 {
-            (state.due, state.sent) = ((!is_taken).then(|| now + retry), 0);
+            state.due = (!is_taken).then(|| now + retry);
+            state.sent = 0;
         }
         match is_taken {
             true => NotifyOutcome::Acknowledged,
@@ -201,7 +204,9 @@ mod tests {
     /// secondary was reported as unresponsive.
     fn run(seconds: u64, changes: u64, listens: bool) -> (Vec<u64>, Vec<u64>) {
         let begin = Instant::now();
-        let (mut notices, mut sent, mut lost) = (NotifyQueue::default(), Vec::new(), Vec::new());
+        let mut notices = NotifyQueue::default();
+        let mut sent = Vec::new();
+        let mut lost = Vec::new();
         for second in 0..seconds {
             let now = begin + Duration::from_secs(second);
             if second < changes {

@@ -51,7 +51,8 @@ pub(crate) fn notify_fails(apex: &Name, secondary: &NotifyTarget, error: &Notify
              address that NOTIFY comes from, and the TSIG key if one is set."
         }
     };
-    let (server, zone) = (secondary.server, subject(apex));
+    let server = secondary.server;
+    let zone = subject(apex);
     let title = format!("{} does not accept NOTIFY for {zone}.", short(server));
     secondary_problem(NOTIFY_FAILS, apex, server, title)
         .with_detail(format!(

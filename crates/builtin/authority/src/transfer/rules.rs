@@ -15,22 +15,29 @@ pub(super) fn is_allowed(
     key: Option<&Name>,
 ) -> bool {
     let closeness = |rule: &&TransferSettings| {
-        let zones = rule.zones.iter().filter(|zone| apex.is_within(zone));
-        zones.map(|zone| 1 + zone.label_count()).max().unwrap_or(0)
+        rule.zones
+            .iter()
+            .filter(|zone| apex.is_within(zone))
+            .map(|zone| 1 + zone.label_count())
+            .max()
+            .unwrap_or(0)
     };
     // `max_by_key` returns the last maximum, so iterate in reverse.
-    let closest = rules.iter().rev().max_by_key(closeness);
-    let closest = closest.filter(|rule| closeness(rule) > 0);
-    closest.is_some_and(|rule| {
-        rule.to.iter().any(|grant| {
-            let is_listed = match grant.clients {
-                TransferClients::Any => true,
-                TransferClients::Network(network) => network.contains(&client),
-                TransferClients::Server(server) => server.ip() == client,
-            };
-            is_listed && grant.key.as_deref().is_none_or(|known| key == Some(known))
+    rules
+        .iter()
+        .rev()
+        .max_by_key(closeness)
+        .filter(|rule| closeness(rule) > 0)
+        .is_some_and(|rule| {
+            rule.to.iter().any(|grant| {
+                let is_listed = match grant.clients {
+                    TransferClients::Any => true,
+                    TransferClients::Network(network) => network.contains(&client),
+                    TransferClients::Server(server) => server.ip() == client,
+                };
+                is_listed && grant.key.as_deref().is_none_or(|known| key == Some(known))
+            })
         })
-    })
 }
 
 #[cfg(test)]
@@ -73,7 +80,8 @@ mod tests {
             ("x.b.a", "2001:db8::1", "k", true),
         ] {
             let key = key.parse().ok();
-            let (apex, client) = (apex.parse().unwrap(), client.parse().unwrap());
+            let apex = apex.parse().unwrap();
+            let client = client.parse().unwrap();
             assert_eq!(
                 is_allowed(&rules, &apex, client, key.as_ref()),
                 expected,

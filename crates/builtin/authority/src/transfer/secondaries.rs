@@ -25,7 +25,8 @@ pub(crate) struct AllowedSecondaries {
 impl AllowedSecondaries {
     /// Collects the secondaries of all `transfer` directives of a block.
     pub(crate) fn new(directives: &[Located<TransferSettings>]) -> Self {
-        let (mut servers, mut unlisted) = (Vec::new(), Vec::new());
+        let mut servers = Vec::new();
+        let mut unlisted = Vec::new();
         for transfer in directives {
             let zones = Arc::new(ZoneApexSet::from_iter(&transfer.zones));
             let mut has_unlisted = false;
@@ -66,7 +67,8 @@ pub(crate) async fn query_serials(
     zones: Vec<Name>,
     mut answered: impl FnMut(Name, Option<u32>),
 ) -> bool {
-    let (peer, mut is_complete) = (PrimaryServer { server, key: None }, true);
+    let peer = PrimaryServer { server, key: None };
+    let mut is_complete = true;
     for apex in zones {
         match peer.serial(&apex).await {
             Err(PrimaryError::Io(_) | PrimaryError::Timeout(_)) => return false,
@@ -94,7 +96,8 @@ mod tests {
             (Flags::AUTHORITATIVE | Rcode::REFUSED.0, None),
         ] {
             let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-            let (server, mut found) = (socket.local_addr().unwrap(), None);
+            let server = socket.local_addr().unwrap();
+            let mut found = None;
 
             let query = query_serials(server, zones.to_vec(), |_, serial| found = serial);
             tokio::select! {

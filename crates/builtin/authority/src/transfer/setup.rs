@@ -86,14 +86,14 @@ pub fn setup(
             match words.current().text.as_str() {
                 "to" => {
                     has_to = true;
-                    let to = read_addresses_with_keys(words, read_clients)?.into_iter();
-                    let to = to.map(|(clients, key)| TransferGrant { clients, key });
+                    let to = read_addresses_with_keys(words, read_clients)?
+                        .into_iter()
+                        .map(|(clients, key)| TransferGrant { clients, key });
                     transfer.to.extend(to);
                 }
                 "source" => {
                     let token = words.expect()?;
-                    let address = token.text.parse();
-                    let address = address.map_err(|_| {
+                    let address = token.text.parse().map_err(|_| {
                         words.error_at(token, format!("'{}' is not an IP address", token.text))
                     })?;
                     transfer.source = Some(address);

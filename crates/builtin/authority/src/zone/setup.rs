@@ -100,8 +100,9 @@ impl SynthesizedZone {
     /// Returns the names of the name servers that resolve to this host's addresses.
     pub fn own_servers(&self) -> Vec<Name> {
         let servers = self.zones.iter().flat_map(|zone| {
-            let servers = self.servers_of(zone).into_iter();
-            servers.filter(|it| it.addresses.is_empty() && it.name.is_within(zone))
+            self.servers_of(zone)
+                .into_iter()
+                .filter(|it| it.addresses.is_empty() && it.name.is_within(zone))
         });
         servers.map(|server| server.name).collect()
     }
@@ -162,15 +163,17 @@ fn read_property(
         "ns" => {
             let token = words.expect()?;
             let name = parse_name(words, token)?;
-            let addresses = words.rest().iter().map(|token| {
-                let address = token.text.parse::<IpAddr>();
-                address.map_err(|_| {
-                    let message =
-                        format!("expected an address after the name, found '{}'", token.text);
-                    words.error_at(token, message)
+            let addresses = words
+                .rest()
+                .iter()
+                .map(|token| {
+                    token.text.parse::<IpAddr>().map_err(|_| {
+                        let message =
+                            format!("expected an address after the name, found '{}'", token.text);
+                        words.error_at(token, message)
+                    })
                 })
-            });
-            let addresses = addresses.collect::<Result<_, _>>()?;
+                .collect::<Result<_, _>>()?;
             zone.servers.push(ZoneNameServer { name, addresses });
         }
         "mbox" => {
@@ -203,23 +206,23 @@ fn read_property(
 
 /// Reads `REFRESH RETRY EXPIRE MINIMUM`.
 fn read_times(words: &mut ArgumentCursor<'_>) -> Result<SoaTimerSettings, ConfigError> {
-    let mut read = |what| {
-        let token = words.expect()?;
-        // A plain number is in seconds, as in zone files.
-        let seconds = match parse_integer(&token.text) {
-            Some(seconds) => u64::try_from(seconds).ok(),
-            None => Some(words.duration_of(token, what)?.as_secs()),
-        };
-        // RFC 2181 section 8: 31 bits.
-        let seconds = seconds.filter(|seconds| *seconds <= MAX_TIMER_SECONDS);
-        let seconds = seconds.and_then(|seconds| u32::try_from(seconds).ok());
-        seconds.ok_or_else(|| {
+    let mut read =
+        |what| {
+            let token = words.expect()?;
+            // A plain number is in seconds, as in zone files.
+            let seconds = match parse_integer(&token.text) {
+                Some(seconds) => u64::try_from(seconds).ok(),
+                None => Some(words.duration_of(token, what)?.as_secs()),
+            };
+            // RFC 2181 section 8: 31 bits.
+            let seconds = seconds.filter(|seconds| *seconds <= MAX_TIMER_SECONDS);
+            seconds.and_then(|seconds| u32::try_from(seconds).ok()).ok_or_else(|| {
             let message = format!(
                 "{what} must be a duration from 0 to {MAX_TIMER_SECONDS} seconds, as 300 or 5m"
             );
             words.error_at(token, message)
         })
-    };
+        };
     let times = SoaTimerSettings {
         refresh: read("REFRESH")?,
         retry: read("RETRY")?,
@@ -235,8 +238,8 @@ fn read_times(words: &mut ArgumentCursor<'_>) -> Result<SoaTimerSettings, Config
 }
 
 fn parse_name(words: &ArgumentCursor<'_>, token: &Token) -> Result<Name, ConfigError> {
-    let name = Name::from_ascii_or_idn(&token.text);
-    name.map_err(|error| words.error_at(token, format!("'{}': {error}", token.text)))
+    Name::from_ascii_or_idn(&token.text)
+        .map_err(|error| words.error_at(token, format!("'{}': {error}", token.text)))
 }
 
 const MAX_TIMER_SECONDS: u64 = (1 << 31) - 1;

@@ -82,8 +82,9 @@ fn zone(serial: u32, names: u32) -> Zone {
         name: "db".into(),
         octets: format!("$TTL 60\n@ SOA a b {serial} 2 3 4 5\n{records}").into_bytes(),
     };
-    let loaded = Zone::read(&apex(), source, &mut |_, _| Err(String::new()));
-    loaded.unwrap().zone
+    Zone::read(&apex(), source, &mut |_, _| Err(String::new()))
+        .unwrap()
+        .zone
 }
 
 #[test]
@@ -182,8 +183,9 @@ fn a_burst_of_changes_in_a_cluster_stays_below_the_clock() {
     };
     let first = member(START);
     first.next(1, 1, 0);
-    let burst = (1..=100).map(|change| first.next(86_400 + change, 1, change));
-    let highest = burst.fold(0, u32::max);
+    let highest = (1..=100)
+        .map(|change| first.next(86_400 + change, 1, change))
+        .fold(0, u32::max);
     assert!(is_newer(member(START + 86_500).next(1, 1, 0), highest));
 }
 

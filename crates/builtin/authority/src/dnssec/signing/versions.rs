@@ -48,7 +48,9 @@ impl SignedZoneVersions {
                 transferred.publish(Arc::new(withheld(&zones)));
             }
             resize_cache(&zones);
-            let (this, within, stop) = (Arc::clone(&self), Arc::clone(&within), stop.clone());
+            let this = Arc::clone(&self);
+            let within = Arc::clone(&within);
+            let stop = stop.clone();
             if let Ok(signed) = spawn_blocking(move || this.sign(&zones, &within, &stop)).await {
                 transferred.publish(Arc::new(signed));
             }

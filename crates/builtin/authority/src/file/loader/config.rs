@@ -71,8 +71,10 @@ impl ZoneFileConfig {
             ZoneFileMapping::Fixed(_) => Vec::new(),
             ZoneFileMapping::ByFile(zone_of) => {
                 let path = Path::new(file);
-                let name = path.file_name().and_then(|name| name.to_str());
-                let name = name.filter(|_| path.starts_with(&self.path));
+                let name = path
+                    .file_name()
+                    .and_then(|name| name.to_str())
+                    .filter(|_| path.starts_with(&self.path));
                 name.and_then(|name| zone_of(name)).into_iter().collect()
             }
         }

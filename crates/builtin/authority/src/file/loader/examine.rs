@@ -27,10 +27,10 @@ pub(crate) fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileDiagnostic> {
     let found = match paths::list(&config.path, &target.selection) {
         PathListing::Files { found, .. } => found,
         PathListing::Missing => {
-            let directory = std::env::current_dir()
+            let location = std::env::current_dir()
                 .ok()
-                .filter(|_| !config.path.starts_with('/'));
-            let location = directory.map(|it| format!(" (looked for in {})", it.display()));
+                .filter(|_| !config.path.starts_with('/'))
+                .map(|it| format!(" (looked for in {})", it.display()));
             let message = format!(
                 "{}: {}{}",
                 target.missing,

@@ -215,6 +215,8 @@ fn is_misread_as_root(warning: &ZoneWarning) -> bool {
 /// Returns the name of a zone without its final dot, unless it is the root.
 fn subject(apex: &Name) -> String {
     let name = apex.to_string();
-    let short = name.strip_suffix('.').filter(|short| !short.is_empty());
-    short.unwrap_or(&name).to_owned()
+    name.strip_suffix('.')
+        .filter(|short| !short.is_empty())
+        .unwrap_or(&name)
+        .to_owned()
 }

@@ -112,9 +112,11 @@ impl ZoneFileTask {
     /// Scans the files once, and publishes the zones if any have changed.
     async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
         let scan = self.monitor.scan(|_, text| text.to_vec()).await?;
-        let changed = scan.loads.into_iter();
-        let changed = changed.filter_map(|load| Some((load.path, load.parsed?)));
-        let texts: BTreeMap<Arc<str>, Vec<u8>> = changed.collect();
+        let texts: BTreeMap<Arc<str>, Vec<u8>> = scan
+            .loads
+            .into_iter()
+            .filter_map(|load| Some((load.path, load.parsed?)))
+            .collect();
         let files = self.files();
         let before = self.zones.len();
         self.zones.retain(|apex, zone| {
@@ -130,8 +132,11 @@ impl ZoneFileTask {
             None => true,
         };
         let is_being_written = |apex: &Name| {
-            let mut files = self.zones.get(apex).into_iter().flat_map(|it| &it.files);
-            files.any(|file| self.monitor.is_being_written(file))
+            self.zones
+                .get(apex)
+                .into_iter()
+                .flat_map(|it| &it.files)
+                .any(|file| self.monitor.is_being_written(file))
         };
         let (deferred, to_read): (Vec<_>, Vec<_>) = files
             .into_iter()
@@ -200,14 +205,16 @@ impl ZoneFileTask {
     /// Maps each zone to its file. If several files have the same zone, the first by name is used
     /// and the others are reported.
     fn files(&self) -> BTreeMap<Name, Arc<str>> {
-        let (mut files, mut duplicates) = (BTreeMap::new(), Vec::new());
+        let mut files = BTreeMap::new();
+        let mut duplicates = Vec::new();
         for file in self.monitor.in_order() {
             for apex in self.config.zones_of(&file) {
                 let first = files
                     .entry(apex.clone())
                     .or_insert_with(|| Arc::clone(&file));
                 if *first != file {
-                    let (ignored, served) = (Arc::clone(&file), Arc::clone(first));
+                    let ignored = Arc::clone(&file);
+                    let served = Arc::clone(first);
                     duplicates.push(DuplicateZoneFile {
                         apex,
                         ignored,
@@ -299,7 +306,8 @@ impl MonitoredZone {
         for warning in &loaded.warnings {
             warn!(plugin, zone = %apex, "{warning}");
         }
-        let (serial, records) = (zone.soa().serial, zone.record_count());
+        let serial = zone.soa().serial;
+        let records = zone.record_count();
         info!(plugin, zone = %apex, file = %self.file, serial, records, "zone loaded");
         let served = self.served.get_or_insert_with(|| ServedZone {
             version: ZoneFileVersion::first(&zone, digest),

@@ -32,7 +32,8 @@ impl ZoneFileVersion {
 
     /// Compares a reloaded zone with the served version, and decides its serial.
     pub(super) fn change(&mut self, zone: Zone, digest: u64) -> ZoneReloadOutcome {
-        let (served, written) = (self.serials.serial(), zone.soa().serial);
+        let served = self.serials.serial();
+        let written = zone.soa().serial;
         let is_same = std::mem::replace(&mut self.digest, digest) == digest;
         // Changing the serial would invalidate the signature of the SOA.
         let is_signed = zone.rrset(zone.apex(), Rtype::RRSIG).is_some();

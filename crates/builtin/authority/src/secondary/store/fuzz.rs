@@ -23,7 +23,8 @@ impl ZoneStore {
             Err(error) => {
                 let message = error.to_string();
                 assert!(!message.contains(char::is_control), "{message:?}");
-                let (name, octets) = ("zone".into(), input.to_vec());
+                let name = "zone".into();
+                let octets = input.to_vec();
                 let no_include = &mut |_: &str, _: &str| Err(String::new());
                 let loaded = Zone::read(&apex, InputFile { name, octets }, no_include);
                 loaded.ok().map(|loaded| loaded.zone)
@@ -34,13 +35,15 @@ impl ZoneStore {
 }
 
 fn check_round_trip(store: &ZoneStore, zone: &Zone) {
-    let (apex, path) = (zone.apex(), store.path(zone.apex()));
+    let apex = zone.apex();
+    let path = store.path(zone.apex());
     store.save(zone, 1).expect("the directory is writable");
     store.confirm(apex, u64::MAX).expect("the file is writable");
     let text = fs::read_to_string(&path).expect("a copy is text");
-    let stored = store.load(apex);
-    let stored = stored.unwrap_or_else(|error| panic!("{error}:\n{text}"));
-    let stored = stored.expect("the file exists");
+    let stored = store
+        .load(apex)
+        .unwrap_or_else(|error| panic!("{error}:\n{text}"))
+        .expect("the file exists");
     assert_eq!(stored.confirmed, u64::MAX);
     assert_eq!(stored.zone.soa(), zone.soa(), "{text}");
     assert_eq!(stored.zone.digest(), zone.digest(), "{text}");

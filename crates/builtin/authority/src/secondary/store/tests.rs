@@ -122,11 +122,11 @@ fn every_ttl_is_kept() {
     store.save(&load(), 1).unwrap();
     store.save(&load(), 1).unwrap();
     let saved = fs::read_to_string(store.path(&apex())).unwrap();
-    let ttls = saved
+    let ttls: Vec<&str> = saved
         .lines()
         .filter(|line| !line.starts_with(';'))
-        .filter_map(|it| it.split(' ').nth(1));
-    let ttls: Vec<&str> = ttls.collect();
+        .filter_map(|it| it.split(' ').nth(1))
+        .collect();
     assert_eq!(ttls, ["0", "2147483647", "0", "2147483647", "7", "8"]);
 }
 

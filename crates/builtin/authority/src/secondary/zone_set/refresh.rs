@@ -135,11 +135,13 @@ impl<'c> ZoneRefreshTask<'c> {
         let Some(store) = self.set.store.clone() else {
             return;
         };
-        let (apex, path) = (self.apex.clone(), store.path(self.apex));
+        let apex = self.apex.clone();
+        let path = store.path(self.apex);
         let loaded = tokio::task::spawn_blocking(move || store.load(&apex)).await;
         match loaded {
             Ok(Ok(Some(stored))) => {
-                let (zone, serial) = (self.apex, stored.zone.soa().serial);
+                let zone = self.apex;
+                let serial = stored.zone.soa().serial;
                 // An expired zone is kept as the base for an incremental transfer.
                 self.zone = Some(Arc::new(stored.zone));
                 self.stored_confirmation = Some(stored.confirmed);
@@ -149,7 +151,8 @@ impl<'c> ZoneRefreshTask<'c> {
             }
             Ok(Ok(None)) | Err(_) => {}
             Ok(Err(error)) => {
-                let (zone, file) = (self.apex, path.display());
+                let zone = self.apex;
+                let file = path.display();
                 let problem = problems::store_unreadable(zone, &path, &error);
                 self.reporter.raise_with(problem, |problem| {
                     let (problem, hint) = (problem.kind.code, &*problem.remedy);
@@ -163,10 +166,8 @@ impl<'c> ZoneRefreshTask<'c> {
     fn resume(&mut self) -> Option<u64> {
         let (zone, confirmed) = self.zone.clone().zip(self.stored_confirmation)?;
         // A clock in doubt expires nothing. If it was set back, the age is zero rather than negative.
-        let (times, age) = (
-            zone.soa(),
-            time_of_day().earliest().as_secs().saturating_sub(confirmed),
-        );
+        let times = zone.soa();
+        let age = time_of_day().earliest().as_secs().saturating_sub(confirmed);
         self.schedule = ZoneRefreshSchedule::resumed(&times, Duration::from_secs(age), now());
         self.set_expiry_gauge(u64::from(times.expire).saturating_sub(age));
         if age >= u64::from(times.expire) {
@@ -236,9 +237,11 @@ impl<'c> ZoneRefreshTask<'c> {
                 }
             }
         }
-        (self.error, self.is_foreign) = (None, false);
+        self.error = None;
+        self.is_foreign = false;
         self.update_snapshot();
-        let (apex, reporter) = (self.apex, &self.reporter);
+        let apex = self.apex;
+        let reporter = &self.reporter;
         let failing = refresh
             .others
             .map(|error| problems::primary_fails(apex, &error));
@@ -308,7 +311,8 @@ impl<'c> ZoneRefreshTask<'c> {
     async fn query_serials(&self) -> (Vec<PrimarySerial<'c>>, Option<ZoneRefreshError>) {
         let mut queries = tokio::task::JoinSet::new();
         for (index, primary) in self.set.primaries.iter().enumerate() {
-            let (primary, apex) = (primary.clone(), self.apex.clone());
+            let primary = primary.clone();
+            let apex = self.apex.clone();
             let query_permits = Arc::clone(&self.set.shared.query_permits);
             queries.spawn(async move {
                 // The semaphore is never closed.
@@ -316,7 +320,8 @@ impl<'c> ZoneRefreshTask<'c> {
                 (index, primary.serial(&apex).await)
             });
         }
-        let (mut serials, mut failures) = (Vec::new(), Vec::new());
+        let mut serials = Vec::new();
+        let mut failures = Vec::new();
         while let Some(Ok((index, serial))) = queries.join_next().await {
             match (self.set.primaries.get(index), serial) {
                 (Some(primary), Ok(serial)) => serials.push((serial, index, primary)),
@@ -358,7 +363,8 @@ impl<'c> ZoneRefreshTask<'c> {
                 base = None;
             }
         }
-        let (mut zone, mut failed_transfers) = (None, Vec::new());
+        let mut zone = None;
+        let mut failed_transfers = Vec::new();
         for (serial, _, primary) in &serials {
             match self.transfer(primary, *serial, base).await {
                 Ok(transferred) => {
@@ -396,8 +402,10 @@ impl<'c> ZoneRefreshTask<'c> {
             }
             self.count_transfer("ixfr", "failed");
         }
-        let progress = primary.transfer(self.apex, None).await;
-        let progress = progress.inspect_err(|_| self.count_transfer("axfr", "failed"))?;
+        let progress = primary
+            .transfer(self.apex, None)
+            .await
+            .inspect_err(|_| self.count_transfer("axfr", "failed"))?;
         let zone = self.accept_transfer(progress, primary);
         zone.filter(|zone| !is_newer(serial, zone.soa().serial))
             .ok_or(PrimaryError::Transfer(TransferError::BaseMismatch))
@@ -417,7 +425,8 @@ impl<'c> ZoneRefreshTask<'c> {
             TransferProgress::More | TransferProgress::Unchanged => return None,
         };
         self.count_transfer(kind, "ok");
-        let (serial, records) = (zone.soa().serial, zone.record_count());
+        let serial = zone.soa().serial;
+        let records = zone.record_count();
         let from = primary.server;
         info!(zone = %self.apex, serial, records, kind, %from, "zone transferred");
         Some(zone)
@@ -465,7 +474,8 @@ impl<'c> ZoneRefreshTask<'c> {
         let (Some(store), Some(zone)) = (self.set.store.clone(), self.zone.clone()) else {
             return;
         };
-        let (file, is_unsaved) = (store.path(self.apex), self.is_unsaved);
+        let file = store.path(self.apex);
+        let is_unsaved = self.is_unsaved;
         let confirmed = time_of_day().latest().as_secs();
         let write = move || match is_unsaved {
             true => store.save(&zone, confirmed),
