@@ -129,14 +129,16 @@ impl QueryFilter for AclFilter {
                 return QueryFilterVerdict::Pass;
             }
             AclAction::Block => {
-                let (rcode, ede) = (Rcode::REFUSED, ExtendedDnsError::BLOCKED);
+                let rcode = Rcode::REFUSED;
+                let ede = ExtendedDnsError::BLOCKED;
                 (
                     &self.families.blocked,
                     QueryFilterVerdict::Deny { rcode, ede },
                 )
             }
             AclAction::Filter => {
-                let (rcode, ede) = (Rcode::NOERROR, ExtendedDnsError::FILTERED);
+                let rcode = Rcode::NOERROR;
+                let ede = ExtendedDnsError::FILTERED;
                 (
                     &self.families.filtered,
                     QueryFilterVerdict::Deny { rcode, ede },
@@ -144,11 +146,12 @@ impl QueryFilter for AclFilter {
             }
             AclAction::Drop => (&self.families.dropped, QueryFilterVerdict::Drop),
         };
-        let within = zones
+        let zone = zones
             .iter()
-            .filter(|zone| request.query.qname.is_within(zone));
-        let zone = within.max_by_key(|zone| zone.label_count());
-        let zone = zone.map(ToString::to_string).unwrap_or_default();
+            .filter(|zone| request.query.qname.is_within(zone))
+            .max_by_key(|zone| zone.label_count())
+            .map(ToString::to_string)
+            .unwrap_or_default();
         family
             .with_label_values(&[&self.server, &zone, &self.view])
             .inc();
@@ -176,8 +179,10 @@ pub fn restricts(rules: &[Located<AclRule>], client: IpAddr) -> bool {
         return false;
     }
     // Type 0 is reserved, and stands for all types that no rule names.
-    let named = policies().flat_map(|policy| policy.types.iter().copied());
-    let types: Vec<Rtype> = named.chain([Rtype(0)]).collect();
+    let types: Vec<Rtype> = policies()
+        .flat_map(|policy| policy.types.iter().copied())
+        .chain([Rtype(0)])
+        .collect();
     let is_denied = |zone: &Name, qtype: Rtype| {
         let covers = |rule: &&Located<AclRule>| rule.zones.iter().any(|it| zone.is_within(it));
         let policies = rules.iter().filter(covers).flat_map(|rule| &rule.policies);
@@ -191,8 +196,10 @@ pub fn restricts(rules: &[Located<AclRule>], client: IpAddr) -> bool {
         }
         false
     };
-    let mut zones = rules.iter().flat_map(|rule| &rule.zones);
-    zones.any(|zone| types.iter().any(|qtype| is_denied(zone, *qtype)))
+    rules
+        .iter()
+        .flat_map(|rule| &rule.zones)
+        .any(|zone| types.iter().any(|qtype| is_denied(zone, *qtype)))
 }
 
 impl AclPolicy {

@@ -35,7 +35,8 @@ fn read(words: &mut ArgumentCursor<'_>) -> Result<u16, ConfigError> {
     }
     let octets: u16 = words.count("bufsize")?;
     if !SIZE_RANGE.contains(&octets) {
-        let (min, max) = (SIZE_RANGE.start(), SIZE_RANGE.end());
+        let min = SIZE_RANGE.start();
+        let max = SIZE_RANGE.end();
         let message = format!("bufsize must be within {min} - {max}: {octets}");
         return Err(words.error(message));
     }

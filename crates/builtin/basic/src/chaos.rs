@@ -130,8 +130,8 @@ fn character_strings(text: &str) -> Vec<u8> {
     if text.is_empty() {
         return vec![0];
     }
-    let strings = text.as_bytes().chunks(u8::MAX.into());
-    strings
+    text.as_bytes()
+        .chunks(u8::MAX.into())
         .flat_map(|string| [&[u8::try_from(string.len()).unwrap_or(u8::MAX)], string].concat())
         .collect()
 }

@@ -170,8 +170,11 @@ fn translate(prefix: Ipv6Net, v4: [u8; 4]) -> Ipv6Addr {
     let mut octets = prefix.network().octets();
     let start = usize::from(prefix.prefix_len() / 8);
     // Bits 64 to 71 are zero.
-    let slots = octets.iter_mut().enumerate().skip(start);
-    let slots = slots.filter(|(slot, _)| *slot != 8);
+    let slots = octets
+        .iter_mut()
+        .enumerate()
+        .skip(start)
+        .filter(|(slot, _)| *slot != 8);
     for ((_, slot), octet) in slots.zip(v4) {
         *slot = octet;
     }

@@ -83,14 +83,19 @@ impl ServerBlockHandlers {
 
     /// Creates the query filters for the listener with the metric label `server`.
     pub fn query_filters(&self, server: &str) -> Vec<Arc<dyn QueryFilter>> {
-        let factories = self.query_filters.iter();
-        factories.map(|create| create(server)).collect()
+        self.query_filters
+            .iter()
+            .map(|create| create(server))
+            .collect()
     }
 
     /// Creates the response filters for the listener with the metric label `server`.
     pub fn response_filters(&self, server: &str) -> Vec<Arc<dyn ResponseFilter>> {
-        let factories = self.response_filters.values().flatten();
-        factories.map(|create| create(server)).collect()
+        self.response_filters
+            .values()
+            .flatten()
+            .map(|create| create(server))
+            .collect()
     }
 }
 

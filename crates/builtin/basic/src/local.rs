@@ -63,8 +63,7 @@ impl LocalhostStage {
     /// Creates the stage. With `has_prefix`, it also answers for `localhost.<domain>`.
     fn new(has_prefix: bool) -> Self {
         let reverse = |labels: &[&str]| {
-            let labels = labels.iter().chain(&["in-addr", "arpa"]);
-            let octets = labels.flat_map(|label| {
+            let octets = labels.iter().chain(&["in-addr", "arpa"]).flat_map(|label| {
                 let length = u8::try_from(label.len()).unwrap_or_default();
                 std::iter::once(length).chain(label.bytes())
             });
@@ -207,7 +206,8 @@ mod tests {
     #[test]
     fn names_of_this_host_are_answered_and_no_others() {
         use Section::{Answer, Authority};
-        let (found, missing) = (Rcode::NOERROR, Rcode::NXDOMAIN);
+        let found = Rcode::NOERROR;
+        let missing = Rcode::NXDOMAIN;
         let nets = "127.in-addr.arpa.";
         for (name, qtype, expected) in [
             ("localhost", Rtype::A, (found, Answer, "localhost.")),

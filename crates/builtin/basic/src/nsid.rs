@@ -26,8 +26,12 @@ pub(crate) fn setup(
 ) -> Option<Located<ServerId>> {
     let directive = scope.once(written)?;
     scope.no_properties(directive);
-    let words = directive.arguments.iter().map(|token| token.text.as_str());
-    let mut name = words.collect::<Vec<_>>().join(" ");
+    let mut name = directive
+        .arguments
+        .iter()
+        .map(|token| token.text.as_str())
+        .collect::<Vec<_>>()
+        .join(" ");
     if let Some(first) = directive.arguments.first()
         && name.len() > MAX_NSID_LEN
     {

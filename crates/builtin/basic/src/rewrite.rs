@@ -182,7 +182,8 @@ impl QueryFilter for RewriteFilter {
     fn check(&self, request: &DnsRequest<'_>) -> QueryFilterVerdict {
         let query = request.query;
         let mut name = (*query.qname.to_text()).to_owned();
-        let (mut qtype, mut qclass) = (query.qtype, query.qclass);
+        let mut qtype = query.qtype;
+        let mut qclass = query.qclass;
         let mut undo = ResponseRewrites::default();
         let mut options: Option<EdnsOptionList> = None;
         let mut any_applied = false;
@@ -233,7 +234,8 @@ impl QueryFilter for RewriteFilter {
         if qname.as_wire() != query.qname.as_wire() {
             undo.original_name = Some(query.qname.to_name());
         }
-        let (t, c) = (qtype.0.to_be_bytes(), qclass.0.to_be_bytes());
+        let t = qtype.0.to_be_bytes();
+        let c = qclass.0.to_be_bytes();
         QueryFilterVerdict::Rewrite(RewrittenQuery {
             flags: request.query.flags,
             question: [qname.as_wire(), &t, &c].concat(),
@@ -364,8 +366,10 @@ impl ResponseRewriter for ResponseRewrites {
 
     fn redirect(&self, target: &Name) -> Option<Name> {
         let target = target.to_string().to_lowercase();
-        let mut rules = self.aliases.iter();
-        let other = rules.find_map(|rule| rule.from.replace(&target, &rule.to))?;
+        let other = self
+            .aliases
+            .iter()
+            .find_map(|rule| rule.from.replace(&target, &rule.to))?;
         Name::from_str(&other).ok()
     }
 }

@@ -105,15 +105,18 @@ impl QueryStage for TemplateStage {
         let Some(settings) = self.find(query) else {
             return QueryStageResult::Next;
         };
-        let within = settings.zones.iter().filter(|it| query.qname.is_within(it));
-        let zone = within.max_by_key(|zone| zone.label_count());
+        let zone = settings
+            .zones
+            .iter()
+            .filter(|it| query.qname.is_within(it))
+            .max_by_key(|zone| zone.label_count());
         let name = query.qname.to_string();
         let Some((zone, groups)) = zone.zip(settings.groups(&name)) else {
             return QueryStageResult::Failed("no pattern of this template matches".to_owned());
         };
         let rtype = settings.rtype.unwrap_or(query.qtype);
-        let data = data(request, zone, name, rtype, groups, &self.view);
-        let data = data.ok_or_else(|| "the question is too large".to_owned());
+        let data = data(request, zone, name, rtype, groups, &self.view)
+            .ok_or_else(|| "the question is too large".to_owned());
         match data.and_then(|data| settings.render(&data, query.qclass)) {
             Ok(records) => {
                 let reply = DecodedReply {
@@ -186,10 +189,14 @@ impl Template {
             let text = |group: Option<regex::Match<'_>>| {
                 group.map_or_else(String::new, |group| group.as_str().to_owned())
             };
-            let numbered = captures.iter().enumerate();
-            let numbered = numbered.map(|(number, group)| (number.to_string(), text(group)));
-            let named = pattern.capture_names().flatten();
-            let named = named.map(|name| (name.to_owned(), text(captures.name(name))));
+            let numbered = captures
+                .iter()
+                .enumerate()
+                .map(|(number, group)| (number.to_string(), text(group)));
+            let named = pattern
+                .capture_names()
+                .flatten()
+                .map(|name| (name.to_owned(), text(captures.name(name))));
             Some(numbered.chain(named).collect())
         })
     }
@@ -230,8 +237,11 @@ fn data(
 ) -> Option<TemplateValue> {
     let query = request.query;
     let is_number = |(key, _): &&(String, String)| key.parse::<usize>().is_ok();
-    let numbered = groups.iter().filter(is_number);
-    let numbered = numbered.map(|(_, text)| text.as_str().into()).collect();
+    let numbered = groups
+        .iter()
+        .filter(is_number)
+        .map(|(_, text)| text.as_str().into())
+        .collect();
     let question = [("Name", original_case_name(query).into())];
     let question = question.map(|(key, value)| (key.to_owned(), value));
     let message = [("Id", i64::from(query.id).into())];

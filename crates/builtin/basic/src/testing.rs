@@ -116,6 +116,7 @@ fn try_parse(text: &str) -> Result<BasicDirectives, String> {
     ] {
         parsed.read(group, &mut setup);
     }
-    let result = sink.finish(parsed).map(|(parsed, _)| parsed);
-    result.map_err(|errors| errors.to_string())
+    sink.finish(parsed)
+        .map(|(parsed, _)| parsed)
+        .map_err(|errors| errors.to_string())
 }

@@ -141,8 +141,12 @@ mod tests {
             .policies
             .iter()
             .map(|policy| {
-                let networks = policy.networks.iter().map(ToString::to_string);
-                let networks = networks.collect::<Vec<_>>().join(" ");
+                let networks = policy
+                    .networks
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect::<Vec<_>>()
+                    .join(" ");
                 (policy.action, policy.types.clone(), networks)
             })
             .collect();

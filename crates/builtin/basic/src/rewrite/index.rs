@@ -81,10 +81,13 @@ impl RewriteIndex {
                 consider(self.substrings.by_text.get(&text[start..start + length]));
             }
         }
-        let patterns = self.patterns.iter().skip_while(|(at, _)| *at < from);
-        let mut earlier = patterns.take_while(|(at, _)| best.is_none_or(|best| *at < best));
-        let found = earlier.find(|(_, pattern)| pattern.is_match(name));
-        found.map(|(at, _)| *at).or(best)
+        self.patterns
+            .iter()
+            .skip_while(|(at, _)| *at < from)
+            .take_while(|(at, _)| best.is_none_or(|best| *at < best))
+            .find(|(_, pattern)| pattern.is_match(name))
+            .map(|(at, _)| *at)
+            .or(best)
     }
 
     fn insert_name(&mut self, position: usize, names: &NameMatch) {
@@ -109,8 +112,10 @@ impl RewriteIndex {
 impl TextRules {
     /// Iterates over the lengths of the texts that are short enough to occur in `name`.
     fn lengths_up_to(&self, name: &[u8]) -> impl Iterator<Item = usize> {
-        let lengths = self.lengths.iter().copied();
-        lengths.filter(|length| *length <= name.len())
+        self.lengths
+            .iter()
+            .copied()
+            .filter(|length| *length <= name.len())
     }
 }
 

@@ -155,7 +155,9 @@ mod tests {
         let request = request(&query);
         let mut options = EdnsOptionList::from_request(&request);
         for (code, action, data) in rules {
-            let (code, action, data) = (*code, *action, data.clone());
+            let code = *code;
+            let action = *action;
+            let data = data.clone();
             let rule = EdnsOptionRewrite { code, action, data };
             options.apply(&rule, "a.test.", &request);
         }
@@ -176,8 +178,10 @@ mod tests {
             (65001, Unset, &[]),
             (65002, Unset, &[(65001, "x")]),
         ] {
-            let expected = expected.iter();
-            let expected: Vec<_> = expected.map(|(c, d)| (*c, d.as_bytes().to_vec())).collect();
+            let expected: Vec<_> = expected
+                .iter()
+                .map(|(c, d)| (*c, d.as_bytes().to_vec()))
+                .collect();
             assert_eq!(
                 changed(&[(code, action, y())]),
                 expected,

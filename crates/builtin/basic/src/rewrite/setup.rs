@@ -31,8 +31,11 @@ pub(crate) fn setup(
     let mut rules = Vec::with_capacity(written.len());
     for directive in written {
         // The lines inside braces are joined into one rule.
-        let lines = directive.block.iter().flatten();
-        let lines = lines.flat_map(|line| std::iter::once(&line.name).chain(&line.arguments));
+        let lines = directive
+            .block
+            .iter()
+            .flatten()
+            .flat_map(|line| std::iter::once(&line.name).chain(&line.arguments));
         let line = RawProperty {
             name: directive.name.clone(),
             arguments: directive.arguments.iter().chain(lines).cloned().collect(),
@@ -200,13 +203,15 @@ fn read_range(words: &mut ArgumentCursor<'_>) -> Result<TtlRange, ConfigError> {
         Some((min, max)) => number(min, 0).zip(number(max, MAX_TTL)),
         None => token.text.parse().ok().map(|ttl| (ttl, ttl)),
     };
-    let range = range.map(|(min, max)| TtlRange { min, max });
-    range.filter(|it| it.min <= it.max).ok_or_else(|| {
-        words.error(format!(
-            "invalid TTL {:?}: write seconds, or a range such as 30-900, -900 or 30-",
-            token.text
-        ))
-    })
+    range
+        .map(|(min, max)| TtlRange { min, max })
+        .filter(|it| it.min <= it.max)
+        .ok_or_else(|| {
+            words.error(format!(
+                "invalid TTL {:?}: write seconds, or a range such as 30-900, -900 or 30-",
+                token.text
+            ))
+        })
 }
 
 /// Reads a response code, by name or by number.

@@ -31,7 +31,8 @@ pub(super) fn warn(scope: &mut DirectiveParseContext<'_>, rules: &[Located<Rewri
                      its queries; write 'rewrite continue' there, or remove one",
                     earlier.position
                 );
-                let (extent, at) = (IgnoredDirectiveExtent::Whole, &rule.position);
+                let extent = IgnoredDirectiveExtent::Whole;
+                let at = &rule.position;
                 scope.sink.warn_ignored("rewrite", extent, at, message);
             }
         } else if !rule.continues {

@@ -37,7 +37,8 @@ pub(super) fn read(words: &mut ArgumentCursor<'_>) -> Result<EdnsOptionRewrite, 
         "nsid" => (OPTION_NSID, nothing()),
         "subnet" if is_unset => (OPTION_SUBNET, nothing()),
         "subnet" => {
-            let (v4, v6) = (read_bits(words, 32)?, read_bits(words, 128)?);
+            let v4 = read_bits(words, 32)?;
+            let v6 = read_bits(words, 128)?;
             (OPTION_SUBNET, EdnsOptionValue::Subnet(v4, v6))
         }
         _ => {
@@ -113,20 +114,24 @@ fn decode_hex(digits: &str) -> Option<Vec<u8>> {
     if !digits.len().is_multiple_of(2) {
         return None;
     }
-    let digits = digits.chars().map(|digit| digit.to_digit(16));
-    let digits: Vec<u32> = digits.collect::<Option<_>>()?;
-    let octets = digits.chunks(2);
-    let octets = octets.map(|pair| pair.iter().fold(0, |octet, digit| octet << 4 | digit));
-    octets.map(|octet| u8::try_from(octet).ok()).collect()
+    let digits: Vec<u32> = digits
+        .chars()
+        .map(|digit| digit.to_digit(16))
+        .collect::<Option<_>>()?;
+    digits
+        .chunks(2)
+        .map(|pair| pair.iter().fold(0, |octet, digit| octet << 4 | digit))
+        .map(|octet| u8::try_from(octet).ok())
+        .collect()
 }
 
 /// Parses a subnet prefix length from 0 to `max`.
 fn read_bits(words: &mut ArgumentCursor<'_>, max: u8) -> Result<u8, ConfigError> {
     let token = words.expect()?;
     let bits = portolan_gotemplate::parse_integer(&token.text);
-    let bits = bits.and_then(|bits| u8::try_from(bits).ok().filter(|bits| *bits <= max));
-    bits.ok_or_else(|| {
-        let message = format!("invalid length {:?}: write 0 to {max}", token.text);
-        words.error(message)
-    })
+    bits.and_then(|bits| u8::try_from(bits).ok().filter(|bits| *bits <= max))
+        .ok_or_else(|| {
+            let message = format!("invalid length {:?}: write 0 to {max}", token.text);
+            words.error(message)
+        })
 }
