@@ -28,11 +28,10 @@ impl ActiveClusters {
     /// Returns the members without the failed processes of hosts that are back, and then the absent hosts.
     pub fn hosts(&self) -> Vec<MemberStatus> {
         let (mut hosts, clusters) = (self.members(), self.0.load());
-        let mut absent = Vec::from_iter(
-            clusters
-                .iter()
-                .flat_map(|cluster| cluster.absent_hosts().to_vec()),
-        );
+        let mut absent: Vec<_> = clusters
+            .iter()
+            .flat_map(|cluster| cluster.absent_hosts().to_vec())
+            .collect();
         hosts.retain(|member| {
             member.state != MemberState::Failed
                 || member.served

@@ -146,8 +146,10 @@ pub(crate) fn find_replacement(current: &AdvertisedAddress) -> Option<Advertised
 pub(crate) fn is_lost(current: &AdvertisedAddress) -> bool {
     // If the interfaces cannot be read, assume that nothing has changed.
     let has = |interfaces: Vec<HostInterfaceAddress>| {
-        let mut addresses = interfaces.iter().map(|interface| interface.address);
-        addresses.any(|address| address == current.address.ip())
+        interfaces
+            .iter()
+            .map(|interface| interface.address)
+            .any(|address| address == current.address.ip())
     };
     current.interface.is_some() && interfaces().is_ok_and(|interfaces| !has(interfaces))
 }
@@ -214,10 +216,9 @@ impl AdvertiseInputs {
             .filter(|seed| !(has_other_hosts && seed.ip().is_loopback()));
         let is_specific = |route: &SeedRoute| !self.default.contains(&route.source);
         let link = current.and_then(|ip| self.interface(ip));
-        let neighbors = seeds
+        let seed = seeds
             .clone()
-            .filter(|seed| link.is_some_and(|link| link.network.contains(&seed.ip())));
-        let seed = neighbors
+            .filter(|seed| link.is_some_and(|link| link.network.contains(&seed.ip())))
             .chain(seeds)
             .find_map(route)
             .or_else(|| hosts.iter().filter_map(route).find(is_specific));
@@ -301,10 +302,10 @@ impl AdvertiseInputs {
     /// seeds find each other by broadcast, so they are on that LAN.
     fn lan_beside_tunnel(&self, ip: IpAddr) -> Option<IpAddr> {
         self.interface(ip).filter(|interface| interface.is_tunnel)?;
-        let mut interfaces = self.interfaces.iter();
-        let lan =
-            interfaces.find(|it| it.broadcast().is_some() && self.looks_reachable(it.address));
-        lan.map(|interface| interface.address)
+        self.interfaces
+            .iter()
+            .find(|it| it.broadcast().is_some() && self.looks_reachable(it.address))
+            .map(|interface| interface.address)
     }
 
     /// Returns the address at which the seed can reach us and the reason, if that can be

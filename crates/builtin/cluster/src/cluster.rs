@@ -87,8 +87,10 @@ impl ClusterHandle {
         let (settings, settings_in) = watch::channel(config.settings.clone());
         let (settled_out, settled) = watch::channel(false);
         let build = {
-            let (shared, stop) = (Arc::clone(&shared), stop.clone());
-            let (config, settled) = (config.clone(), settled_out.clone());
+            let shared = Arc::clone(&shared);
+            let stop = stop.clone();
+            let config = config.clone();
+            let settled = settled_out.clone();
             move || {
                 ClusterTask::build(
                     config.clone(),
@@ -200,7 +202,8 @@ impl ClusterHandle {
         let Some(requests) = self.shared.forget_requests.get() else {
             return false;
         };
-        let (name, (was_absent, reply)) = (name.to_owned(), oneshot::channel());
+        let name = name.to_owned();
+        let (was_absent, reply) = oneshot::channel();
         requests
             .send(ForgetRequest { name, was_absent })
             .await

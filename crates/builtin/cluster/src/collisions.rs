@@ -84,8 +84,7 @@ impl NameCollisionDetector {
                 service.data.push(row.rdata.clone());
             }
         }
-        let names = services.keys().map(|name| (*name).clone());
-        let names: Vec<Name> = names.collect();
+        let names: Vec<Name> = services.keys().map(|name| (*name).clone()).collect();
         for (name, service) in services {
             let holders = self.holders.entry(name.clone()).or_default();
             holders.insert(holder.clone(), service);
@@ -131,27 +130,32 @@ impl NameCollisionDetector {
     fn clash(&self, name: &Name) -> Option<NameCollision> {
         let holders = self.holders.get(name)?;
         // Local holders sort first.
-        let mut local = holders
+        holders
             .iter()
-            .take_while(|((member, _), _)| member.is_none());
-        local.find_map(|(_, own)| {
-            holders.iter().find_map(|((member, _), other)| {
-                let member = member.as_ref()?;
-                (own.project != other.project && own.data != other.data).then(|| NameCollision {
-                    name: name.clone(),
-                    projects: [own.project.clone(), other.project.clone()],
-                    member: member.clone(),
+            .take_while(|((member, _), _)| member.is_none())
+            .find_map(|(_, own)| {
+                holders.iter().find_map(|((member, _), other)| {
+                    let member = member.as_ref()?;
+                    (own.project != other.project && own.data != other.data).then(|| {
+                        NameCollision {
+                            name: name.clone(),
+                            projects: [own.project.clone(), other.project.clone()],
+                            member: member.clone(),
+                        }
+                    })
                 })
             })
-        })
     }
 }
 
 impl NameCollision {
     /// Returns a name pattern that would give the colliding services distinct DNS names.
     pub(crate) fn suggested_pattern(&self) -> String {
-        let above = self.name.parent().map(|above| above.to_string());
-        let above = above.unwrap_or_default();
+        let above = self
+            .name
+            .parent()
+            .map(|above| above.to_string())
+            .unwrap_or_default();
         format!("{{service}}.{{project}}.{}", above.trim_end_matches('.'))
     }
 }
@@ -210,16 +214,22 @@ mod tests {
     ) -> Vec<String> {
         let member = member.map(|name| MemberId::new(name, 1));
         let origin = format!("container {container} (3f2a9c1b7e44)");
-        let rows = (last > 0).then(|| RecordRow {
-            owner: name.parse().unwrap(),
-            rdata: Rdata::A([192, 0, 2, last].into()),
-            ttl: 60,
-        });
-        let rows: Vec<RecordRow> = rows.into_iter().collect();
+        let rows: Vec<RecordRow> = (last > 0)
+            .then(|| RecordRow {
+                owner: name.parse().unwrap(),
+                rdata: Rdata::A([192, 0, 2, last].into()),
+                ttl: 60,
+            })
+            .into_iter()
+            .collect();
         let key = DERIVED_KEY_BIT | u64::try_from(container.len()).unwrap();
         collisions.note(member.as_ref(), key, &origin.into(), &rows);
-        let active = collisions.reporter.active().into_iter();
-        active.map(|it| it.problem.detail).collect()
+        collisions
+            .reporter
+            .active()
+            .into_iter()
+            .map(|it| it.problem.detail)
+            .collect()
     }
 
     #[test]

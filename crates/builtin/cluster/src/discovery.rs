@@ -118,7 +118,8 @@ fn start(
 
 /// Runs discovery, reopening the socket after errors.
 async fn run(options: DiscoveryOptions, discovered: mpsc::Sender<DiscoveredPeer>) {
-    let (reporter, port) = (ProblemReporter::new(), options.listen.port());
+    let reporter = ProblemReporter::new();
+    let port = options.listen.port();
     loop {
         match open(options.listen) {
             Ok(socket) => {

@@ -56,7 +56,8 @@ mod tests {
     #[test]
     fn an_error_is_logged_once_and_again_after_a_success() {
         let mut errors = JoinErrors::default();
-        let (one, other) = (error("one"), error("other"));
+        let one = error("one");
+        let other = error("other");
         assert!(errors.record(address(1), Some(&one)));
         assert!(!errors.record(address(1), Some(&one)));
         assert!(!errors.record(address(1), Some(&other)));

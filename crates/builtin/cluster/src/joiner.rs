@@ -166,8 +166,9 @@ impl JoinScheduler {
         let there: BTreeSet<SocketAddr> = online.iter().map(|(_, address)| *address).collect();
         let ids: BTreeSet<&MemberId> = online.iter().map(|(id, _)| id).collect();
         let waited = |address: &SocketAddr, gap: Duration| {
-            let tried = self.tried.get(address);
-            tried.is_none_or(|at| now.saturating_duration_since(*at) >= gap)
+            self.tried
+                .get(address)
+                .is_none_or(|at| now.saturating_duration_since(*at) >= gap)
         };
         // The member that was found at the address may be the one that has since been lost.
         let seed_gap = |address: &SocketAddr| {
@@ -188,8 +189,7 @@ impl JoinScheduler {
         let discovered = self
             .discovered
             .iter()
-            .filter(|(_, (id, _))| !ids.contains(id));
-        let discovered = discovered
+            .filter(|(_, (id, _))| !ids.contains(id))
             .map(|(address, _)| address)
             .filter(|a| waited(a, DISCOVERED_RETRY_INTERVAL));
         let hosts = self
@@ -223,9 +223,12 @@ impl JoinScheduler {
     fn catch_up(&mut self, online: &BTreeSet<SocketAddr>, now: Instant) -> Option<SocketAddr> {
         let has_ended = |(_, last): &mut (usize, Instant)| now >= *last + MIN_RETRY_INTERVAL;
         let (count, _) = self.arrivals.take_if(has_ended)?;
-        let mut candidates = self.seeds.iter().chain(online).copied();
-        let found = candidates.find(|address| *address != self.own && online.contains(address));
-        found.filter(|_| count >= MANY_ARRIVALS)
+        self.seeds
+            .iter()
+            .chain(online)
+            .copied()
+            .find(|address| *address != self.own && online.contains(address))
+            .filter(|_| count >= MANY_ARRIVALS)
     }
 
     /// Returns the jittered delay until the next round of join attempts.
@@ -276,7 +279,8 @@ mod tests {
 
     #[test]
     fn a_seed_is_joined_once_more_after_many_members_have_appeared() {
-        let (mut joiner, now) = (JoinScheduler::new(address(1), 7), start());
+        let mut joiner = JoinScheduler::new(address(1), 7);
+        let now = start();
         joiner.set_seeds(vec![address(3)]);
         let online: Vec<_> = (1..=12).map(|n| (id(n), address(n))).collect();
         let tries = [(0, 6), (1, 12), (2, 12), (3, 12)]
@@ -293,8 +297,9 @@ mod tests {
         assert_eq!(joiner.round(&both[..1], now), [address(22)]);
         joiner.record_attempt(address(22), true, now);
         let tries = |joiner: &mut JoinScheduler, from: Instant| {
-            let rounds = (1..=15).map(|n| joiner.round(&both, from + ROUND_INTERVAL * n).len());
-            rounds.sum::<usize>()
+            (1..=15)
+                .map(|n| joiner.round(&both, from + ROUND_INTERVAL * n).len())
+                .sum::<usize>()
         };
         // Retry every thirty seconds, in case another member is at the address by now.
         assert_eq!(tries(&mut joiner, now), 1);
@@ -319,7 +324,8 @@ mod tests {
 
     #[test]
     fn a_host_that_has_been_away_for_long_is_retried_slowly() {
-        let (mut joiner, now) = (JoinScheduler::new(address(1), 7), start());
+        let mut joiner = JoinScheduler::new(address(1), 7);
+        let now = start();
         joiner.set_hosts([(address(2), true), (address(3), false)]);
         assert_eq!(joiner.round(&[(id(2), address(2))], now), [address(3)]);
         assert_eq!(joiner.round(&[], now), [address(2)]);

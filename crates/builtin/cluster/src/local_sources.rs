@@ -32,8 +32,8 @@ impl LocalSourceIds {
         &mut self,
         changed: Vec<(RecordSource, Arc<[RecordRow]>)>,
     ) -> Vec<LocalRecordChange> {
-        let changes = changed.into_iter();
-        changes
+        changed
+            .into_iter()
             .filter_map(|(source, rows)| self.change(source, rows))
             .collect()
     }
@@ -44,8 +44,10 @@ impl LocalSourceIds {
         all: Vec<(RecordSource, Arc<[RecordRow]>)>,
     ) -> Vec<LocalRecordChange> {
         let stay: BTreeSet<_> = all.iter().map(|(source, _)| source).collect();
-        let gone = self.keys.keys().filter(|source| !stay.contains(source));
-        let gone: Vec<_> = gone
+        let gone: Vec<_> = self
+            .keys
+            .keys()
+            .filter(|source| !stay.contains(source))
             .map(|source| (source.clone(), Arc::default()))
             .collect();
         self.apply(gone.into_iter().chain(all).collect())

@@ -72,8 +72,12 @@ impl MemberMessaging {
         let is_shared = accepts_changes && roster.has_secret;
         let has_settings =
             accepts_changes && self.settings.snapshot().active(now()).next().is_some();
-        let earlier = roster.live.iter().filter(|(_, it)| !it.supports_messages);
-        let earlier: BTreeSet<&str> = earlier.map(|(id, _)| id.name()).collect();
+        let earlier: BTreeSet<&str> = roster
+            .live
+            .iter()
+            .filter(|(_, it)| !it.supports_messages)
+            .map(|(id, _)| id.name())
+            .collect();
         let unshared = match (has_settings, is_shared) {
             (false, _) => Vec::new(),
             (true, false) => vec![problems::settings_need_secret()],

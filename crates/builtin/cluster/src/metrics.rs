@@ -202,7 +202,8 @@ impl ClusterMetrics {
         }
         let unshared = clusters.clone().map(|stats| stats.unshared).sum();
         self.unshared_records.set(unshared);
-        let (mut records, mut versions) = (BTreeMap::new(), BTreeMap::new());
+        let mut records = BTreeMap::new();
+        let mut versions = BTreeMap::new();
         for stats in clusters {
             for (name, count) in &stats.records {
                 *records.entry(name.clone()).or_insert(0) += count;
@@ -281,7 +282,8 @@ mod tests {
     #[test]
     fn the_gauges_of_the_clusters_of_a_process_add_up() {
         let (registry, families) = families();
-        let (one, other) = (families.gauges(), families.gauges());
+        let one = families.gauges();
+        let other = families.gauges();
         one.set_members(&[
             view("a", 1, MemberState::Local, 3, 5),
             view("b", 1, MemberState::Alive, 2, 7),

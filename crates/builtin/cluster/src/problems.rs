@@ -223,7 +223,8 @@ pub(crate) fn member_failed(
 }
 
 pub(crate) fn member_absent(host: &KnownHost) -> Problem {
-    let (name, address) = (host.id.name(), host.address);
+    let name = host.id.name();
+    let address = host.address;
     problem(
         MEMBER_ABSENT,
         name,
@@ -450,7 +451,8 @@ pub(crate) fn records_host_local(records: usize, reason: &str) -> Problem {
 }
 
 pub(crate) fn sensitive_name(member: &MemberId, name: &Name) -> Problem {
-    let (member, text) = (member.name(), name.to_string());
+    let member = member.name();
+    let text = name.to_string();
     let text = text.trim_end_matches('.');
     let effect = match name.is_wildcard() {
         true => "This wildcard sets the address of every name below a public suffix.",

@@ -265,7 +265,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn addresses_are_reused_for_their_ttl_up_to_a_limit() {
-        let (seeds, wanted) = (SeedResolver::default(), [seed(UNRESOLVABLE, 7946)]);
+        let seeds = SeedResolver::default();
+        let wanted = [seed(UNRESOLVABLE, 7946)];
         let address = "192.0.2.7:7946".parse().unwrap();
         for (ttl, reused) in [(5, 5), (600, 10)] {
             store(&seeds, &wanted[0], address, ttl);

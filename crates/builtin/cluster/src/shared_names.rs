@@ -180,21 +180,23 @@ mod tests {
     }
 
     fn problem_of(claims: &[Claim<'_>]) -> Option<Problem> {
-        let owned = claims.iter().map(|(member, container, name, last)| {
-            let row = RecordRow {
-                owner: name.trim_start_matches('=').parse().unwrap(),
-                rdata: Rdata::A([192, 0, 2, *last].into()),
-                ttl: 60,
-            };
-            let key = if name.starts_with('=') {
-                1
-            } else {
-                DERIVED_KEY_BIT
-            };
-            let origin = format!("container {container} (3f2a9c1b7e44)");
-            (MemberId::new(member, 1), key, origin.into(), row)
-        });
-        let owned: Vec<_> = owned.collect();
+        let owned: Vec<_> = claims
+            .iter()
+            .map(|(member, container, name, last)| {
+                let row = RecordRow {
+                    owner: name.trim_start_matches('=').parse().unwrap(),
+                    rdata: Rdata::A([192, 0, 2, *last].into()),
+                    ttl: 60,
+                };
+                let key = if name.starts_with('=') {
+                    1
+                } else {
+                    DERIVED_KEY_BIT
+                };
+                let origin = format!("container {container} (3f2a9c1b7e44)");
+                (MemberId::new(member, 1), key, origin.into(), row)
+            })
+            .collect();
         let records = owned.iter().map(|(member, key, origin, row)| ActiveRecord {
             member,
             key: *key,

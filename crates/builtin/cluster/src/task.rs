@@ -252,7 +252,8 @@ impl ClusterTask {
         let without_seeds = self.settings.borrow().seeds.is_empty();
         self.set_discovery(without_seeds);
         let mut offers = self.shared.election.offers.subscribe();
-        let (mut ballot, mut has_voted) = (self.shared.ballot.subscribe(), true);
+        let mut ballot = self.shared.ballot.subscribe();
+        let mut has_voted = true;
         let mut are_settings_open = self.shared.services.settings.opened();
         let (sender, mut forget_requests) = mpsc::channel(1);
         self.shared.forget_requests.get_or_init(|| sender);
@@ -306,8 +307,11 @@ impl ClusterTask {
         let start = (!self.start.is_over).then(|| Instant::now() + QUIET_PERIOD);
         let show = self.is_dirty.then(|| self.refreshed_at + REFRESH_INTERVAL);
         let idle = Instant::now() + ROSTER_INTERVAL;
-        let all = [replication, start, show].into_iter().flatten();
-        all.min().unwrap_or(idle)
+        [replication, start, show]
+            .into_iter()
+            .flatten()
+            .min()
+            .unwrap_or(idle)
     }
 
     async fn on_event(&mut self, event: gossip::GossipEvent) {
@@ -473,8 +477,9 @@ async fn start_gossip(
         networks: config.networks.clone(),
         keys,
     };
-    let gossip = GossipNode::start(gossip_config, events, Arc::clone(exchange)).await;
-    let gossip = gossip.map_err(|error| ClusterStartError::Membership(error.to_string()))?;
+    let gossip = GossipNode::start(gossip_config, events, Arc::clone(exchange))
+        .await
+        .map_err(|error| ClusterStartError::Membership(error.to_string()))?;
     tracing::info!(
         plugin = "docker-cluster",
         node = me.name(),
@@ -490,10 +495,7 @@ async fn start_gossip(
 
 /// Derives the keys of `secrets` on a blocking thread. Returns `None` if that task fails.
 async fn keys(secrets: Vec<ClusterSecret>) -> Option<Vec<Vec<u8>>> {
-    let derived = tokio::task::spawn_blocking(move || {
-        let keys = secrets.iter().map(secret::key);
-        keys.collect()
-    });
+    let derived = tokio::task::spawn_blocking(move || secrets.iter().map(secret::key).collect());
     // Never fall back to an empty list, which would mean plaintext.
     derived.await.ok()
 }

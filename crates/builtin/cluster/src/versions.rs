@@ -72,11 +72,16 @@ impl ZoneVersionExchange {
     /// disappears, since that may only be a partition.
     pub(crate) fn choose_serial_series(&self, me: &MemberId, members: &[&MemberId]) {
         let mut own = self.0.own.lock();
-        let chosen = own.series.take().filter(|(id, _)| id == me);
-        let number = chosen.map_or_else(|| default_series(me), |(_, number)| number);
+        let number = own
+            .series
+            .take()
+            .filter(|(id, _)| id == me)
+            .map_or_else(|| default_series(me), |(_, number)| number);
         let is_free = |number: &u64| {
-            let mut rivals = members.iter().filter(|id| default_series(id) == *number);
-            rivals.all(|id| *number == default_series(me) && *id >= me)
+            members
+                .iter()
+                .filter(|id| default_series(id) == *number)
+                .all(|id| *number == default_series(me) && *id >= me)
         };
         let free = (number..SERIES_COUNT).chain(0..number).find(is_free);
         own.series = Some((me.clone(), free.unwrap_or(number)));
@@ -104,8 +109,9 @@ impl ZoneVersionExchange {
     /// Removes and returns up to `VERSIONS_PER_MESSAGE` versions that have not been announced yet.
     pub(crate) fn take_unannounced(&self) -> Vec<ZoneVersion> {
         let mut own = self.0.own.lock();
-        let zones = (0..VERSIONS_PER_MESSAGE).map_while(|_| own.unannounced.pop_first());
-        let zones: Vec<Name> = zones.collect();
+        let zones: Vec<Name> = (0..VERSIONS_PER_MESSAGE)
+            .map_while(|_| own.unannounced.pop_first())
+            .collect();
         own.versions_of(zones)
     }
 
@@ -113,8 +119,9 @@ impl ZoneVersionExchange {
     pub(crate) fn next_page(&self) -> Vec<ZoneVersion> {
         let mut own = self.0.own.lock();
         let start = own.cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
-        let rest = own.versions.range((start, Bound::Unbounded));
-        let zones: Vec<Name> = rest
+        let zones: Vec<Name> = own
+            .versions
+            .range((start, Bound::Unbounded))
             .map(|(zone, _)| zone)
             .take(VERSIONS_PER_MESSAGE)
             .cloned()
@@ -153,8 +160,10 @@ impl LocalZoneVersions {
 /// Derives a member's default series of SOA serials from its ID. Every member computes the same
 /// result.
 fn default_series(id: &MemberId) -> u64 {
-    let octets = id.as_str().bytes().map(u64::from);
-    octets.fold(0, |sum, octet| (sum * 37 + octet) % SERIES_COUNT)
+    id.as_str()
+        .bytes()
+        .map(u64::from)
+        .fold(0, |sum, octet| (sum * 37 + octet) % SERIES_COUNT)
 }
 
 /// The number of distinct series of SOA serials that members can choose from, so that their serials

@@ -33,8 +33,10 @@ pub(super) fn check(
         );
         scope.sink.warn(position, message);
     }
-    let advertised = cluster.advertise.iter().map(|advertise| advertise.address);
-    let exposed = advertised
+    let exposed = cluster
+        .advertise
+        .iter()
+        .map(|advertise| advertise.address)
         .chain(cluster.bind_address)
         .find(|address| is_exposed(*address));
     if let (Some(address), true) = (exposed, cluster.secrets.is_empty()) {

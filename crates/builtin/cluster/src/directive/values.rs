@@ -161,7 +161,8 @@ pub(super) fn max_records(text: &str) -> Result<usize, String> {
         .and_then(|number| usize::try_from(number).ok())
         .filter(|number| MAX_RECORDS.contains(number))
         .ok_or_else(|| {
-            let (min, max) = (MAX_RECORDS.start(), MAX_RECORDS.end());
+            let min = MAX_RECORDS.start();
+            let max = MAX_RECORDS.end();
             format!("{text} ({min} to {max})")
         })
 }

@@ -76,10 +76,8 @@ impl SeenPeers {
     fn note(&mut self, address: SocketAddr, now: Instant) -> Option<(bool, bool)> {
         let age = |at: Instant| now.saturating_duration_since(at);
         if let Some(times) = self.peers.get_mut(&address) {
-            let (should_report, answer) = (
-                age(times.reported) >= REPORT_INTERVAL,
-                age(times.answered) >= REPLY_INTERVAL,
-            );
+            let should_report = age(times.reported) >= REPORT_INTERVAL;
+            let answer = age(times.answered) >= REPLY_INTERVAL;
             if should_report {
                 times.reported = now;
             }

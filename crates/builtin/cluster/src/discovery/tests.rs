@@ -6,7 +6,8 @@ use crate::testing::SteppedClock;
 #[tokio::test(start_paused = true)]
 async fn two_servers_of_one_host_and_one_name_find_each_other() {
     let _clock = SteppedClock::start();
-    let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+    let tasks = TaskTracker::new();
+    let stop = CancellationToken::new();
     let port = free_port();
     let ids = [MemberId::new("node1", 1), MemberId::new("node1", 2)];
     let began = Instant::now();
@@ -23,7 +24,8 @@ async fn two_servers_of_one_host_and_one_name_find_each_other() {
 #[tokio::test(start_paused = true)]
 async fn joyride_server_is_discovered_and_junk_is_ignored() {
     let _clock = SteppedClock::start();
-    let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+    let tasks = TaskTracker::new();
+    let stop = CancellationToken::new();
     let port = free_port();
     let mut discovered = start(
         plan(port, &MemberId::new("a", 1), 7_946),
@@ -64,7 +66,8 @@ async fn joyride_server_is_discovered_and_junk_is_ignored() {
 #[tokio::test(start_paused = true)]
 async fn new_member_is_answered_immediately() {
     let _clock = SteppedClock::start();
-    let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+    let tasks = TaskTracker::new();
+    let stop = CancellationToken::new();
     let port = free_port();
     let id = MemberId::new("a", 1);
     let mut quiet = plan(port, &id, 7_946);
@@ -90,7 +93,8 @@ async fn new_member_is_answered_immediately() {
 
 #[tokio::test(start_paused = true)]
 async fn a_port_in_use_is_tried_again() {
-    let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+    let tasks = TaskTracker::new();
+    let stop = CancellationToken::new();
     // Without `SO_REUSEPORT`, so that no other socket can bind the port.
     let taken = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
     let port = taken.local_addr().unwrap().port();

@@ -64,7 +64,8 @@ impl GossipNode {
         // TCP is tried even if it has failed before, so that a changed firewall is noticed.
         if let Ok(permit) = Arc::clone(&self.tcp.transfers).try_acquire_owned() {
             let was_blocked = self.is_tcp_blocked(to);
-            let (node, message) = (self.clone(), message.clone());
+            let node = self.clone();
+            let message = message.clone();
             let transfer = self.tracker.spawn(async move {
                 let _permit = permit;
                 node.send_over_tcp(to, message).await
@@ -111,8 +112,9 @@ impl GossipNode {
     }
 
     async fn send_datagram(&self, to: SocketAddr, message: Bytes) -> Result<(), SendError> {
-        let sent = Box::pin(self.list().send(&to, message)).await;
-        sent.map_err(|error| SendError(error.to_string()))
+        Box::pin(self.list().send(&to, message))
+            .await
+            .map_err(|error| SendError(error.to_string()))
     }
 
     async fn send_over_tcp(&self, to: SocketAddr, message: Bytes) -> Result<(), SendError> {

@@ -61,7 +61,8 @@ impl FragmentAssembler {
     /// Adds the fields of a fragment, and returns the message that it completes.
     pub(crate) fn add(&mut self, mut fields: Bytes) -> Option<Bytes> {
         let id = fields.try_get_u64().ok()?;
-        let (index, count) = (fields.try_get_u16().ok()?, fields.try_get_u16().ok()?);
+        let index = fields.try_get_u16().ok()?;
+        let count = fields.try_get_u16().ok()?;
         let max_count = MAX_FRAGMENTED_OCTETS.div_ceil(FRAGMENT_OCTETS);
         if index >= count || usize::from(count) > max_count || fields.len() > FRAGMENT_OCTETS {
             return None;
@@ -70,12 +71,13 @@ impl FragmentAssembler {
             return None;
         }
         let key = (id, count);
-        let known = self
+        let mut parts = self
             .incomplete
             .iter()
-            .position(|message| message.key == key);
-        let known = known.and_then(|position| self.incomplete.remove(position));
-        let mut parts = known.map(|message| message.parts).unwrap_or_default();
+            .position(|message| message.key == key)
+            .and_then(|position| self.incomplete.remove(position))
+            .map(|message| message.parts)
+            .unwrap_or_default();
         parts.insert(index, fields);
         if parts.len() == usize::from(count) {
             self.completed.push_front(id);
@@ -126,12 +128,15 @@ mod tests {
     fn messages_arrive_once_although_a_tenth_of_the_datagrams_is_lost() {
         let mut random = StdRng::seed_from_u64(1);
         for length in [1, 12_000, 256 << 10] {
-            let (mut assembler, mut complete) = (FragmentAssembler::default(), 0);
+            let mut assembler = FragmentAssembler::default();
+            let mut complete = 0;
             for id in 0..100 {
                 let fragments = split(&vec![0; length], id).unwrap();
-                let sent = (0..copies(fragments.len())).flat_map(|_| &fragments);
-                let arrived = sent.filter(|_| random.random_bool(0.9));
-                let messages = arrived.filter_map(|it| add(&mut assembler, it)).count();
+                let messages = (0..copies(fragments.len()))
+                    .flat_map(|_| &fragments)
+                    .filter(|_| random.random_bool(0.9))
+                    .filter_map(|it| add(&mut assembler, it))
+                    .count();
                 assert!(messages <= 1);
                 complete += messages;
             }

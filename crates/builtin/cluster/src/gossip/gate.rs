@@ -212,7 +212,8 @@ impl GossipAdmissionGate {
             return GossipPrefixMatch::Joyride;
         }
         let both = self.prefix.len().min(octets.len());
-        let (ours, theirs) = (self.prefix.get(..both), octets.get(..both));
+        let ours = self.prefix.get(..both);
+        let theirs = octets.get(..both);
         let encrypted = self.prefix.last() == Some(&ENCRYPTED);
         if ours != theirs {
             let last = both == self.prefix.len();

@@ -52,8 +52,11 @@ impl BroadcastQueue {
         state.messages.insert(key, message);
         if state.messages.len() > MAX_MESSAGES {
             // Evict the most-sent message, or else the oldest. Digests repair any loss.
-            let last = state.messages.last_key_value().map(|(key, _)| *key);
-            let most_sent = last.filter(|(times, _)| *times > 0);
+            let most_sent = state
+                .messages
+                .last_key_value()
+                .map(|(key, _)| *key)
+                .filter(|(times, _)| *times > 0);
             let oldest = state.messages.first_key_value().map(|(key, _)| *key);
             if let Some(key) = most_sent.or(oldest) {
                 state.messages.remove(&key);

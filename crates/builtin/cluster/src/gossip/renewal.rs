@@ -129,16 +129,17 @@ impl GossipNode {
             .map_err(|error| RenewalError::Memberlist(error.to_string()))?;
 
         // The join also raises the new instance's incarnation number to that of the old one.
-        let joined = Box::pin(new.join(MaybeResolvedAddress::resolved(address))).await;
-        let joined = joined.map_err(|error| RenewalError::Memberlist(error.to_string()));
-        let handed_over = joined.and_then(|_| {
-            let delegate = new.delegate().ok_or(RenewalError::Stopped)?;
-            if urgency == RenewalUrgency::Due && !delegate.has_members_of(old_delegate) {
-                return Err(RenewalError::Unsettled);
-            }
-            old_delegate.hand_over(delegate);
-            Ok(())
-        });
+        let handed_over = Box::pin(new.join(MaybeResolvedAddress::resolved(address)))
+            .await
+            .map_err(|error| RenewalError::Memberlist(error.to_string()))
+            .and_then(|_| {
+                let delegate = new.delegate().ok_or(RenewalError::Stopped)?;
+                if urgency == RenewalUrgency::Due && !delegate.has_members_of(old_delegate) {
+                    return Err(RenewalError::Unsettled);
+                }
+                old_delegate.hand_over(delegate);
+                Ok(())
+            });
         if handed_over.is_err() {
             stop(&new).await;
             return handed_over;
@@ -161,7 +162,8 @@ impl RenewalTimer {
         }
         self.observed = Some(now);
         if dead == 0 {
-            (self.dead_since, self.counts) = (None, None);
+            self.dead_since = None;
+            self.counts = None;
             return None;
         }
         self.counts.take_if(|(counts, _)| *counts != (live, dead));
@@ -182,7 +184,8 @@ mod tests {
     /// Returns the first second at which a renewal is needed, given the number of dead members at
     /// each second.
     fn first_renewal(dead: impl Fn(usize) -> usize) -> Option<(usize, RenewalUrgency)> {
-        let (mut timer, start) = (RenewalTimer::default(), tokio::time::Instant::now());
+        let mut timer = RenewalTimer::default();
+        let start = tokio::time::Instant::now();
         (0..1_000).find_map(|second| {
             let now = start + Duration::from_secs(u64::try_from(second).unwrap());
             Some((second, timer.observe(3, dead(second), now.into_std())?))
@@ -197,10 +200,8 @@ mod tests {
 
     #[test]
     fn a_long_freeze_causes_a_renewal() {
-        let (mut timer, start) = (
-            RenewalTimer::default(),
-            tokio::time::Instant::now().into_std(),
-        );
+        let mut timer = RenewalTimer::default();
+        let start = tokio::time::Instant::now().into_std();
         let renewals =
             [0, 20, 43_200].map(|second| timer.observe(3, 0, start + Duration::from_secs(second)));
         assert_eq!(renewals, [None, None, Some(RenewalUrgency::Overdue)]);

@@ -324,7 +324,8 @@ async fn keys_rotate_without_interruption() {
     let b = TestNode::start(ip(8, 2), &[KEY.to_vec()]).await;
     b.gossip.join(a.gossip.address()).await.unwrap();
     let keys = |keys: &[&[u8]]| keys.iter().map(|key| key.to_vec()).collect::<Vec<_>>();
-    let (ours, theirs) = (a.gossip.clone(), b.gossip.clone());
+    let ours = a.gossip.clone();
+    let theirs = b.gossip.clone();
     let steps = [
         (&ours, keys(&[KEY, OTHER_KEY])),
         (&theirs, keys(&[KEY, OTHER_KEY])),

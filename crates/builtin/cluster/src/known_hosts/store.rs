@@ -70,7 +70,8 @@ impl KnownHostStore {
         let file = Arc::new(RecoveryFile::<StoredHosts>::new(directory, &name));
         let reader = Arc::clone(&file);
         let stored = spawn_blocking(move || reader.read()).await.ok().flatten();
-        let (label, seeds) = (config.label.clone(), config.settings.seeds.clone());
+        let label = config.label.clone();
+        let seeds = config.settings.seeds.clone();
         let cluster = fingerprint(&label, &seeds, key.as_deref());
         let stored = stored.unwrap_or_default();
         let is_same_cluster = stored.cluster == cluster;
@@ -161,7 +162,7 @@ impl StoredHost {
 }
 
 fn fingerprint(label: &str, seeds: &[SeedAddress], key: Option<&[u8]>) -> [u8; 4] {
-    let seeds = BTreeSet::from_iter(seeds.iter().map(|seed| (&seed.host, seed.port)));
+    let seeds: BTreeSet<_> = seeds.iter().map(|seed| (&seed.host, seed.port)).collect();
     let settings = serde_json::to_vec(&(label, seeds)).unwrap_or_default();
     let key = hmac::Key::new(hmac::HMAC_SHA256, key.unwrap_or_default());
     let tag = hmac::sign(&key, &settings);

@@ -21,7 +21,8 @@ fn update(hosts: &mut KnownHosts, views: &[MemberReplicationStatus], now: Instan
 
 #[test]
 fn a_failed_host_is_an_alarm_for_an_hour_joined_for_a_day_and_absent_for_a_month() {
-    let (mut hosts, start) = (KnownHosts::default(), now());
+    let mut hosts = KnownHosts::default();
+    let start = now();
     let mut before = update(&mut hosts, &[view("b", 1, 2, Failed)], start);
     assert_eq!(before, [1, 1, 1]);
     for (time, after) in [
@@ -60,8 +61,10 @@ fn an_absent_host_keeps_its_published_names_for_an_hour_unless_it_asks_for_no_ho
 fn a_namesake_that_ran_at_the_same_time_does_not_end_a_failure() {
     let start = now();
     for (joined_at, left) in [(start, 1), (start + 2 * SECOND, 0)] {
-        let (mut failed, mut namesake) = (view("b", 1, 2, Failed), view("b", 2, 3, Alive));
-        (failed.heard_at, namesake.joined_at) = (Some(start + SECOND), Some(joined_at));
+        let mut failed = view("b", 1, 2, Failed);
+        let mut namesake = view("b", 2, 3, Alive);
+        failed.heard_at = Some(start + SECOND);
+        namesake.joined_at = Some(joined_at);
         let counts = update(&mut KnownHosts::default(), &[failed, namesake], start);
         assert_eq!(counts, [left, left, left + 1]);
     }
@@ -118,7 +121,8 @@ fn a_host_that_stops_before_it_is_heard_is_forgotten_only_if_all_others_are_seed
 
 #[test]
 fn a_late_leave_notice_ends_the_failure_of_its_own_process_only() {
-    let (mut hosts, failed) = (KnownHosts::default(), [view("b", 2, 2, Failed)]);
+    let mut hosts = KnownHosts::default();
+    let failed = [view("b", 2, 2, Failed)];
     update(&mut hosts, &failed, now());
     hosts.on_leave(&MemberId::new("b", 1), true);
     assert_eq!(update(&mut hosts, &[], now()), [1, 1, 1]);
@@ -128,7 +132,8 @@ fn a_late_leave_notice_ends_the_failure_of_its_own_process_only() {
 
 #[test]
 fn a_full_list_loses_the_hosts_that_have_been_absent_longest() {
-    let (mut hosts, start) = (KnownHosts::default(), now());
+    let mut hosts = KnownHosts::default();
+    let start = now();
     for port in 0..600 {
         let views = [view(&port.to_string(), 1, port, Failed)];
         update(&mut hosts, &views, start + SECOND * port.into());

@@ -71,8 +71,10 @@ impl DirectMessage {
 
     /// Decodes the fields of a message. Returns `None` if they are invalid or exceed a limit.
     pub(super) fn decode(fields: &Bytes) -> Option<Self> {
-        let mut start = fields.iter().take(MAX_HEADER_BYTES);
-        let end = start.position(|byte| *byte == b'\n')?;
+        let end = fields
+            .iter()
+            .take(MAX_HEADER_BYTES)
+            .position(|byte| *byte == b'\n')?;
         let header = serde_json::from_slice(fields.get(..end)?).ok()?;
         let body = fields.slice(end + 1..);
         (body.len() <= MAX_REPLY_BYTES).then_some(Self { header, body })

@@ -185,7 +185,8 @@ impl OutgoingMemberRequest {
     async fn send_to_all(self: Arc<Self>) -> MemberReplies {
         let mut tasks = JoinSet::new();
         for id in &self.recipients {
-            let (request, id) = (Arc::clone(&self), id.clone());
+            let request = Arc::clone(&self);
+            let id = id.clone();
             tasks.spawn(async move { (identity(&id), request.send_to(id).await) });
         }
         let mut all = MemberReplies::default();

@@ -68,10 +68,12 @@ impl MemberRoster {
             content,
         };
         let message = DirectMessage { header, body }.encode();
-        let sent = self.gossip.send(address, is_reliable, message).await;
-        sent.map_err(|error| {
-            tracing::debug!(member = to.name(), %error, "cannot send a direct message");
-            MemberFailureReason::Unreachable
-        })
+        self.gossip
+            .send(address, is_reliable, message)
+            .await
+            .map_err(|error| {
+                tracing::debug!(member = to.name(), %error, "cannot send a direct message");
+                MemberFailureReason::Unreachable
+            })
     }
 }

@@ -150,7 +150,8 @@ impl SettingsSender {
         let mut snapshots = self.settings.subscribe();
         // The first announcement finds the changes up to this version.
         let mut sent_version = snapshots.borrow_and_update().version();
-        let (mut next_announcement, mut announced) = (Instant::now(), 0_u32);
+        let mut next_announcement = Instant::now();
+        let mut announced = 0_u32;
         loop {
             tokio::select! {
                 Ok(()) = snapshots.changed() => {
@@ -286,8 +287,9 @@ async fn merge_batches(
     mut batches: mpsc::Receiver<ReceivedSettingsBatch>,
 ) {
     while let Some(ReceivedSettingsBatch { from, lines }) = batches.recv().await {
-        let records = serde_json::Deserializer::from_slice(&lines).into_iter();
-        let records: Result<Vec<SettingRecord>, _> = records.collect();
+        let records: Result<Vec<SettingRecord>, _> = serde_json::Deserializer::from_slice(&lines)
+            .into_iter()
+            .collect();
         let member = from.name();
         match records {
             Ok(records) => {

@@ -52,7 +52,8 @@ impl TestMember {
         services.settings.open().await;
         let roster = MemberRoster::alone(&id, &gossip, has_secret);
         let messaging = Arc::new(Mutex::new(MemberMessaging::new(&services, roster)));
-        let (mut receiver, target) = (JoinSet::new(), Arc::clone(&messaging));
+        let mut receiver = JoinSet::new();
+        let target = Arc::clone(&messaging);
         receiver.spawn(async move {
             while let Some(event) = received.recv().await {
                 if let GossipEvent::Message(octets) = event {

@@ -44,7 +44,8 @@ impl ClusterTask {
         self.silent_checks = self.silent_checks.saturating_add(1);
         self.lost =
             advertise::is_lost(&self.advertised).then(|| self.lost.unwrap_or_else(Instant::now));
-        let (current, seeds) = (&self.advertised, self.joiner.seeds());
+        let current = &self.advertised;
+        let seeds = self.joiner.seeds();
         // Two hosts on one LAN still hear each other while their tunnels to the seeds are down.
         let has_other_seeds = seeds.iter().any(|seed| *seed != current.address);
         let is_cut_off = self.silent_checks > MAX_SILENT_CHECKS
@@ -62,7 +63,8 @@ impl ClusterTask {
             _ => None,
         };
         if let Some(next) = next.filter(|next| next.address != self.advertised.address) {
-            (self.lost, self.silent_checks) = (None, 0);
+            self.lost = None;
+            self.silent_checks = 0;
             self.move_to(next).await;
         }
     }
@@ -106,8 +108,9 @@ impl ClusterTask {
         me: &MemberId,
         next: &AdvertisedAddress,
     ) -> Result<GossipNode, ClusterStartError> {
-        let keys = keys(self.secrets.clone()).await;
-        let keys = keys.ok_or(ClusterStartError::Interrupted)?;
+        let keys = keys(self.secrets.clone())
+            .await
+            .ok_or(ClusterStartError::Interrupted)?;
         let (events_out, events) = mpsc::channel(MAX_QUEUED_EVENTS);
         self.events = events;
         start_gossip(&self.config, me, next, keys, events_out, &self.exchange).await

@@ -113,12 +113,18 @@ impl ClusterTask {
         self.report_refusals(&mismatches, isolation.as_ref());
         self.report_unresolved(&seeds, isolation.as_ref());
         self.report_absences(&seeds, &mismatches, isolation.as_ref());
-        let unreachable = seeds.iter().filter(|_| !knows_nobody);
-        let unreachable = unreachable.filter_map(|it| self.unreachable(it, &mismatches));
+        let unreachable = seeds
+            .iter()
+            .filter(|_| !knows_nobody)
+            .filter_map(|it| self.unreachable(it, &mismatches));
         reporter.replace(problems::SEED_UNREACHABLE, unreachable);
-        let (host, port) = (&self.config.name, self.config.bind.port());
-        let indirect = self.replication.indirect_members(now()).next();
-        let indirect = indirect.map(|id| problems::member_indirect(host, id.name(), port));
+        let host = &self.config.name;
+        let port = self.config.bind.port();
+        let indirect = self
+            .replication
+            .indirect_members(now())
+            .next()
+            .map(|id| problems::member_indirect(host, id.name(), port));
         reporter.replace(problems::MEMBER_INDIRECT, indirect);
         self.report_out_of_sync(views);
         self.report_clashes();
@@ -198,7 +204,8 @@ impl ClusterTask {
     /// Raises and clears the problems that concern members' records. This can read whole record
     /// sets.
     pub(super) fn report_records(&mut self) {
-        let (health, replication) = (&mut self.health, &self.replication);
+        let health = &mut self.health;
+        let replication = &self.replication;
         health
             .oversized
             .retain(|id, _| replication.is_oversized(id));
@@ -299,15 +306,22 @@ impl ClusterTask {
     /// Returns the address of a seed that has not been tried since it left the cluster.
     fn former_peer(&self, seeds: &[SeedLookup]) -> Option<SocketAddr> {
         let own = self.advertised.address;
-        let others = seeds.iter().filter(|it| !it.addresses.contains(&own));
-        others.flat_map(|it| &it.addresses).copied().next()
+        seeds
+            .iter()
+            .filter(|it| !it.addresses.contains(&own))
+            .flat_map(|it| &it.addresses)
+            .copied()
+            .next()
     }
 
     /// Returns an address of a seed and its error, if none of its addresses can be joined.
     pub(super) fn join_error(&self, seed: &SeedLookup) -> Option<(SocketAddr, &JoinError)> {
-        let errors = seed.addresses.iter();
-        let errors = errors.map(|address| Some((*address, self.join_errors.failure(address)?)));
-        errors.collect::<Option<Vec<_>>>()?.first().copied()
+        seed.addresses
+            .iter()
+            .map(|address| Some((*address, self.join_errors.failure(address)?)))
+            .collect::<Option<Vec<_>>>()?
+            .first()
+            .copied()
     }
 
     /// Returns the problem of a seed that cannot be joined, unless another problem covers it.
@@ -488,16 +502,19 @@ impl ClusterHealth {
         let mut before = std::mem::take(&mut self.sensitive);
         for id in replication.unrestricted() {
             let version = replication.version_of(id);
-            let current = before.remove(id).filter(|it| it.version == version);
-            let searched = current.unwrap_or_else(|| SensitiveNameSearch {
-                version,
-                name: replication.sensitive_name(id),
-            });
+            let searched = before
+                .remove(id)
+                .filter(|it| it.version == version)
+                .unwrap_or_else(|| SensitiveNameSearch {
+                    version,
+                    name: replication.sensitive_name(id),
+                });
             self.sensitive.insert(id.clone(), searched);
         }
-        let found = self.sensitive.iter();
-        let found =
-            found.filter_map(|(id, it)| Some(problems::sensitive_name(id, it.name.as_ref()?)));
+        let found = self
+            .sensitive
+            .iter()
+            .filter_map(|(id, it)| Some(problems::sensitive_name(id, it.name.as_ref()?)));
         self.reporter.replace(problems::SENSITIVE_NAME, found);
     }
 

@@ -11,14 +11,18 @@ use crate::shared::ForgetRequest;
 impl ClusterTask {
     pub(super) fn update_hosts(&mut self, views: &[MemberReplicationStatus]) {
         let lookups = self.seeds.lookups();
-        let addresses = Vec::from_iter(lookups.iter().flat_map(|seed| &seed.addresses).copied());
+        let addresses: Vec<_> = lookups
+            .iter()
+            .flat_map(|seed| &seed.addresses)
+            .copied()
+            .collect();
         let are_resolved =
             !lookups.is_empty() && lookups.iter().all(|seed| !seed.addresses.is_empty());
         self.hosts
             .update(views, are_resolved.then_some(&addresses), now());
         // A member stays in its cluster when a reload changes the seeds. Unless those lead to the same
         // cluster, the list must not bring it back there after the next start.
-        let seeds = Vec::from_iter(lookups.into_iter().map(|lookup| lookup.seed));
+        let seeds: Vec<_> = lookups.into_iter().map(|lookup| lookup.seed).collect();
         let former = &self.host_store.seeds;
         let are_kept = !former.is_empty() && former.iter().all(|seed| seeds.contains(seed));
         if are_kept || self.hosts.is_any_live(&addresses) {

@@ -132,8 +132,13 @@ impl ClusterTask {
 
     /// Tries to join all expected members that are not online.
     pub(super) async fn join(&mut self) {
-        let online = self.gossip.online().await.into_iter();
-        let online: Vec<_> = online.map(|(id, address, _)| (id, address)).collect();
+        let online: Vec<_> = self
+            .gossip
+            .online()
+            .await
+            .into_iter()
+            .map(|(id, address, _)| (id, address))
+            .collect();
         // The start does not wait for a host that has been away for long.
         let hosts = self
             .hosts
@@ -146,7 +151,8 @@ impl ClusterTask {
             .retain(|address| self.joiner.knows(address));
         *self.start.waiting.get_or_insert(0) += addresses.len();
         for address in addresses {
-            let (gossip, result) = (Arc::clone(&self.gossip), self.join_results.clone());
+            let gossip = Arc::clone(&self.gossip);
+            let result = self.join_results.clone();
             self.tasks.spawn(async move {
                 let failure = gossip.join(address).await.err();
                 // The receiver is gone after shutdown.

@@ -95,7 +95,8 @@ impl ClusterTask {
         } = actions;
         self.shared.versions.on_versions(versions);
         for change in &changes {
-            let (member, origin) = (Some(&change.member), &change.origin);
+            let member = Some(&change.member);
+            let origin = &change.origin;
             self.collisions
                 .note(member, change.key, origin, &change.rows);
         }

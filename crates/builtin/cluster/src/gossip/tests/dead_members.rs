@@ -190,7 +190,8 @@ impl TestNode {
 
 /// Starts `PAIRS` clusters of two members, lets one member of each leave, and returns the others.
 async fn lone_survivors(test: u8, timing: &Options) -> Vec<TestNode> {
-    let (thread, mut pairs) = (LocalSet::new(), JoinSet::new());
+    let thread = LocalSet::new();
+    let mut pairs = JoinSet::new();
     for pair in 1..=PAIRS {
         let timing = timing.clone();
         let survivor = async move {

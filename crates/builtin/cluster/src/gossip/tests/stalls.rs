@@ -44,8 +44,10 @@ fn is_declared_dead(test: u8, stall: Duration) -> bool {
     stalled.runtime.block_on(tokio::time::advance(stall));
     let left = GossipEvent::Left(stalled.node.id.clone());
     run(&processes, Duration::from_secs(5));
-    let mut events = processes[..2].iter_mut().flat_map(|it| it.node.drain());
-    events.any(|event| event == left)
+    processes[..2]
+        .iter_mut()
+        .flat_map(|it| it.node.drain())
+        .any(|event| event == left)
 }
 
 /// Lets `processes` run in turn until `time` has passed for each.
