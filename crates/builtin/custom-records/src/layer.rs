@@ -55,7 +55,8 @@ impl RecordPreview {
         forward: &[Located<ForwardConfig>],
         household: &Household,
     ) -> Self {
-        let (table, layer) = (Arc::new(RecordTable::new()), TableLayerId(0));
+        let table = Arc::new(RecordTable::new());
+        let layer = TableLayerId(0);
         let mut builder = TableBuilder::new(Arc::clone(&table));
         builder.add_layer(layer, TableLayerOptions::default());
         builder.apply(SourceRecordsUpdate {

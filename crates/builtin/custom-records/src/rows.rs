@@ -21,10 +21,9 @@ pub fn usual_domain(household: &Household) -> Option<Name> {
             .wildcard_child()
             .is_some_and(|child| SensitiveNameKind::classify(&child).is_none())
     };
-    let candidates = domains
+    domains
         .into_iter()
-        .filter(|(domain, names)| names.len() > 1 && is_private(domain));
-    candidates
+        .filter(|(domain, names)| names.len() > 1 && is_private(domain))
         .max_by_key(|(_, names)| names.len())
         .map(|(domain, _)| domain)
 }
@@ -37,19 +36,20 @@ pub(crate) fn rows(household: &Household) -> Vec<RecordRow> {
         .records()
         .iter()
         .filter(|records| is_full_name(&records.name));
-    let with_full_name = BTreeSet::from_iter(full_names.flat_map(|records| records.addresses()));
+    let with_full_name: BTreeSet<_> = full_names.flat_map(|records| records.addresses()).collect();
     let mut rows = Vec::new();
     for records in household.records() {
-        let (name, ttl) = (&records.name, records.ttl);
+        let name = &records.name;
+        let ttl = records.ttl;
         let values = records
             .values
             .iter()
             .map(|value| (name.clone(), value.clone()));
-        let addresses = records
+        let pointers = records
             .addresses()
             .filter(|address| !name.is_wildcard() && !address.is_unspecified())
-            .filter(|address| is_full_name(name) || !with_full_name.contains(address));
-        let pointers = addresses.map(|address| (Name::reverse(address), Rdata::Ptr(name.clone())));
+            .filter(|address| is_full_name(name) || !with_full_name.contains(address))
+            .map(|address| (Name::reverse(address), Rdata::Ptr(name.clone())));
         rows.extend(
             values
                 .chain(pointers)

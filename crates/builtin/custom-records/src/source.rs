@@ -33,11 +33,9 @@ impl CustomRecordSource {
         table: mpsc::Sender<RecordChangeBatch>,
         tasks: &Tasks,
     ) -> Self {
-        let (served, state, mut opened) = (
-            watch::Sender::new(0),
-            watch::Sender::default(),
-            settings.opened(),
-        );
+        let served = watch::Sender::new(0);
+        let state = watch::Sender::default();
+        let mut opened = settings.opened();
         let source = Self {
             state: state.subscribe(),
             served: served.subscribe(),
