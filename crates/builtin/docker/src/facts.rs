@@ -225,11 +225,10 @@ impl ContainerFacts {
 
     /// Returns the addresses that belong to this container alone.
     pub(crate) fn addresses(&self) -> Vec<IpAddr> {
-        let own = self
-            .networks
+        self.networks
             .as_ref()
-            .filter(|_| self.network_host.is_none());
-        own.map(ContainerNetworks::all_addresses)
+            .filter(|_| self.network_host.is_none())
+            .map(ContainerNetworks::all_addresses)
             .unwrap_or_default()
     }
 
@@ -244,7 +243,8 @@ impl ContainerFacts {
     /// Takes over what a list or an inspection has `seen`. Unless that `is_current`, it takes only what
     /// never changes.
     pub(crate) fn merge(&mut self, seen: Self, is_current: bool) {
-        (self.labels, self.network_host) = (seen.labels, seen.network_host);
+        self.labels = seen.labels;
+        self.network_host = seen.network_host;
         self.created = seen.created.or(self.created);
         self.bindings = seen.bindings.or_else(|| self.bindings.take());
         // A list has only the ID of an image whose tag has moved to another one.
@@ -263,7 +263,9 @@ impl ContainerFacts {
         if seen.process == ProcessState::Running && !self.is_running() {
             self.start();
         }
-        (self.process, self.is_paused, self.ports) = (seen.process, seen.is_paused, seen.ports);
+        self.process = seen.process;
+        self.is_paused = seen.is_paused;
+        self.ports = seen.ports;
         self.networks = seen.networks.or_else(|| self.networks.take());
         // An engine shows no health check before the container has started.
         if seen.health != HealthStatus::Unknown && self.is_alive() {
@@ -333,7 +335,8 @@ pub(crate) fn bounded_labels(mut labels: Labels) -> Arc<Labels> {
         .sum::<usize>()
         > MAX_LABELS_LEN
     {
-        let (mut sorted, mut total) = (Vec::from_iter(labels), 0);
+        let mut sorted = Vec::from_iter(labels);
+        let mut total = 0;
         sorted.sort_by_cached_key(|(key, value)| (length(key, value), key.clone()));
         let kept = sorted.into_iter().take_while(|(key, value)| {
             total += length(key, value);

@@ -112,7 +112,8 @@ impl ContainerInventory {
         for verdict in &previous.verdicts {
             let mut verdict = Verdict::clone(verdict);
             if let Some(served) = &mut verdict.served {
-                (served.is_inherited, served.rows.desired) = (true, Vec::new());
+                served.is_inherited = true;
+                served.rows.desired = Vec::new();
                 self.judge_after(&verdict, now, &mut actions);
             }
         }
@@ -278,11 +279,10 @@ impl ContainerInventory {
             .verdicts
             .values()
             .filter_map(|verdict| verdict.served.as_ref());
-        let bound = BTreeSet::from_iter(
-            served
-                .flat_map(|served| &served.location.ports)
-                .flat_map(|ports| ports.addresses()),
-        );
+        let bound: BTreeSet<_> = served
+            .flat_map(|served| &served.location.ports)
+            .flat_map(|ports| ports.addresses())
+            .collect();
         let current = self.config.second_ips.borrow().clone();
         self.host
             .second
@@ -359,7 +359,8 @@ impl ContainerInventory {
         &self,
         id: &str,
     ) -> Option<(&HealthCheckLabel, HealthProbePolicy<'_>)> {
-        let (verdict, settings) = (self.verdicts.get(id)?, &self.config.settings);
+        let verdict = self.verdicts.get(id)?;
+        let settings = &self.config.settings;
         let served = verdict
             .served
             .as_ref()
@@ -394,7 +395,10 @@ impl ContainerInventory {
     }
 
     fn ids_where(&self, is_wanted: impl Fn(&Verdict) -> bool) -> Vec<ContainerId> {
-        let wanted = self.verdicts.values().filter(|verdict| is_wanted(verdict));
-        wanted.map(|verdict| Arc::clone(&verdict.id)).collect()
+        self.verdicts
+            .values()
+            .filter(|verdict| is_wanted(verdict))
+            .map(|verdict| Arc::clone(&verdict.id))
+            .collect()
     }
 }

@@ -66,7 +66,8 @@ impl EngineSnapshot {
 
     /// Returns the ports that containers take from this process, as far as they are known.
     pub fn ports(&self) -> Vec<ContainerPort> {
-        let (mut found, is_isolated) = (Vec::new(), self.contains_this_process());
+        let mut found = Vec::new();
+        let is_isolated = self.contains_this_process();
         for facts in self.containers().filter(|_| !is_isolated) {
             let addresses = ports::tcp_bindings(&facts.ports)
                 .into_iter()
@@ -87,11 +88,9 @@ impl EngineSnapshot {
     }
 
     pub(crate) fn rows(&self) -> RowsBySource {
-        let updates = self
-            .verdicts
+        self.verdicts
             .iter()
-            .flat_map(|verdict| verdict.updates(&self.config));
-        updates
+            .flat_map(|verdict| verdict.updates(&self.config))
             .map(|(kind, update)| ((kind, update.source), update.rows))
             .collect()
     }

@@ -147,8 +147,10 @@ impl DockerHandle {
 
     /// Waits until the snapshot of one of the `engines` may have changed. Cancel safe.
     pub async fn any_changed(engines: &mut [Self]) {
-        let mut changes =
-            FuturesUnordered::from_iter(engines.iter_mut().map(|engine| engine.changes.changed()));
+        let mut changes: FuturesUnordered<_> = engines
+            .iter_mut()
+            .map(|engine| engine.changes.changed())
+            .collect();
         while changes.next().await.is_none_or(|changed| changed.is_err()) {
             if changes.is_empty() {
                 std::future::pending::<()>().await;

@@ -174,8 +174,8 @@ impl Verdict {
         };
         // The rows of the previous watcher or run stay until the engine has said enough to replace them.
         let is_complete = next.is_eligible() && !next.lacks_details(config);
-        let kept = last.filter(|last| last.is_inherited && !engine.is_listed && !is_complete);
-        let mut served = kept
+        let mut served = last
+            .filter(|last| last.is_inherited && !engine.is_listed && !is_complete)
             .cloned()
             .or_else(|| next.serve(self, location, context));
         if let Some(served) = &mut served {

@@ -351,8 +351,9 @@ async fn lists_that_keep_changing_without_events_are_a_problem() {
     let reconcile = Duration::from_millis(100);
     let fixture = DockerFixture::start(|config| config.reconcile = reconcile, |_| {}).await;
     let is_reported = || {
-        let mut problems = portolan_problems::active().into_iter();
-        problems.any(|active| active.problem.kind.code == "docker_events_missing")
+        portolan_problems::active()
+            .into_iter()
+            .any(|active| active.problem.kind.code == "docker_events_missing")
     };
     let names = ["a.example. c1", "b.example. c2", "c.example. c3"];
     fixture.synced().await;
@@ -620,9 +621,11 @@ async fn only_one_refused_inspection_is_retried_at_a_time() {
     .await;
     fixture.synced().await;
     tokio::time::sleep(Duration::from_millis(1_500)).await;
-    let paths = fixture.request_paths().into_iter();
-    let inspections = paths.filter(|path| path.contains("/containers/c"));
-    let inspections = inspections.count();
+    let inspections = fixture
+        .request_paths()
+        .into_iter()
+        .filter(|path| path.contains("/containers/c"))
+        .count();
     assert!((31..40).contains(&inspections), "{inspections}");
     fixture.control.restrict_paths(|_| true);
     fixture.wait(|table| table.len() == 30).await;
@@ -751,8 +754,11 @@ async fn names_follow_the_container_whose_network_is_shared() {
         .await;
         let points_to = async |expected: &str| {
             let is_right = |table: &RowsBySource| {
-                let rows = table.values().flatten();
-                let data: Vec<String> = rows.map(|row| format!("{:?}", row.rdata)).collect();
+                let data: Vec<String> = table
+                    .values()
+                    .flatten()
+                    .map(|row| format!("{:?}", row.rdata))
+                    .collect();
                 data == [format!("A({expected})")]
             };
             fixture.wait(is_right).await;
@@ -903,12 +909,13 @@ impl DockerFixture {
 
     fn rows(&self, owner: &str) -> Vec<RecordRow> {
         let table = self.table.borrow();
-        let rows = table
+        table
             .1
             .values()
             .flatten()
-            .filter(|row| row.owner.to_string() == owner);
-        rows.cloned().collect()
+            .filter(|row| row.owner.to_string() == owner)
+            .cloned()
+            .collect()
     }
 
     fn batches(&self) -> usize {

@@ -43,11 +43,9 @@ pub(super) fn apply(
         }
     }
     if let Some(value) = scope.variable("NAMES_OF") {
-        (
-            docker.traefik_labels,
-            docker.nginx_proxy,
-            docker.caddy_labels,
-        ) = (false, false, Vec::new());
+        docker.traefik_labels = false;
+        docker.nginx_proxy = false;
+        docker.caddy_labels = Vec::new();
         for error in words(&value).filter_map(|tool| super::names::add_tool(tool, docker).err()) {
             scope.error_in(position, format!("invalid NAMES_OF env var: {error}"));
         }

@@ -182,11 +182,14 @@ fn parse_pattern(text: &str) -> Result<NamePattern, String> {
     }
     let pattern = NamePattern(parts);
     // Validate a sample name in which each placeholder is one label.
-    let sample = pattern.0.iter().map(|part| match part {
-        NamePatternSegment::Text(text) => text.as_str(),
-        NamePatternSegment::Value(_) => "x",
-    });
-    let sample: String = sample.collect();
+    let sample: String = pattern
+        .0
+        .iter()
+        .map(|part| match part {
+            NamePatternSegment::Text(text) => text.as_str(),
+            NamePatternSegment::Value(_) => "x",
+        })
+        .collect();
     let is_odd = |c: &char| c.is_ascii() && !c.is_ascii_alphanumeric() && !"-_.*".contains(*c);
     if let Some(odd) = sample.chars().find(is_odd) {
         return Err(format!("'{odd}' is not allowed in a host name"));
@@ -215,17 +218,19 @@ fn read_placeholder(text: &str) -> Result<NamePatternPlaceholder, String> {
             _ => Ok(NamePatternPlaceholder::Label(key.to_owned())),
         };
     }
-    let placeholder = PLACEHOLDERS.into_iter().find(|it| it.to_string() == text);
-    placeholder.ok_or_else(|| {
-        let known = PLACEHOLDERS.map(|it| format!("{{{it}}}"));
-        let word = format!("{{{}}}", text.trim_start_matches('{'));
-        let suggestion = suggestion(&word, known.iter().map(String::as_str));
-        let remedy = match suggestion.is_empty() {
-            true => format!(" ({}, {{label:KEY}})", known.join(", ")),
-            false => suggestion,
-        };
-        format!("unknown placeholder '{{{text}}}'{remedy}")
-    })
+    PLACEHOLDERS
+        .into_iter()
+        .find(|it| it.to_string() == text)
+        .ok_or_else(|| {
+            let known = PLACEHOLDERS.map(|it| format!("{{{it}}}"));
+            let word = format!("{{{}}}", text.trim_start_matches('{'));
+            let suggestion = suggestion(&word, known.iter().map(String::as_str));
+            let remedy = match suggestion.is_empty() {
+                true => format!(" ({}, {{label:KEY}})", known.join(", ")),
+                false => suggestion,
+            };
+            format!("unknown placeholder '{{{text}}}'{remedy}")
+        })
 }
 
 /// Returns a warning if a pattern is likely to behave unexpectedly.

@@ -85,8 +85,11 @@ pub fn by_engine(
     };
     let directives_of = |set: &EngineSet| {
         let copies = directives().map(|(directive, own)| {
-            let lines = directive.block.iter().flatten();
-            let lines = lines.filter(|line| applies(set, own, &line.name.text));
+            let lines = directive
+                .block
+                .iter()
+                .flatten()
+                .filter(|line| applies(set, own, &line.name.text));
             RawDirective {
                 block: Some(lines.filter_map(|line| restrict(line, set)).collect()),
                 ..directive.clone()
@@ -126,8 +129,10 @@ fn engines_of(written: &[&RawDirective]) -> Vec<EngineSet> {
     let all_have_address =
         with_engine.clone().next().is_some() && with_engine.all(|it| has(it, "host_ip"));
     let engines = written.iter().map(|directive| {
-        let tokens = lines(directive, "docker_socket").flat_map(|line| &line.arguments);
-        let mut urls: EngineSet = tokens.map(|token| normalize(&token.text)).collect();
+        let mut urls: EngineSet = lines(directive, "docker_socket")
+            .flat_map(|line| &line.arguments)
+            .map(|token| normalize(&token.text))
+            .collect();
         // No other engine would use this address, so it must be meant for the default engine.
         if urls.is_empty() && all_have_address && has(directive, "host_ip") {
             urls.insert(DEFAULT_ENDPOINT.to_owned());
@@ -155,8 +160,11 @@ fn lines<'a>(
     directive: &'a RawDirective,
     property: &'a str,
 ) -> impl Iterator<Item = &'a RawProperty> {
-    let lines = directive.block.iter().flatten();
-    lines.filter(move |line| line.name.text == property)
+    directive
+        .block
+        .iter()
+        .flatten()
+        .filter(move |line| line.name.text == property)
 }
 
 /// Turns a socket path into its URL. Invalid text is kept, because the parser reports it.

@@ -131,9 +131,11 @@ impl EngineClient {
     ) -> impl Stream<Item = Result<ContainerEvent, EngineError>> + use<> {
         // To bollard, a stream that fails just ends. The cause is kept here, and follows the events.
         let failure = Arc::new(Mutex::new(None));
-        let (client, cause) = (self.clone(), Arc::clone(&failure));
+        let client = self.clone();
+        let cause = Arc::clone(&failure);
         let docker = relay::docker(&self.tasks, move |target| {
-            let (client, cause) = (client.clone(), Arc::clone(&cause));
+            let client = client.clone();
+            let cause = Arc::clone(&cause);
             async move {
                 let answer = client.connection.get(&target).await?;
                 client.subscribed.notify_one();
@@ -283,8 +285,9 @@ impl EngineClient {
         let docker = self.docker();
         let services = complete(LIST_TIMEOUT, docker.list_services(None), lenient::list).await?;
         // bollard's model of a task lacks the names of its networks.
-        let tasks = timeout(LIST_TIMEOUT, self.connection.fetch(TASKS)).await;
-        let tasks = tasks.map_err(|_| EngineError::Timeout)??;
+        let tasks = timeout(LIST_TIMEOUT, self.connection.fetch(TASKS))
+            .await
+            .map_err(|_| EngineError::Timeout)??;
         let nodes = complete(LIST_TIMEOUT, docker.list_nodes(None), lenient::list).await?;
         Ok(swarm::join(services, &tasks, nodes)?)
     }
@@ -350,7 +353,8 @@ async fn complete<T>(
 }
 
 fn event_filters(with_swarm: bool) -> HashMap<String, Vec<String>> {
-    let (mut types, mut events) = (vec!["container", "network"], EVENTS.to_vec());
+    let mut types = vec!["container", "network"];
+    let mut events = EVENTS.to_vec();
     if with_swarm {
         types.extend(["service", "node"]);
         events.push("update");
@@ -387,7 +391,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_ipv4_wildcard_stands_for_both_families_only_with_podman() {
-        let (podman, docker) = ("Libpod-Api-Version: 5.8.2", "Server: Docker/28.2.2 (linux)");
+        let podman = "Libpod-Api-Version: 5.8.2";
+        let docker = "Server: Docker/28.2.2 (linux)";
         let at = |address: &str| PublishedPorts::At([address.parse().unwrap()].into());
         let ipv4 = r#""a": {"IPAddress": "10.88.0.2"}"#;
         let both = r#""a": {"IPAddress": "10.89.0.2", "GlobalIPv6Address": "fd00::2"}"#;

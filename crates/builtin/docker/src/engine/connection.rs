@@ -88,8 +88,9 @@ impl EngineConnection {
     /// Checks that the engine responds, and learns its API version. A 403 or 404 from a proxy that
     /// blocks `/_ping` counts as success.
     pub(crate) async fn ping(&self) -> Result<(), EngineError> {
-        let answer = timeout(PING_TIMEOUT, self.transport.get("/_ping")).await;
-        let answer = answer.map_err(|_| EngineError::Timeout)??;
+        let answer = timeout(PING_TIMEOUT, self.transport.get("/_ping"))
+            .await
+            .map_err(|_| EngineError::Timeout)??;
         let version = answer.headers().get("api-version");
         let version = version.and_then(|version| version.to_str().ok());
         self.set_prefix(ApiVersionPrefix::for_engine(version));

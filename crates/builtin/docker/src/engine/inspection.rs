@@ -34,8 +34,11 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
         None => hostname(&config),
     };
     let settings = container.network_settings.unwrap_or_default();
-    let endpoints = settings.networks.iter().flat_map(|it| it.values());
-    let aliases = endpoints.flat_map(|endpoint| endpoint.aliases.iter().flatten());
+    let aliases = settings
+        .networks
+        .iter()
+        .flat_map(|it| it.values())
+        .flat_map(|endpoint| endpoint.aliases.iter().flatten());
     let variables = NginxProxyVariables::from_environment(config.env.iter().flatten());
     let details = ContainerDetails::new(id, variables, hostname, aliases.cloned());
     let labels = config.labels.unwrap_or_default();
@@ -68,19 +71,25 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
 /// Returns the container's host name joined with its domain.
 fn hostname(config: &ContainerConfig) -> String {
     let parts = [&config.hostname, &config.domainname];
-    let parts = parts.into_iter().flatten().map(String::as_str);
-    let parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
+    let parts: Vec<&str> = parts
+        .into_iter()
+        .flatten()
+        .map(String::as_str)
+        .filter(|part| !part.is_empty())
+        .collect();
     parts.join(".")
 }
 
 /// Returns the process state, from the status word if it is known and otherwise from the flags.
 fn process_state(state: &ContainerState) -> ProcessState {
-    let from_status = state.status.and_then(|it| ProcessState::parse(it.as_ref()));
-    from_status.unwrap_or(match (state.restarting, state.running) {
-        (Some(true), _) => ProcessState::Restarting,
-        (_, Some(true)) => ProcessState::Running,
-        _ => ProcessState::Stopped,
-    })
+    state
+        .status
+        .and_then(|it| ProcessState::parse(it.as_ref()))
+        .unwrap_or(match (state.restarting, state.running) {
+            (Some(true), _) => ProcessState::Restarting,
+            (_, Some(true)) => ProcessState::Running,
+            _ => ProcessState::Stopped,
+        })
 }
 
 fn last_check_end(health: &Health) -> Option<i64> {

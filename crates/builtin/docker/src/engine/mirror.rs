@@ -120,8 +120,9 @@ impl EngineMirror {
 
     /// Returns the facts of a container or service, if it exists.
     pub(crate) fn get(&self, id: &str) -> Option<&Arc<ContainerFacts>> {
-        let container = self.containers.get(id).map(|container| &container.facts);
-        container
+        self.containers
+            .get(id)
+            .map(|container| &container.facts)
             .filter(|facts| facts.process != ProcessState::Removed)
             .or_else(|| self.services.get(id))
     }
@@ -158,7 +159,8 @@ impl EngineMirror {
         self.pending_stopped_list = None;
         self.refusals = RefusedInspectionBackoff::default();
         for container in self.containers.values_mut() {
-            (container.inspection, container.exited_at) = (InspectionState::Idle, None);
+            container.inspection = InspectionState::Idle;
+            container.exited_at = None;
             container.is_stale |= self.needs.aliases;
         }
     }

@@ -39,7 +39,8 @@ where
 {
     let tasks = tasks.clone();
     let transport = move |request: BollardRequest| {
-        let (body, tasks) = (respond(unversioned(request.uri())), tasks.clone());
+        let body = respond(unversioned(request.uri()));
+        let tasks = tasks.clone();
         async move {
             // `EngineError::from` takes the error out again.
             let body = body.await.map_err(io::Error::other)?;

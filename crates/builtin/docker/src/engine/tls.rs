@@ -13,7 +13,8 @@ use tokio_rustls::rustls::ClientConfig;
 /// Fails, naming the file, if a file is missing or invalid.
 pub(crate) fn client_config(directory: &Path) -> Result<ClientConfig, CertificateError> {
     let authorities = portolan_client::authorities(&directory.join("ca.pem"))?;
-    let (certificate, key) = (directory.join("cert.pem"), directory.join("key.pem"));
+    let certificate = directory.join("cert.pem");
+    let key = directory.join("key.pem");
     // The client certificate is optional, but having only one of its two files is an error.
     let identity = (certificate.exists() || key.exists()).then_some(CertificateKeyPaths {
         certificate: &certificate,
@@ -53,8 +54,9 @@ mod tests {
                 };
                 fs::write(directory.path().join(file), text).unwrap();
             }
-            let refusal = client_config(directory.path()).err();
-            let refusal = refusal.map(|error| error.to_string());
+            let refusal = client_config(directory.path())
+                .err()
+                .map(|error| error.to_string());
             match missing {
                 None => assert_eq!(refusal, None, "{files:?}"),
                 Some(missing) => {

@@ -130,8 +130,9 @@ mod tests {
             (500, "out of order", None),
         ] {
             let refusal = refusal(status, message);
-            let fallback = ApiVersionPrefix::for_engine(None).fallback(&refusal);
-            let fallback = fallback.map(|prefix| prefix.to_string());
+            let fallback = ApiVersionPrefix::for_engine(None)
+                .fallback(&refusal)
+                .map(|prefix| prefix.to_string());
             assert_eq!(fallback.as_deref(), expected, "{status} {message}");
         }
     }

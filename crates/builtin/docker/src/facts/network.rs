@@ -123,11 +123,10 @@ impl ContainerNetworks {
 
     /// Returns the name of a network in which the container has an address in the LAN, and that address.
     pub(crate) fn lan_address(&self, lan: &LanNetworks) -> Option<(String, IpAddr)> {
-        let mut networks = self
-            .networks
+        self.networks
             .iter()
-            .filter(|(_, attachment)| lan.has(attachment));
-        networks.find_map(|(name, attachment)| Some((name.clone(), *attachment.addresses.first()?)))
+            .filter(|(_, attachment)| lan.has(attachment))
+            .find_map(|(name, attachment)| Some((name.clone(), *attachment.addresses.first()?)))
     }
 
     /// Adds a network with addresses in Swarm's format, such as `10.0.1.5/24`.
@@ -164,8 +163,11 @@ impl ContainerNetworks {
     }
 
     pub(crate) fn all_addresses(&self) -> Vec<IpAddr> {
-        let attachments = self.networks.values();
-        attachments.flat_map(|it| &it.addresses).copied().collect()
+        self.networks
+            .values()
+            .flat_map(|it| &it.addresses)
+            .copied()
+            .collect()
     }
 
     /// Returns whether the container should have an address in the selected network. That holds for
@@ -181,8 +183,9 @@ impl ContainerNetworks {
         if !wanted.is_empty() {
             return wanted.iter().find_map(|network| self.find(network));
         }
-        let networks = self.networks.iter();
-        networks.min_by_key(|(name, attachment)| (std::cmp::Reverse(attachment.priority), *name))
+        self.networks
+            .iter()
+            .min_by_key(|(name, attachment)| (std::cmp::Reverse(attachment.priority), *name))
     }
 
     /// Finds a network by its exact name, or else with the Compose project as prefix.
@@ -198,8 +201,10 @@ impl ContainerNetworks {
 impl NetworkAttachment {
     /// Parses the IPv4 and the IPv6 address, which an engine may leave empty.
     fn new(texts: [Option<&str>; 2], priority: i64) -> Self {
-        let addresses = texts.into_iter().filter_map(|text| text?.parse().ok());
-        let addresses = addresses.filter(|address: &IpAddr| !address.is_unspecified());
+        let addresses = texts
+            .into_iter()
+            .filter_map(|text| text?.parse().ok())
+            .filter(|address: &IpAddr| !address.is_unspecified());
         Self {
             addresses: addresses.collect(),
             priority,

@@ -25,7 +25,7 @@ const ALL_ADDRESSES: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 
 impl PublishedPorts {
     pub(crate) fn new(ports: &[PortMapping]) -> Self {
-        let mut addresses = Vec::from_iter(ports.iter().map(|port| port.host.ip()));
+        let mut addresses: Vec<_> = ports.iter().map(|port| port.host.ip()).collect();
         addresses.sort_unstable();
         addresses.dedup();
         if addresses.is_empty() {
@@ -70,7 +70,10 @@ pub(crate) fn from_list(ports: &[PortSummary]) -> Vec<PortMapping> {
         })
     };
     // Engines list them in a random order.
-    BTreeSet::from_iter(ports.iter().filter_map(mapping))
+    ports
+        .iter()
+        .filter_map(mapping)
+        .collect::<BTreeSet<_>>()
         .into_iter()
         .collect()
 }
@@ -97,10 +100,11 @@ pub(crate) fn from_inspection(ports: Option<PortMap>) -> Vec<PortMapping> {
 
 /// Returns the TCP ports of the host among `ports`.
 pub(crate) fn tcp_bindings(ports: &[PortMapping]) -> Vec<SocketAddr> {
-    let fixed = ports
+    ports
         .iter()
-        .filter(|port| port.is_tcp() && port.host.port() != 0);
-    fixed.map(|port| port.host).collect()
+        .filter(|port| port.is_tcp() && port.host.port() != 0)
+        .map(|port| port.host)
+        .collect()
 }
 
 /// Parses the host address of a port, which may be left empty for all addresses.

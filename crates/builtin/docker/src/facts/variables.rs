@@ -79,7 +79,9 @@ pub(crate) fn remove_others(inspection: &[u8]) -> Result<Vec<u8>, serde_json::Er
 
 /// Returns the top-level keys of a YAML or JSON map.
 fn keys(text: &str) -> Result<Vec<String>, InvalidVirtualHostMap> {
-    let (mut keys, mut depth, mut is_key) = (Vec::new(), 0_usize, true);
+    let mut keys = Vec::new();
+    let mut depth = 0_usize;
+    let mut is_key = true;
     for event in Parser::new_from_str(text) {
         let (event, _) = event.map_err(|_| InvalidVirtualHostMap)?;
         match event {

@@ -55,7 +55,8 @@ impl ContainerInventoryActions {
         next: &Verdict,
         config: &DockerConfig,
     ) -> bool {
-        let (old, new) = (before.updates(config), next.updates(config));
+        let old = before.updates(config);
+        let new = next.updates(config);
         let count = self.changes.len();
         for (_, update) in &old {
             if !new
@@ -91,7 +92,8 @@ impl ContainerInventoryActions {
                 .flat_map(|records| records.names().iter());
             self.expected.extend(names.map(|name| (config.layer, name)));
         }
-        let (mut old, new) = (before.desired(config), next.desired(config));
+        let mut old = before.desired(config);
+        let new = next.desired(config);
         if before.name != next.name && !std::mem::take(&mut old).is_empty() {
             self.desired.push((before.source(config), Vec::new()));
         }
@@ -132,8 +134,11 @@ impl ContainerInventory {
         &self,
         mut notices: Vec<NameChangeNotice>,
     ) -> Vec<NameChangeNotice> {
-        let stopped = notices.iter().filter(|notice| !notice.has_started);
-        let mut gone: BTreeSet<Name> = stopped.flat_map(|notice| notice.hostnames.iter()).collect();
+        let mut gone: BTreeSet<Name> = notices
+            .iter()
+            .filter(|notice| !notice.has_started)
+            .flat_map(|notice| notice.hostnames.iter())
+            .collect();
         if gone.is_empty() {
             return notices;
         }

@@ -90,11 +90,9 @@ pub(super) fn of_workload(verdict: &Verdict) -> Vec<ContainerProblem> {
     let Some(facts) = verdict.facts.as_ref().filter(|facts| facts.is_running()) else {
         return Vec::new();
     };
-    let (kind, id, name) = (
-        verdict.kind,
-        || Arc::clone(&verdict.id),
-        || Arc::clone(&verdict.name),
-    );
+    let kind = verdict.kind;
+    let id = || Arc::clone(&verdict.id);
+    let name = || Arc::clone(&verdict.name);
     let mut problems = Vec::new();
     if let Some(faults) = &verdict.diagnostics {
         for flagged in faults.flagged.iter().take(MAX_FLAGGED).cloned() {

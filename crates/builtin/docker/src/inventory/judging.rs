@@ -74,7 +74,8 @@ impl ContainerInventory {
         now: Instant,
         actions: &mut ContainerInventoryActions,
     ) {
-        let (id, kind) = (&last.id, last.kind);
+        let id = &last.id;
+        let kind = last.kind;
         let config = match kind {
             WorkloadKind::Container => &*self.config,
             WorkloadKind::Service if self.config.settings.swarm => &self.service_config,
@@ -105,7 +106,8 @@ impl ContainerInventory {
             self.clashes.note_change(now);
         }
         self.index(&before, &next);
-        let (is_overdue, claim) = (next.is_overdue, self.claim(&next));
+        let is_overdue = next.is_overdue;
+        let claim = self.claim(&next);
         // Names wait for its address, or may point to it although they belong to another container.
         let is_awaited = next.reason == Reason::Pending
             || !self.released.is_empty()
@@ -167,18 +169,17 @@ impl ContainerInventory {
     ) {
         let facts = self.mirror.get(id).filter(|_| !self.released.is_empty());
         let taken = facts.map(|facts| facts.addresses()).unwrap_or_default();
-        let others = self
+        let lost = self
             .released
             .iter()
-            .filter(|other| !taken.is_empty() && *other != id);
-        let lost = others
+            .filter(|other| !taken.is_empty() && *other != id)
             .filter_map(|other| self.verdicts.get(other))
             .filter(|verdict| {
-                let mut own = verdict
+                verdict
                     .served
                     .iter()
-                    .flat_map(|served| served.location.own_addresses());
-                own.any(|address| taken.contains(address))
+                    .flat_map(|served| served.location.own_addresses())
+                    .any(|address| taken.contains(address))
             });
         for verdict in Vec::from_iter(lost.map(|verdict| verdict.without_rows())) {
             self.judge_after(&verdict, now, actions);

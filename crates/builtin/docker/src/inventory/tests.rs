@@ -77,8 +77,10 @@ fn names_follow_the_addresses_of_the_host_unless_they_have_a_target() {
     world.event(own);
     let host_ips = vec!["192.0.2.2".parse().unwrap(), "2001:db8::2".parse().unwrap()];
     let actions = world.inventory.handle_host_ips(host_ips, world.now);
-    let rows = actions.changes.iter().flat_map(|change| &change.rows);
-    let rows: Vec<_> = rows
+    let rows: Vec<_> = actions
+        .changes
+        .iter()
+        .flat_map(|change| &change.rows)
         .map(|row| format!("{} {:?}", row.owner, row.rdata))
         .collect();
     assert_eq!(
@@ -933,8 +935,12 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
         })
     };
     let data = |actions: &ContainerInventoryActions| -> Vec<String> {
-        let rows = actions.changes.iter().flat_map(|change| &change.rows);
-        rows.map(|row| format!("{:?}", row.rdata)).collect()
+        actions
+            .changes
+            .iter()
+            .flat_map(|change| &change.rows)
+            .map(|row| format!("{:?}", row.rdata))
+            .collect()
     };
     let requested = world.event(started("c1", "web.example"));
     assert_eq!((data(&requested).len(), requested.inspect.len()), (0, 1));

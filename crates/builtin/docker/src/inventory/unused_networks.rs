@@ -71,12 +71,15 @@ impl UnusedNetworks {
     /// Decides whether to report the target networks as unused, now that all containers have been
     /// seen.
     pub(super) fn review(&mut self) {
-        let example = self.example.clone().filter(|_| !self.networks.is_empty());
-        self.fault = example.map(|(_, name, networks)| ContainerProblem::UnknownNetwork {
-            wanted: escape_list_for_log(self.networks.iter().map(String::as_str)),
-            name,
-            networks,
-        });
+        self.fault = self
+            .example
+            .clone()
+            .filter(|_| !self.networks.is_empty())
+            .map(|(_, name, networks)| ContainerProblem::UnknownNetwork {
+                wanted: escape_list_for_log(self.networks.iter().map(String::as_str)),
+                name,
+                networks,
+            });
     }
 
     pub(super) fn fault(&self) -> Option<&ContainerProblem> {

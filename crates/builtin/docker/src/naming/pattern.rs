@@ -73,8 +73,11 @@ impl NamePatternConfig {
             Some(NamePatternSegment::Text(end)) => name.ends_with(&lower(end)),
             _ => true,
         };
-        let made_it = self.ambiguous_patterns().find(matches_suffix);
-        let made_it = made_it.map(ToString::to_string).unwrap_or_default();
+        let made_it = self
+            .ambiguous_patterns()
+            .find(matches_suffix)
+            .map(ToString::to_string)
+            .unwrap_or_default();
         made_it.replace("{service}", "{service}.{project}")
     }
 
@@ -169,10 +172,9 @@ fn expand_with(
                 }
             }
         };
-        let longer = names.iter().flat_map(|name| {
-            let values = values.iter();
-            values.map(move |value| format!("{name}{value}"))
-        });
+        let longer = names
+            .iter()
+            .flat_map(|name| values.iter().map(move |value| format!("{name}{value}")));
         names = longer.take(limit).collect();
     }
     Ok(names)
@@ -200,8 +202,10 @@ fn placeholder_value<'a>(
                 (Some(service), Some(project)) => Cow::Owned(format!("{service}-{project}")),
                 _ => Cow::Borrowed(facts.name),
             };
-            let words = name.split(|c: char| !c.is_alphanumeric());
-            let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+            let words: Vec<&str> = name
+                .split(|c: char| !c.is_alphanumeric())
+                .filter(|word| !word.is_empty())
+                .collect();
             return NamePlaceholderValue::Label(Cow::Owned(words.join("-")));
         }
         NamePatternPlaceholder::Node => Some(node),
@@ -210,8 +214,10 @@ fn placeholder_value<'a>(
             return NamePlaceholderValue::Names(hostname.into_iter().collect());
         }
         NamePatternPlaceholder::Alias => {
-            let aliases = details.map(|details| details.aliases.as_slice());
-            let aliases = aliases.unwrap_or_default().iter();
+            let aliases = details
+                .map(|details| details.aliases.as_slice())
+                .unwrap_or_default()
+                .iter();
             return NamePlaceholderValue::Names(aliases.map(String::as_str).collect());
         }
         NamePatternPlaceholder::Label(key) => {
@@ -256,8 +262,10 @@ fn label(value: &str) -> Cow<'static, str> {
 
 /// Returns the container's Compose project or Swarm stack.
 pub(crate) fn project(labels: &Labels) -> Option<&str> {
-    let project = labels.get(PROJECT).or_else(|| labels.get(STACK));
-    project.map(String::as_str)
+    labels
+        .get(PROJECT)
+        .or_else(|| labels.get(STACK))
+        .map(String::as_str)
 }
 
 /// Returns the container's Compose or Swarm service, without the stack prefix.

@@ -70,7 +70,7 @@ impl ContainerRecords {
             return self.clone();
         }
         Self {
-            names: PackedNames::new(&Vec::from_iter(self.names.iter().chain(names))),
+            names: PackedNames::new(&self.names.iter().chain(names).collect::<Vec<_>>()),
             ..self.clone()
         }
     }
@@ -91,8 +91,10 @@ impl ContainerRecords {
 
     /// Returns whether a reverse proxy serves `name` for the container.
     pub(crate) fn is_proxied(&self, name: &Name) -> bool {
-        let mut rules = self.proxied.iter().flat_map(PackedNames::iter);
-        rules.any(|rule| covers(&rule, name))
+        self.proxied
+            .iter()
+            .flat_map(PackedNames::iter)
+            .any(|rule| covers(&rule, name))
     }
 
     /// Returns whether the container's published ports or its networks may decide the address of its names.
@@ -221,8 +223,11 @@ impl ContainerRecords {
         if let Some(ContainerDnsTarget::Alias(name)) = self.target.as_deref() {
             return vec![Rdata::Cname(name.clone())];
         }
-        let addresses = self.addresses(host_ips).iter();
-        addresses.copied().map(Rdata::from).collect()
+        self.addresses(host_ips)
+            .iter()
+            .copied()
+            .map(Rdata::from)
+            .collect()
     }
 
     /// Builds the records that the block's publishers take from the container.
@@ -273,17 +278,17 @@ impl ContainerRecords {
         let is_named = |name: &Name| published.records.iter().any(|it| it.name == *name);
         let others = self
             .written()
-            .filter(|name| published.includes_other_names && !is_named(name));
-        let others = others.map(|name| DesiredRecord {
-            name,
-            data: self.data(host_ips),
-            ttl: self.ttl,
-            proxied: published.proxied,
-            provider_specific: None,
-            publishers: published.publishers.clone(),
-            priority: RecordPriority::Active,
-            precedence: PublishPrecedence::Labelled,
-        });
+            .filter(|name| published.includes_other_names && !is_named(name))
+            .map(|name| DesiredRecord {
+                name,
+                data: self.data(host_ips),
+                ttl: self.ttl,
+                proxied: published.proxied,
+                provider_specific: None,
+                publishers: published.publishers.clone(),
+                priority: RecordPriority::Active,
+                precedence: PublishPrecedence::Labelled,
+            });
         named.chain(others).collect()
     }
 
@@ -293,14 +298,12 @@ impl ContainerRecords {
         host_ips: &[IpAddr],
     ) -> impl Iterator<Item = DesiredRecord> {
         let published = self.published.as_deref();
-        let written = self
-            .written()
-            .map(|name| (name, PublishPrecedence::Explicit));
-        let names = written.chain(
-            self.derived()
-                .map(|name| (name, PublishPrecedence::Derived)),
-        );
-        names
+        self.written()
+            .map(|name| (name, PublishPrecedence::Explicit))
+            .chain(
+                self.derived()
+                    .map(|name| (name, PublishPrecedence::Derived)),
+            )
             .filter(|_| !self.is_publish_disabled)
             .map(move |(name, precedence)| DesiredRecord {
                 name,
@@ -365,8 +368,7 @@ impl ContainerRecords {
         let Some(name) = named.filter(|_| config.settings.reverse) else {
             return Vec::new();
         };
-        let addresses = self.addresses(host_ips).iter();
-        let rows = addresses.map(|&address| RecordRow {
+        let rows = self.addresses(host_ips).iter().map(|&address| RecordRow {
             owner: Name::reverse(address),
             rdata: Rdata::Ptr(name.clone()),
             ttl: self.ttl.unwrap_or(config.settings.ttl),

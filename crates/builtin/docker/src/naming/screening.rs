@@ -129,7 +129,8 @@ mod tests {
 
     #[test]
     fn sensitive_names_are_served_only_if_they_point_to_this_host() {
-        let (away, own) = ("wpad.lan *.lan", "a.localhost wpad.lan *.lan");
+        let away = "wpad.lan *.lan";
+        let own = "a.localhost wpad.lan *.lan";
         for (target, expected) in [
             ("", NAMES),
             ("host", NAMES),
@@ -183,7 +184,8 @@ mod tests {
     }
 
     fn config(zones: &str) -> DockerConfig {
-        let (endpoint, host) = (EngineEndpoint::Unix("unused".into()), [192, 0, 2, 1].into());
+        let endpoint = EngineEndpoint::Unix("unused".into());
+        let host = [192, 0, 2, 1].into();
         let zones = zones.split_whitespace();
         let mut config = DockerConfig::new(TableLayerId(1), "m".into(), endpoint, vec![host]);
         config.settings.allowed_zones = zones.map(|zone| zone.parse().unwrap()).collect();
@@ -202,8 +204,12 @@ mod tests {
     }
 
     fn served(request: &ParsedContainerLabels) -> String {
-        let names = request.names.iter().map(ToString::to_string);
-        let names = names.map(|name| name.trim_end_matches('.').to_owned());
-        names.collect::<Vec<_>>().join(" ")
+        request
+            .names
+            .iter()
+            .map(ToString::to_string)
+            .map(|name| name.trim_end_matches('.').to_owned())
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 }

@@ -40,7 +40,7 @@ impl EngineSnapshot {
                 ..new_match(verdict, reason)
             })
         });
-        let mut matches = Vec::from_iter(found.take(MAX_MATCHES));
+        let mut matches: Vec<_> = found.take(MAX_MATCHES).collect();
         if matches.is_empty() {
             let has_services = self.has_services();
             let alive = known.filter(|(verdict, _)| {
@@ -72,8 +72,8 @@ impl EngineSnapshot {
             .iter()
             .any(|own| is_meant(&own))
         {
-            let mut misses = near_misses(verdict, inputs, &self.config, |_| true).into_iter();
-            return misses
+            return near_misses(verdict, inputs, &self.config, |_| true)
+                .into_iter()
                 .find(|miss| covers(&miss.name, name))
                 .map(|miss| miss.reason);
         }

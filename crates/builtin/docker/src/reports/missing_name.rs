@@ -131,7 +131,8 @@ impl<'a> LabelReport<'a> {
     }
 
     fn unnamed(&self, zone: &Name) -> MissingName {
-        let (settings, miss) = (&self.config.settings, self.misses.first());
+        let settings = &self.config.settings;
+        let miss = self.misses.first();
         let reason = self.fault().unwrap_or_else(|| {
             let sentence = match miss.map(|miss| &miss.reason) {
                 _ if is_opted_out(self.inputs.labels) => "It has the label portolan.names=off.",
@@ -158,8 +159,8 @@ impl<'a> LabelReport<'a> {
                     .allowed_zones
                     .iter()
                     .chain([zone])
-                    .find(|zone| !zone.is_root());
-                let zone = zone.map_or_else(|| "home.arpa".to_owned(), Name::to_string);
+                    .find(|zone| !zone.is_root())
+                    .map_or_else(|| "home.arpa".to_owned(), Name::to_string);
                 let host = self.inputs.name.replace(['.', '_'], "-");
                 Name::from_host(&format!("{:.63}.{zone}", host.trim_matches('-'))).ok()
             });

@@ -30,7 +30,8 @@ pub(super) fn near_misses(
     config: &DockerConfig,
     is_searched: impl Fn(&str) -> bool,
 ) -> Vec<NearMiss> {
-    let (keys, mut misses) = (&config.settings.labels, Vec::new());
+    let keys = &config.settings.labels;
+    let mut misses = Vec::new();
     let mut add = |name: Name, reason: &ContainerMatchReason| {
         if verdict
             .records
@@ -68,12 +69,16 @@ pub(super) fn near_misses(
     if !labels::is_opted_out(inputs.labels) {
         add_unread(inputs, config.label_options(), &mut add);
     }
-    let mut others = Vec::from_iter(inputs.labels.iter().filter(|(key, text)| {
-        text.len() <= MAX_SEARCHED_LEN
-            && !keys.contains(key)
-            && !key.starts_with("portolan.")
-            && is_searched(key)
-    }));
+    let mut others: Vec<_> = inputs
+        .labels
+        .iter()
+        .filter(|(key, text)| {
+            text.len() <= MAX_SEARCHED_LEN
+                && !keys.contains(key)
+                && !key.starts_with("portolan.")
+                && is_searched(key)
+        })
+        .collect();
     others.sort_unstable();
     for (key, text) in others {
         let names = words(text).filter_map(|word| Name::from_host(word).ok());
@@ -99,13 +104,12 @@ fn add_unread(
     mut add: impl FnMut(Name, &ContainerMatchReason),
 ) {
     if !options.only.is_empty() {
-        let mut labels = Vec::from_iter(
-            options
-                .only
-                .iter()
-                .flat_map(|selector| selector.keys())
-                .map(str::to_owned),
-        );
+        let mut labels: Vec<_> = options
+            .only
+            .iter()
+            .flat_map(|selector| selector.keys())
+            .map(str::to_owned)
+            .collect();
         labels.sort_unstable();
         labels.dedup();
         let reason = ContainerMatchReason::NotSelected(labels);

@@ -190,7 +190,8 @@ mod tests {
     #[test]
     fn a_restart_is_logged_once_and_a_socket_that_keeps_refusing_once_more() {
         let endpoint = EngineEndpoint::Unix("/nonexistent/docker.sock".into());
-        let (mut outage, start) = (EngineOutageReporter::default(), now());
+        let mut outage = EngineOutageReporter::default();
+        let start = now();
         let refused = error(io::ErrorKind::ConnectionRefused);
         let mut fail = |error: &EngineError, after: Duration| {
             outage.failed(error, &endpoint, true, start + after);

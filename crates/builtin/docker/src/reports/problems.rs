@@ -142,7 +142,8 @@ pub(crate) fn swarm_fails(endpoint: &EngineEndpoint, error: &EngineError) -> Pro
 /// Describes a failing check. `owner` is a container or service, as in `container web`.
 pub(crate) fn target_down(owner: &str, address: IpAddr, probe: &HealthProbe) -> Problem {
     let cause = probe.cause().map(|cause| format!(": {cause}"));
-    let (check, cause) = (probe.check(), cause.unwrap_or_default());
+    let check = probe.check();
+    let cause = cause.unwrap_or_default();
     let title = format!("The health check of {owner} fails at {address}.");
     new(TARGET_DOWN, format!("{owner} at {address}"), title)
         .with_detail(format!(

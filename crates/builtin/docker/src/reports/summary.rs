@@ -113,21 +113,19 @@ impl EngineSnapshot {
     ) -> Vec<WorkloadSummary> {
         let is_same_zone = cache.zone.replace(zone.clone()).as_ref() == Some(zone);
         let mut earlier = std::mem::take(&mut cache.summaries);
-        let started = self
+        let served = self
             .verdicts
             .iter()
-            .filter(|verdict| verdict.process() != ProcessState::Created);
-        let served = started
+            .filter(|verdict| verdict.process() != ProcessState::Created)
             .filter(|verdict| verdict.served.is_some() && verdict.kind == WorkloadKind::Container);
         let served = BTreeMap::from_iter(served.map(|verdict| (own_name(verdict), verdict)));
         let has_services = self.has_services();
         let summaries = self.verdicts.iter().filter_map(|verdict| {
             let weak = Arc::downgrade(verdict);
-            let known = earlier
+            let summary = earlier
                 .remove(&verdict.id)
-                .filter(|(of, _)| is_same_zone && of.ptr_eq(&weak));
-            let summary =
-                known.map_or_else(|| self.summarize(verdict, zone), |(_, summary)| summary);
+                .filter(|(of, _)| is_same_zone && of.ptr_eq(&weak))
+                .map_or_else(|| self.summarize(verdict, zone), |(_, summary)| summary);
             cache
                 .summaries
                 .insert(Arc::clone(&verdict.id), (weak, summary.clone()));
@@ -151,11 +149,9 @@ impl EngineSnapshot {
     /// Returns `None` for a container that is not expected to have a name, such as that of a finished
     /// `docker run`.
     fn summarize(&self, verdict: &Verdict, zone: &Name) -> Option<WorkloadSummary> {
-        let (config, facts, records) = (
-            &*self.config,
-            verdict.facts.as_ref()?,
-            verdict.records.as_ref()?,
-        );
+        let config = &*self.config;
+        let facts = verdict.facts.as_ref()?;
+        let records = verdict.records.as_ref()?;
         let inputs = facts.naming_inputs()?;
         let project = project(inputs.labels);
         let is_expected = match (facts.is_alive(), verdict.requests_no_name()) {
@@ -179,10 +175,8 @@ impl EngineSnapshot {
             (ProcessState::Restarting, _) => ContainerState::Restarting,
             _ => ContainerState::Stopped,
         };
-        let (sites, report) = (
-            web::sites(inputs, config.label_options()),
-            LabelReport::new(verdict, inputs, config),
-        );
+        let sites = web::sites(inputs, config.label_options());
+        let report = LabelReport::new(verdict, inputs, config);
         let names = || records.names().iter().take(MAX_LISTED);
         let site = |name: Name| {
             let is_https = *sites.get(&name)?;
@@ -231,10 +225,9 @@ fn web_port(ports: &[PortMapping], is_direct: bool) -> Option<WebPort> {
             .position(|web| *web == port)
             .or_else(|| is_possible.then_some(port.into()))
     };
-    let reachable = ports
+    let (_, container, host) = ports
         .iter()
-        .filter(|port| port.is_tcp() && (is_direct || !port.host.ip().is_loopback()));
-    let (_, container, host) = reachable
+        .filter(|port| port.is_tcp() && (is_direct || !port.host.ip().is_loopback()))
         .filter_map(|port| Some((rank(port.container)?, port.container, port.host)))
         .min()?;
     Some(WebPort {
@@ -246,22 +239,25 @@ fn web_port(ports: &[PortMapping], is_direct: bool) -> Option<WebPort> {
 
 fn describe_ports(ports: &[PortMapping]) -> Vec<String> {
     // An engine lists each port of a range, once for IPv4 and once for IPv6.
-    let distinct = BTreeSet::from_iter(ports.iter().map(|port| {
-        let address = match port.host.ip() {
-            address if address.is_unspecified() => String::new(),
-            IpAddr::V4(address) => format!("{address}:"),
-            IpAddr::V6(address) => format!("[{address}]:"),
-        };
-        let protocol = if port.is_tcp() {
-            String::new()
-        } else {
-            format!("/{}", port.protocol)
-        };
-        (
-            (protocol, address),
-            [port.host.port(), port.container].map(usize::from),
-        )
-    }));
+    let distinct: BTreeSet<_> = ports
+        .iter()
+        .map(|port| {
+            let address = match port.host.ip() {
+                address if address.is_unspecified() => String::new(),
+                IpAddr::V4(address) => format!("{address}:"),
+                IpAddr::V6(address) => format!("[{address}]:"),
+            };
+            let protocol = if port.is_tcp() {
+                String::new()
+            } else {
+                format!("/{}", port.protocol)
+            };
+            (
+                (protocol, address),
+                [port.host.port(), port.container].map(usize::from),
+            )
+        })
+        .collect();
     let sorted = Vec::from_iter(distinct);
     let ranges = sorted.chunk_by(|(kind, numbers), (next_kind, next)| {
         kind == next_kind && numbers.map(|number| number + 1) == *next
@@ -341,9 +337,11 @@ mod tests {
             describe_ports(&[tcp("0.0.0.0:8080", 80), tcp("[::]:8080", 80), dns]),
             ["8080:80", "127.0.0.1:53:53/udp"]
         );
-        let range = Vec::from_iter((1..1000).map(|port| tcp(&format!("0.0.0.0:{port}"), port)));
+        let range: Vec<_> = (1..1000)
+            .map(|port| tcp(&format!("0.0.0.0:{port}"), port))
+            .collect();
         assert_eq!(describe_ports(&range), ["1-999:1-999"]);
-        let scattered = Vec::from_iter(range.into_iter().step_by(2));
+        let scattered: Vec<_> = range.into_iter().step_by(2).collect();
         assert_eq!(describe_ports(&scattered).len(), MAX_LISTED);
     }
 }

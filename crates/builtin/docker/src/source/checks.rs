@@ -286,14 +286,17 @@ impl HealthCheckedContainer {
     }
 
     fn first_name(&self) -> Option<&Name> {
-        let mut rows = self.layers.iter().flat_map(|it| &it.rows);
-        rows.find(|row| address_of(row).is_some())
+        self.layers
+            .iter()
+            .flat_map(|it| &it.rows)
+            .find(|row| address_of(row).is_some())
             .map(|row| &row.owner)
     }
 
     /// Reads the probe results, and returns whether any address has gone down or recovered.
     fn refresh_health(&mut self) -> bool {
-        let (container, mut has_changed) = (&self.name, false);
+        let container = &self.name;
+        let mut has_changed = false;
         for HealthCheckedAddress {
             address,
             probe,
@@ -306,7 +309,8 @@ impl HealthCheckedContainer {
             {
                 continue;
             }
-            (*is_down, has_changed) = (!*is_down, true);
+            *is_down = !*is_down;
+            has_changed = true;
             if !*is_down {
                 tracing::info!(plugin = "docker-cluster", container, %address, "target is up");
             }

@@ -134,8 +134,10 @@ impl DockerRecordSink {
             published: Some(Box::new(move || published.send(()).unwrap_or_default())),
             ..RecordChangeBatch::default()
         };
-        let sent = self.changes.send(batch).await;
-        sent.map_err(|_| RecordTableClosed)?;
+        self.changes
+            .send(batch)
+            .await
+            .map_err(|_| RecordTableClosed)?;
         is_visible.await.map_err(|_| RecordTableClosed)
     }
 
@@ -165,7 +167,8 @@ impl DockerRecordSink {
     /// Logs which containers' names are newly or no longer served. If `is_initial` is set, started
     /// containers are logged at debug level, because a summary follows.
     pub(crate) fn log_notices(&self, notices: Vec<NameChangeNotice>, is_initial: bool) {
-        let (plugin, endpoint) = (PLUGIN, self.endpoint.as_str());
+        let plugin = PLUGIN;
+        let endpoint = self.endpoint.as_str();
         for NameChangeNotice {
             kind,
             name,
@@ -174,7 +177,8 @@ impl DockerRecordSink {
             has_exited,
         } in notices
         {
-            let (name, hostnames) = (escape_for_log(&name), format_names(&hostnames));
+            let name = escape_for_log(&name);
+            let hostnames = format_names(&hostnames);
             match (has_started, kind) {
                 (true, WorkloadKind::Container) if is_initial || has_exited => {
                     tracing::debug!(

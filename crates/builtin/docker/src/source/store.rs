@@ -139,13 +139,16 @@ impl NameStore {
             sleep(debt.saturating_sub(WRITE_INTERVAL * MAX_QUICK_WRITES)).await;
             changes.mark_unchanged();
             // The records of an engine that is away are stored when it is back.
-            let mut absent =
-                Vec::from_iter(self.engines.iter().map(|engine| engine.connected.clone()));
+            let mut absent: Vec<_> = self
+                .engines
+                .iter()
+                .map(|engine| engine.connected.clone())
+                .collect();
             absent.retain(|connected| !*connected.borrow());
             if self.save().await {
                 refilled_at = refilled_at.max(Instant::now()) + WRITE_INTERVAL;
             }
-            let mut returns = FuturesUnordered::from_iter(absent.iter_mut().map(has_returned));
+            let mut returns: FuturesUnordered<_> = absent.iter_mut().map(has_returned).collect();
             tokio::select! {
                 Some(true) = returns.next() => {}
                 // The log shows neither a new address of a name, nor a disk that has room again.
@@ -156,7 +159,8 @@ impl NameStore {
 
     /// Brings the file up to date. Returns whether it differed.
     async fn save(&self) -> bool {
-        let (time, mut engines) = (time_of_day(), Vec::new());
+        let time = time_of_day();
+        let mut engines = Vec::new();
         for engine in &self.engines {
             let config = &engine.config;
             let host_ips = config.host_ips.borrow().clone();
@@ -168,10 +172,13 @@ impl NameStore {
             }
         }
         let (file, block) = (self.file(), self.block.borrow().clone());
-        let (table, layers) = (self.table.load_full(), self.layers);
+        let table = self.table.load_full();
+        let layers = self.layers;
         let update = move || {
-            let names = table.names_in(&layers).filter(|name| !is_reverse(name));
-            let names = names.filter_map(|name| Name::from_wire(name).ok());
+            let names = table
+                .names_in(&layers)
+                .filter(|name| !is_reverse(name))
+                .filter_map(|name| Name::from_wire(name).ok());
             let _updating = UPDATING.lock();
             let mut stored = file.read().unwrap_or_default();
             let has_changed = stored.update(block, names, engines, time);

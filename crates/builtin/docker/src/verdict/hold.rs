@@ -35,7 +35,8 @@ pub(super) fn decide(
     has_replacement: impl FnOnce() -> bool,
     context: &VerdictContext<'_>,
 ) -> Option<Hold> {
-    let (config, now) = (context.config, context.now);
+    let config = context.config;
+    let now = context.now;
     let until = now + config.linger();
     let hold = last.unwrap_or(Hold {
         reason: HoldReason::Stopped,

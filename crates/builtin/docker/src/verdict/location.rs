@@ -75,7 +75,8 @@ impl Location {
         host: &HostState,
         config: &DockerConfig,
     ) -> Option<Self> {
-        let (records, facts) = (verdict.records.as_ref()?, verdict.facts.as_deref());
+        let records = verdict.records.as_ref()?;
+        let facts = verdict.facts.as_deref();
         let running = facts.filter(|facts| facts.is_running());
         let wanted = records.own_networks(config);
         let service = facts.and_then(|facts| facts.service.as_deref());
@@ -102,9 +103,9 @@ impl Location {
                 None,
             ) => {
                 let own = wanted.map(|wanted| networks.addresses(wanted));
-                let fault = wanted.filter(|_| own.as_ref().is_some_and(Vec::is_empty));
-                let fault =
-                    fault.and_then(|wanted| address_fault(facts, networks, wanted, records));
+                let fault = wanted
+                    .filter(|_| own.as_ref().is_some_and(Vec::is_empty))
+                    .and_then(|wanted| address_fault(facts, networks, wanted, records));
                 let ports = records
                     .follows_ports(config)
                     .then(|| current_ports(networks, location.ports, host, config));
@@ -152,12 +153,11 @@ impl HostState {
             Some(PublishedPorts::None) => Placement::Unpublished,
             Some(PublishedPorts::At(bound)) if !bound.iter().any(is_usual) => {
                 // Ports at a loopback or bridge address are meant for a proxy on this host.
-                let second = Vec::from_iter(
-                    bound
-                        .iter()
-                        .copied()
-                        .filter(|address| self.second.contains(address)),
-                );
+                let second: Vec<_> = bound
+                    .iter()
+                    .copied()
+                    .filter(|address| self.second.contains(address))
+                    .collect();
                 match second.is_empty() {
                     true => Placement::Usual,
                     false => Placement::At(second),

@@ -49,7 +49,8 @@ impl WorkloadRows {
         location: &Location,
         context: &VerdictContext<'_>,
     ) -> Self {
-        let (config, host) = (context.config, context.host);
+        let config = context.config;
+        let host = context.host;
         let own = Some(location.own()).filter(|own| !own.is_empty());
         let public = records.public(config);
         let all = records.with_derived(former_names.iter().map(|(name, _)| name.clone()));

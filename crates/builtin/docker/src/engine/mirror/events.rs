@@ -15,7 +15,8 @@ const REORDER_WINDOW: i64 = 10_000_000_000;
 
 impl EngineMirror {
     pub(crate) fn handle_event(&mut self, event: ContainerEvent, now: Instant) -> MirrorUpdate {
-        let (id, mut update) = (Arc::clone(&event.id), MirrorUpdate::default());
+        let id = Arc::clone(&event.id);
+        let mut update = MirrorUpdate::default();
         let known = self.containers.get(&id);
         let is_network = matches!(
             event.action,
@@ -52,7 +53,9 @@ impl EngineMirror {
             ContainerEventAction::Rename if known.is_none() => {}
             action => {
                 self.generation += 1;
-                let (needs, generation, is_new) = (self.needs, self.generation, known.is_none());
+                let needs = self.needs;
+                let generation = self.generation;
+                let is_new = known.is_none();
                 self.edit(&id, now, &mut update, |container, facts| {
                     container.generation = generation;
                     if !is_network {
@@ -84,12 +87,14 @@ impl MirroredContainer {
                 facts.process = ProcessState::Created;
             }
             ContainerEventAction::Start | ContainerEventAction::Unpause => {
-                (self.exited_at, facts.is_paused) = (None, false);
+                self.exited_at = None;
+                facts.is_paused = false;
                 if !facts.is_running() {
                     facts.start();
                     // The member of a pod learns the pod's ports only from an inspection.
                     self.is_stale |= facts.network_host.is_some();
-                    (self.inspection, self.pending_check) = (InspectionState::Idle, None);
+                    self.inspection = InspectionState::Idle;
+                    self.pending_check = None;
                 }
             }
             ContainerEventAction::Pause => facts.is_paused = true,
@@ -105,7 +110,8 @@ impl MirroredContainer {
             ContainerEventAction::Die
             | ContainerEventAction::Stop
             | ContainerEventAction::Destroy => {
-                (self.exited_at, self.inspection) = (Some(now), InspectionState::Idle);
+                self.exited_at = Some(now);
+                self.inspection = InspectionState::Idle;
                 facts.process = match event.action {
                     _ if facts.process == ProcessState::Removed => ProcessState::Removed,
                     ContainerEventAction::Die => ProcessState::Ended,
@@ -115,7 +121,8 @@ impl MirroredContainer {
             }
             ContainerEventAction::Network | ContainerEventAction::PodmanNetwork => {
                 // Even a refused inspection is repeated, because its refusal causes a list.
-                (facts.networks, self.inspection) = (None, InspectionState::Idle);
+                facts.networks = None;
+                self.inspection = InspectionState::Idle;
                 self.is_stale |= needs.aliases;
             }
             _ => {}

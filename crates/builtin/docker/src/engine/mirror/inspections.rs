@@ -38,7 +38,8 @@ impl EngineMirror {
 
     /// Asks the engine about a container, to find out whether the engine still responds.
     pub(crate) fn confirm(&mut self, id: &ContainerId, now: Instant) -> MirrorUpdate {
-        let (mut update, mut relist) = (MirrorUpdate::default(), true);
+        let mut update = MirrorUpdate::default();
+        let mut relist = true;
         self.edit(id, now, &mut update, |container, _| {
             (container.is_stale, relist) = (true, container.inspection.has_failed());
         });
@@ -54,7 +55,8 @@ impl EngineMirror {
         outcome: ContainerInspectResult,
         now: Instant,
     ) -> MirrorUpdate {
-        let (id, mut update) = (&request.id, MirrorUpdate::default());
+        let id = &request.id;
+        let mut update = MirrorUpdate::default();
         let state = self
             .containers
             .get(id)
@@ -74,7 +76,8 @@ impl EngineMirror {
         if outcome.is_response() {
             self.responded_at.insert(WorkloadKind::Container, now);
         }
-        let (mut relist, mut due) = (false, None);
+        let mut relist = false;
+        let mut due = None;
         self.edit(id, now, &mut update, |container, facts| {
             let is_current = generation == container.generation;
             container.inspection = InspectionState::Idle;

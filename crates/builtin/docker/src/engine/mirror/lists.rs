@@ -115,8 +115,8 @@ impl EngineMirror {
         list: Vec<ContainerFacts>,
         now: Instant,
     ) -> MirrorUpdate {
-        let (mut update, mut before) =
-            (MirrorUpdate::default(), std::mem::take(&mut self.services));
+        let mut update = MirrorUpdate::default();
+        let mut before = std::mem::take(&mut self.services);
         self.responded_at.insert(WorkloadKind::Service, now);
         self.first_ignored.remove(&WorkloadKind::Service);
         let ignored = list.get(MAX_SERVICES);

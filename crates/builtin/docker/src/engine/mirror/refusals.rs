@@ -44,8 +44,11 @@ impl RefusedInspectionBackoff {
     ) -> Option<ContainerId> {
         let (_, delay) = self.next.filter(|(due, _)| *due <= now)?;
         let is_after_last = |id: &&ContainerId| self.last.as_ref().is_some_and(|last| *id > last);
-        let next = refused.clone().find(is_after_last);
-        let next = next.or_else(|| refused.clone().next()).map(Arc::clone);
+        let next = refused
+            .clone()
+            .find(is_after_last)
+            .or_else(|| refused.clone().next())
+            .map(Arc::clone);
         let delay = (delay * 2).min(MAX_RETRY_DELAY);
         self.next = next.is_some().then_some((now + delay, delay));
         self.last.clone_from(&next);

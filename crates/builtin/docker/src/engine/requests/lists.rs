@@ -55,7 +55,8 @@ impl ContainerListScheduler {
 
     /// Starts a list request.
     pub(crate) fn begin(&mut self, client: &EngineClient) {
-        let (client, with_networks) = (client.clone(), self.with_networks);
+        let client = client.clone();
+        let with_networks = self.with_networks;
         self.pending = Some(Box::pin(async move {
             let containers = client.list_live().await?;
             let lan_networks = match with_networks {
@@ -87,7 +88,8 @@ impl ContainerListScheduler {
         match &mut self.pending {
             Some(pending) => {
                 let list = pending.await;
-                (self.pending, self.overdue) = (None, None);
+                self.pending = None;
+                self.overdue = None;
                 list
             }
             None => std::future::pending().await,

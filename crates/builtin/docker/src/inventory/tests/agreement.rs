@@ -133,8 +133,8 @@ impl Simulation {
                 return world.inventory.mirror.forget_requests();
             }
             Step::Reload | Step::Restart => {
-                let (snapshot, before) =
-                    (world.inventory.snapshot(), std::mem::take(&mut world.table));
+                let snapshot = world.inventory.snapshot();
+                let before = std::mem::take(&mut world.table);
                 world.inventory = ContainerInventory::new(Arc::clone(&snapshot.config));
                 let actions = match step {
                     Step::Reload => world.inventory.inherit(&snapshot, world.now),

@@ -172,11 +172,14 @@ fn in_networks(id: &str, target: Option<&str>, networks: &[&str]) -> serde_json:
     if let Some(target) = target {
         labels.insert(crate::TARGET_LABEL.to_owned(), target.to_owned());
     }
-    let networks = networks.iter().zip(10..).map(|(name, last)| {
-        let address = format!("192.0.2.{last}");
-        ((*name).to_owned(), json!({ "IPAddress": address }))
-    });
-    let networks: serde_json::Map<String, serde_json::Value> = networks.collect();
+    let networks: serde_json::Map<String, serde_json::Value> = networks
+        .iter()
+        .zip(10..)
+        .map(|(name, last)| {
+            let address = format!("192.0.2.{last}");
+            ((*name).to_owned(), json!({ "IPAddress": address }))
+        })
+        .collect();
     json!({
         "Id": id,
         "Names": [format!("/name-{id}")],
@@ -188,6 +191,10 @@ fn in_networks(id: &str, target: Option<&str>, networks: &[&str]) -> serde_json:
 
 /// Returns the record data of all emitted rows.
 fn data(actions: &ContainerInventoryActions) -> Vec<String> {
-    let rows = actions.changes.iter().flat_map(|change| &change.rows);
-    rows.map(|row| format!("{:?}", row.rdata)).collect()
+    actions
+        .changes
+        .iter()
+        .flat_map(|change| &change.rows)
+        .map(|row| format!("{:?}", row.rdata))
+        .collect()
 }

@@ -281,9 +281,13 @@ impl PatternFixture {
 
     /// Returns the sorted names in the layer of derived names.
     fn derived(&self) -> Vec<&str> {
-        let of_patterns = self.rows.iter().filter(|((layer, _), _)| layer.0 == 2);
-        let names = of_patterns.flat_map(|(_, names)| names);
-        let names: BTreeSet<&str> = names.map(String::as_str).collect();
+        let names: BTreeSet<&str> = self
+            .rows
+            .iter()
+            .filter(|((layer, _), _)| layer.0 == 2)
+            .flat_map(|(_, names)| names)
+            .map(String::as_str)
+            .collect();
         names.into_iter().collect()
     }
 }

@@ -114,8 +114,10 @@ fn a_stopped_container_at_the_second_address_yields_to_a_running_one() {
         entry("c2", "a.example", &[SECOND]),
     ]);
     host.run(|it, now| it.handle_event(event("c2", ContainerEventAction::Stop), now));
-    let rows = host.rows.values().flatten();
-    let active: Vec<&Rdata> = rows
+    let active: Vec<&Rdata> = host
+        .rows
+        .values()
+        .flatten()
         .filter(|it| !it.is_standby())
         .map(|it| &it.rdata)
         .collect();
@@ -192,14 +194,16 @@ impl TwoAddresses {
     }
 
     fn addresses(&self, name: &str) -> Vec<String> {
-        let rows = self.rows.values().flatten();
-        let rows = rows.filter(|row| row.owner.to_string() == name);
-        rows.map(|row| match row.rdata {
-            Rdata::A(address) => address.to_string(),
-            Rdata::Aaaa(address) => address.to_string(),
-            _ => panic!("{row:?}"),
-        })
-        .collect()
+        self.rows
+            .values()
+            .flatten()
+            .filter(|row| row.owner.to_string() == name)
+            .map(|row| match row.rdata {
+                Rdata::A(address) => address.to_string(),
+                Rdata::Aaaa(address) => address.to_string(),
+                _ => panic!("{row:?}"),
+            })
+            .collect()
     }
 }
 

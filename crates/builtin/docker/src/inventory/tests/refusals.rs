@@ -25,8 +25,8 @@ fn successful_retry_triggers_inspection_of_the_other_containers() {
     let found = |id: &str| ContainerInspectResult::Found(observed(id, "web.example"));
     assert_eq!(world.inspected(&ticket, found("c4")).inspect, []);
     let again = world.advance(1_000).inspect.remove(0);
-    let others = world.inspected(&again, found("c1")).inspect;
-    let others: Vec<&str> = others.iter().map(|ticket| &*ticket.id).collect();
+    let tickets = world.inspected(&again, found("c1")).inspect;
+    let others: Vec<&str> = tickets.iter().map(|ticket| &*ticket.id).collect();
     assert_eq!(others, ["c2", "c3"]);
     assert_eq!(world.inventory.poll_timeout(), None);
 }

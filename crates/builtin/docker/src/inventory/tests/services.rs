@@ -21,7 +21,8 @@ fn stopped_host_network_service_is_removed_by_the_first_list_after_linger() {
     let InventoryFixture {
         mut inventory, now, ..
     } = InventoryFixture::new(|config| {
-        (config.settings.swarm, config.settings.keeps_stopped) = (true, true);
+        config.settings.swarm = true;
+        config.settings.keeps_stopped = true;
     });
     inventory.handle_services(list(task), now);
     inventory.handle_services(list(b"[]"), now);

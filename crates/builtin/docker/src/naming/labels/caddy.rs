@@ -36,11 +36,11 @@ pub(super) fn hosts<'a>(
     facts: ContainerNamingInputs<'a>,
     prefix: &str,
 ) -> Vec<CaddyLabelHosts<'a>> {
-    let of_caddy = facts
+    let mut labels: Vec<_> = facts
         .labels
         .iter()
-        .filter_map(|(key, text)| Some((key.as_str(), text.as_str(), kind(key, prefix)?)));
-    let mut labels: Vec<_> = of_caddy.collect();
+        .filter_map(|(key, text)| Some((key.as_str(), text.as_str(), kind(key, prefix)?)))
+        .collect();
     labels.sort_unstable_by_key(|(key, ..)| *key);
     // A short template can insert a long label, so all templates share one limit.
     let mut budget = MAX_LABEL_TEXT;
@@ -85,7 +85,8 @@ fn kind(key: &str, prefix: &str) -> Option<CaddyLabelKind> {
 
 /// Extracts the hosts from a label's value.
 fn read<'a>(key: &'a str, text: &str) -> CaddyLabelHosts<'a> {
-    let (mut hosts, mut unknown) = (Vec::new(), Vec::new());
+    let mut hosts = Vec::new();
+    let mut unknown = Vec::new();
     for word in words(text) {
         let word = word.trim_matches('`');
         if word.contains(['{', '}']) {
@@ -250,8 +251,8 @@ mod tests {
 
     /// Returns the hosts and the number of unresolved words.
     fn found(labels: &[(&str, &str)]) -> (Vec<String>, usize) {
-        let labels = labels.iter();
         let labels: crate::facts::Labels = labels
+            .iter()
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
             .collect();
         let facts = ContainerNamingInputs {

@@ -26,10 +26,13 @@ pub(super) fn read(text: &str, name: &Name) -> Result<HealthCheckLabel, &'static
         return Err("the label is longer than 2 KiB");
     }
     let mut options = unquoted(text).split_whitespace();
-    let first = options.next().and_then(|it| it.split_once(':'));
-    let (kind, port) = first.ok_or("expected a check such as tcp:5432 or http:8080/healthz")?;
-    let (mut words, mut timing, mut timeout) =
-        (vec![kind, port], HealthCheckTiming::default(), None);
+    let (kind, port) = options
+        .next()
+        .and_then(|it| it.split_once(':'))
+        .ok_or("expected a check such as tcp:5432 or http:8080/healthz")?;
+    let mut words = vec![kind, port];
+    let mut timing = HealthCheckTiming::default();
+    let mut timeout = None;
     let time = |text, least, most| {
         let range = Duration::from_millis(least)..=Duration::from_secs(most);
         humantime::parse_duration(text)

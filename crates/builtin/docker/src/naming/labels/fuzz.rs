@@ -58,8 +58,11 @@ pub fn check(input: &[u8]) -> bool {
 }
 
 fn read_lines(lines: &[String]) -> ParsedContainerLabels {
-    let pairs = lines.iter().filter_map(|line| line.split_once('='));
-    let labels: Labels = pairs.map(|(key, text)| (key.into(), text.into())).collect();
+    let labels: Labels = lines
+        .iter()
+        .filter_map(|line| line.split_once('='))
+        .map(|(key, text)| (key.into(), text.into()))
+        .collect();
     let variables = crate::facts::variables::NginxProxyVariables::from_environment(lines);
     let details = Arc::new(ContainerDetails::new("id", variables, String::new(), []));
     let facts = ContainerNamingInputs {

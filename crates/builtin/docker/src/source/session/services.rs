@@ -44,7 +44,8 @@ impl EngineWatcher {
     /// Reports the outcome of a request for the Swarm service list. `is_new` is set if it differs
     /// from the previous outcome.
     fn report(&self, error: Option<&EngineError>, is_new: bool) {
-        let (plugin, endpoint) = (PLUGIN, &self.config.endpoint);
+        let plugin = PLUGIN;
+        let endpoint = &self.config.endpoint;
         match error {
             Some(error) if !error.is_not_swarm_manager() => {
                 let problem = problems::swarm_fails(endpoint, error);

@@ -74,8 +74,11 @@ impl StoredNames {
     /// Returns the names of all blocks, so that they outlive a change of the Corefile. An extra
     /// name only shortens a TTL.
     pub(super) fn names(&self) -> Vec<Name> {
-        let names = self.0.values().flat_map(|block| block.names.keys());
-        names.filter_map(|name| name.parse().ok()).collect()
+        self.0
+            .values()
+            .flat_map(|block| block.names.keys())
+            .filter_map(|name| name.parse().ok())
+            .collect()
     }
 
     /// Takes the records of an engine, unless they may be old or another host has stored them.

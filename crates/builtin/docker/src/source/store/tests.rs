@@ -15,7 +15,8 @@ const HOST: [&str; 2] = ["192.0.2.1", "2001:db8::1"];
 #[test]
 fn version_1_is_read_whole_and_written_the_same() {
     assert_eq!(sample().names().len(), 3);
-    let (stored, config) = (engine("nas", 0).unwrap(), config(&HOST));
+    let stored = engine("nas", 0).unwrap();
+    let config = config(&HOST);
     let rows = stored.rows(&config);
     let reasons: Vec<_> = rows
         .values()
