@@ -121,9 +121,12 @@ impl RunningTask {
             else {
                 return (String::new(), String::new());
             };
-            let owners = change.rows.iter().map(|row| row.owner.to_string());
-            let mut owners: Vec<String> =
-                owners.filter(|owner| !owner.ends_with(".arpa.")).collect();
+            let mut owners: Vec<String> = change
+                .rows
+                .iter()
+                .map(|row| row.owner.to_string())
+                .filter(|owner| !owner.ends_with(".arpa."))
+                .collect();
             owners.dedup();
             let tail = path.strip_prefix(&self.root).unwrap();
             (tail.trim_start_matches('/').to_owned(), owners.join(" "))

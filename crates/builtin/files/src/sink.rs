@@ -90,8 +90,10 @@ impl FileRecordSink {
             published,
             ..RecordChangeBatch::default()
         };
-        let sent = self.changes.send(batch).await;
-        sent.map_err(|_| FileTaskError::NoReceiver)
+        self.changes
+            .send(batch)
+            .await
+            .map_err(|_| FileTaskError::NoReceiver)
     }
 }
 

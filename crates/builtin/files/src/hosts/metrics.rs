@@ -38,7 +38,8 @@ pub(crate) struct HostsFileGauges {
 impl HostsMetrics {
     /// Returns a new contribution to the gauges of a file, initially zero.
     pub(crate) fn file(&self, path: &str) -> HostsFileGauges {
-        let (entries, bad_lines) = (self.entries.hold(&[path]), self.bad_lines.hold(&[path]));
+        let entries = self.entries.hold(&[path]);
+        let bad_lines = self.bad_lines.hold(&[path]);
         HostsFileGauges {
             entries: GaugeShare::new(entries.gauge()),
             bad_lines: GaugeShare::new(bad_lines.gauge()),

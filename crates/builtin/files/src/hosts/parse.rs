@@ -93,8 +93,10 @@ pub(crate) fn parse_file(
 ) -> Result<ParsedHosts, NotEnoughMemory> {
     let mut parser = HostsParser::new(options);
     for (index, line) in text.split(|&octet| octet == b'\n').enumerate() {
-        let mut rows = parser.add_line(index + 1, line).iter();
-        rows.try_for_each(|row| memory.add_row(&row.owner))?;
+        parser
+            .add_line(index + 1, line)
+            .iter()
+            .try_for_each(|row| memory.add_row(&row.owner))?;
     }
     Ok(parser.finish())
 }
@@ -158,7 +160,8 @@ impl InvalidHostsLine {
 impl fmt::Display for InvalidHostsLine {
     /// Quotes and escapes the word, because it may contain anything.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (error, word) = (&self.error, &self.word);
+        let error = &self.error;
+        let word = &self.word;
         if let Some((end, _)) = word.char_indices().nth(MAX_EXCERPT_CHARS) {
             let beginning = word.get(..end).unwrap_or_default();
             return write!(f, "{error}: '{}...'", beginning.escape_debug());
@@ -282,8 +285,7 @@ fn parse_address(text: &str) -> Option<IpAddr> {
 
 /// Returns the first word of `line` that is not valid UTF-8.
 fn first_non_utf8_word(line: &[u8]) -> &[u8] {
-    let mut words = line.split(u8::is_ascii_whitespace);
-    words
+    line.split(u8::is_ascii_whitespace)
         .find(|word| str::from_utf8(word).is_err())
         .unwrap_or(line)
 }

@@ -25,7 +25,8 @@ pub(super) fn lines(
         reporter.clear(BAD_HOSTS_LINES, file);
         return;
     };
-    let (plugin, first_position) = (target.plugin, position(first.number));
+    let plugin = target.plugin;
+    let first_position = position(first.number);
     let (title, others) = match parsed.bad_count {
         1 => (
             format!("{first_position} is ignored, wholly or in part."),

@@ -65,7 +65,8 @@ impl HostsTask {
             sink,
             reporter: ProblemReporter::new(),
         };
-        let (target, first_load) = (task.monitor.target(), handle.clone().first_load());
+        let target = task.monitor.target();
+        let first_load = handle.clone().first_load();
         tasks.spawn(problems::supervise(target, first_load, task.run()));
         handle
     }
@@ -94,7 +95,8 @@ impl HostsTask {
 
     /// Scans the files once and sends the changes.
     async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
-        let (options, memory) = (self.options.clone(), RefCell::new(HostsMemory::default()));
+        let options = self.options.clone();
+        let memory = RefCell::new(HostsMemory::default());
         let scan = self
             .monitor
             .scan(move |_, text| parse_file(text, &options, &mut memory.borrow_mut()))

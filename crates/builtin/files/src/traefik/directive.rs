@@ -116,8 +116,10 @@ fn read_property(
 
 /// Splits a comma-separated list of paths.
 fn paths(text: &str) -> impl Iterator<Item = PathBuf> {
-    let paths = text.split(',').map(str::trim);
-    paths.filter(|path| !path.is_empty()).map(PathBuf::from)
+    text.split(',')
+        .map(str::trim)
+        .filter(|path| !path.is_empty())
+        .map(PathBuf::from)
 }
 
 /// Applies environment variables, which override the configuration file.

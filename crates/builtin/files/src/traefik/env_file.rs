@@ -55,8 +55,10 @@ impl EnvFile {
         for assignment in &self.assignments {
             let value = if assignment.has_references {
                 let known = |name: &str| {
-                    let own = own.get(name).filter(|value| !value.is_empty());
-                    own.or_else(|| variables.get(name)).map(String::as_str)
+                    own.get(name)
+                        .filter(|value| !value.is_empty())
+                        .or_else(|| variables.get(name))
+                        .map(String::as_str)
                 };
                 expand(&assignment.value, &known, 0)
             } else {

@@ -69,8 +69,9 @@ impl TraefikNameIndex {
 
     /// Returns each file with its names.
     pub(crate) fn files(&self) -> impl Iterator<Item = (&Arc<str>, &[Name])> {
-        let files = self.files.iter();
-        files.map(|(path, entry)| (path, entry.names.as_slice()))
+        self.files
+            .iter()
+            .map(|(path, entry)| (path, entry.names.as_slice()))
     }
 
     /// Returns the number of distinct names.

@@ -246,8 +246,10 @@ fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), 
     let root: toml::Table = text.parse().map_err(|error: toml::de::Error| {
         let start = error.span().map_or(0, |span| span.start);
         let line = line_at(text.as_bytes(), start);
-        let odd = text.lines().nth(line.saturating_sub(1));
-        let odd = odd.and_then(portolan_text::paste_error_hint);
+        let odd = text
+            .lines()
+            .nth(line.saturating_sub(1))
+            .and_then(portolan_text::paste_error_hint);
         let odd = odd.map_or_else(String::new, |odd| format!(" ({odd})"));
         let message = format!("{}{odd}", error.message());
         TraefikFileError::Toml { line, message }

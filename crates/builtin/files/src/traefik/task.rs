@@ -76,7 +76,8 @@ impl TraefikTask {
             metrics,
             sink,
         };
-        let (target, first_load) = (task.monitor.target(), handle.clone().first_load());
+        let target = task.monitor.target();
+        let first_load = handle.clone().first_load();
         tasks.spawn(problems::supervise(target, first_load, task.run()));
         handle
     }

@@ -227,12 +227,14 @@ async fn a_config_map_is_swapped_atomically() {
     );
     for version in [2, 3] {
         let dir = format!("c/..v{version}");
-        let (a, b) = (format!("a{version}"), format!("b{version}"));
+        let a = format!("a{version}");
+        let b = format!("b{version}");
         fixture.write(&format!("{dir}/a"), &format!("192.0.2.1 {a}.example.org\n"));
         fixture.write(&format!("{dir}/b"), &format!("192.0.2.2 {b}.example.org\n"));
         symlink(format!("..v{version}"), fixture.path("c/..tmp")).unwrap();
         fixture.rename("c/..tmp", "c/..data");
-        let (a, b) = (format!("{a}.example.org."), format!("{b}.example.org."));
+        let a = format!("{a}.example.org.");
+        let b = format!("{b}.example.org.");
         assert_eq!(
             hosts.next().await,
             [("c/a", a.as_str()), ("c/b", b.as_str())]
@@ -347,8 +349,10 @@ impl HostsFixture {
     fn value(&self, name: &str, path: &str) -> Option<f64> {
         let families = self.registry.gather();
         let family = families.iter().find(|family| family.name() == name)?;
-        let mut metrics = family.get_metric().iter();
-        let metric = metrics.find(|metric| metric.get_label()[0].value() == path)?;
+        let metric = family
+            .get_metric()
+            .iter()
+            .find(|metric| metric.get_label()[0].value() == path)?;
         Some(metric.get_gauge().get_value())
     }
 

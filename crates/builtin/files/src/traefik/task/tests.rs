@@ -81,8 +81,12 @@ async fn names_follow_the_address_of_the_host() {
         let address: IpAddr = address.parse().unwrap();
         host.send_replace(vec![address]);
         let batch = traefik.batch().await.expect("a batch");
-        let rows = batch.changes.iter().flat_map(|change| &change.rows);
-        let data: Vec<_> = rows.map(|row| row.rdata.clone()).collect();
+        let data: Vec<_> = batch
+            .changes
+            .iter()
+            .flat_map(|change| &change.rows)
+            .map(|row| row.rdata.clone())
+            .collect();
         assert_eq!(data, [address.into()]);
     }
 }
@@ -392,8 +396,13 @@ impl TraefikFixture {
     /// Returns the value of a gauge or counter without labels.
     fn value(&self, name: &str) -> f64 {
         let families = self.registry.gather();
-        let family = families.iter().find(|family| family.name() == name);
-        let metric = family.unwrap().get_metric().first().unwrap();
+        let metric = families
+            .iter()
+            .find(|family| family.name() == name)
+            .unwrap()
+            .get_metric()
+            .first()
+            .unwrap();
         metric.get_gauge().get_value() + metric.get_counter().get_value()
     }
 }
