@@ -74,9 +74,12 @@ impl ApiCredentialSource {
     ) -> Result<ApiEndpoint, ApiRequestError> {
         let (url, mut context) = context(self.kubeconfig.as_deref(), Some(&self.cluster))?;
         if let Some(settings) = &context.plugin {
-            let credentials = plugin.credentials(settings, refused).await;
-            let credentials = credentials.map_err(ApiRequestError::Plugin)?;
-            (context.user.token, context.identity) = (credentials.token, credentials.identity);
+            let credentials = plugin
+                .credentials(settings, refused)
+                .await
+                .map_err(ApiRequestError::Plugin)?;
+            context.user.token = credentials.token;
+            context.identity = credentials.identity;
         }
         Ok(endpoint(url, context)?)
     }
@@ -123,7 +126,9 @@ fn context(
         .ok_or("'server' in the kubeconfig is not a URL: use one such as https://192.0.2.1:6443")?;
     if !url.is_tls {
         // Never send credentials over plain HTTP.
-        (context.user.token, context.user.username, context.plugin) = (None, None, None);
+        context.user.token = None;
+        context.user.username = None;
+        context.plugin = None;
     }
     Ok((url, context))
 }

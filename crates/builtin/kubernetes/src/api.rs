@@ -65,7 +65,8 @@ impl ApiServerClient {
         path: &str,
         known: &ObjectSet,
     ) -> Result<ObjectListResponse, ApiRequestError> {
-        let (mut limit, mut has_expired) = (Some(PAGE_SIZE), false);
+        let mut limit = Some(PAGE_SIZE);
+        let mut has_expired = false;
         loop {
             let query = limit.map(|it| format!("?limit={it}")).unwrap_or_default();
             match self.pages(kind, &format!("{path}{query}"), known).await {
@@ -107,7 +108,8 @@ impl ApiServerClient {
         first: &str,
         known: &ObjectSet,
     ) -> Result<ObjectListResponse, ApiRequestError> {
-        let (mut list, mut target) = (ObjectListResponse::default(), first.to_owned());
+        let mut list = ObjectListResponse::default();
+        let mut target = first.to_owned();
         for _ in 0..MAX_PAGES {
             let body = read_body(Box::pin(self.get(&target)).await?, MAX_PAGE);
             let text = timeout(REQUEST_TIMEOUT, body)
@@ -123,10 +125,9 @@ impl ApiServerClient {
             })
             .unwrap_or_default();
             // An unrelated 200 response must not be mistaken for an empty cluster.
-            let revision = page["metadata"]["resourceVersion"]
+            list.revision = page["metadata"]["resourceVersion"]
                 .as_str()
-                .filter(|_| page.get("items").is_some());
-            list.revision = revision
+                .filter(|_| page.get("items").is_some())
                 .ok_or(ApiRequestError::Protocol(
                     "the response is not a list of objects",
                 ))?
@@ -144,7 +145,8 @@ impl ApiServerClient {
     /// Sends a GET request. Retries once after a 401, because the credentials may just have been
     /// rotated.
     async fn get(&self, target: &str) -> Result<Incoming, ApiRequestError> {
-        let (started, mut refused) = (Instant::now(), None);
+        let started = Instant::now();
+        let mut refused = None;
         loop {
             let endpoint = self.access.endpoint(&self.plugin, refused).await?;
             let mut request = Request::get(endpoint.prefix + target)

@@ -184,8 +184,10 @@ impl K8sGateway {
     pub(crate) fn prefixes(&self) -> impl Iterator<Item = &str> {
         let is_default = self.annotation_prefixes.is_empty();
         let defaults = DEFAULT_PREFIXES.into_iter().filter(move |_| is_default);
-        let configured = self.annotation_prefixes.iter().map(String::as_str);
-        configured.chain(defaults.map(|prefix| -> &str { prefix }))
+        self.annotation_prefixes
+            .iter()
+            .map(String::as_str)
+            .chain(defaults.map(|prefix| -> &str { prefix }))
     }
 
     /// Returns the keys of the labels and annotations to keep, without duplicates. A key that ends
@@ -399,16 +401,16 @@ fn selector(token: &Token, words: &ArgumentCursor<'_>) -> Result<LabelSelector, 
 
 fn service_type(token: &Token, words: &ArgumentCursor<'_>) -> Result<&'static str, ConfigError> {
     let word = &token.text;
-    let known = SERVICE_TYPES
+    SERVICE_TYPES
         .into_iter()
-        .find(|it| it.eq_ignore_ascii_case(word));
-    known.ok_or_else(|| {
-        let all = SERVICE_TYPES.join(" ");
-        words.error_at(
-            token,
-            format!("unknown Service type '{word}': write any of {all}"),
-        )
-    })
+        .find(|it| it.eq_ignore_ascii_case(word))
+        .ok_or_else(|| {
+            let all = SERVICE_TYPES.join(" ");
+            words.error_at(
+                token,
+                format!("unknown Service type '{word}': write any of {all}"),
+            )
+        })
 }
 
 /// Reads the prefix of an annotation key, which is a DNS subdomain and a slash.
@@ -430,7 +432,8 @@ fn read_targets(
     gateway: &mut K8sGateway,
 ) -> Result<(), ConfigError> {
     let tokens = words.expect_rest()?;
-    (gateway.targets, gateway.alias) = (Vec::new(), None);
+    gateway.targets = Vec::new();
+    gateway.alias = None;
     for token in tokens {
         match (token.text.parse(), portolan_target::alias(&token.text)) {
             (Ok(target), _) => gateway.targets.push(target),

@@ -77,7 +77,8 @@ impl CredentialPlugin {
         plugin: &ExecConfig,
         refused: Option<Instant>,
     ) -> Result<PluginCredentials, String> {
-        let (settings, asked) = (json!([plugin, plugin.cluster]), Instant::now());
+        let settings = json!([plugin, plugin.cluster]);
+        let asked = Instant::now();
         let mut last = self.last.lock().await;
         let now = wall_time();
         if let Some(run) = &*last
@@ -151,7 +152,7 @@ async fn run(command: &str, plugin: &ExecConfig) -> Result<Vec<u8>, String> {
         .spawn();
     let mut process = PluginProcess(child.map_err(|error| match &plugin.install_hint {
         Some(hint) if error.kind() == io::ErrorKind::NotFound => {
-            let hint = Vec::from_iter(hint.split_whitespace()).join(" ");
+            let hint = hint.split_whitespace().collect::<Vec<_>>().join(" ");
             format!("cannot be started: {error} ({hint})")
         }
         _ => format!("cannot be started: {error}"),

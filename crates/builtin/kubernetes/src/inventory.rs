@@ -84,11 +84,11 @@ impl ObjectInventory {
         let mut has_changes = false;
         for entry in &mut self.entries {
             if entry.needs_reading || has_moved || entry.outcome.needs & changed != 0 {
-                let read = entry
+                let mut read = entry
                     .object
                     .as_ref()
-                    .map(|it| reader::read(it, &objects, &self.config, public));
-                let mut read = read.unwrap_or_default();
+                    .map(|it| reader::read(it, &objects, &self.config, public))
+                    .unwrap_or_default();
                 if read.needs & !known & ResourceKind::Namespace.bit() != 0 {
                     // These may be the names of listeners that do not admit the route.
                     read.names.clear();
@@ -179,7 +179,8 @@ impl ObjectInventory {
 
     /// Merges a new list into the entries, marking objects as added, changed or deleted.
     fn merge(&mut self, listed: ObjectSet, now: Instant) {
-        let (mut listed, mut new) = (listed.0.into_iter().peekable(), Vec::new());
+        let mut listed = listed.0.into_iter().peekable();
+        let mut new = Vec::new();
         for entry in &mut self.entries {
             while let Some(object) =
                 listed.next_if(|it| !entry.is_same_version(it) && it.key < *entry.key())
@@ -245,7 +246,8 @@ impl ObjectInventory {
         }
         for (index, hidden) in changes {
             let entry = &mut self.entries[index];
-            (entry.hidden, entry.is_dirty) = (hidden, true);
+            entry.hidden = hidden;
+            entry.is_dirty = true;
         }
     }
 }

@@ -102,7 +102,8 @@ impl<'de> Visitor<'de> for JsonPruningVisitor<'_, '_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Value, A::Error> {
-        let (Self(reader, context), mut kept) = (self, Vec::new());
+        let Self(reader, context) = self;
+        let mut kept = Vec::new();
         while let Some(value) =
             array.next_element_seed(JsonPruningVisitor(reader, JsonValuePosition::Field))?
         {
@@ -118,7 +119,8 @@ impl<'de> Visitor<'de> for JsonPruningVisitor<'_, '_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
-        let (Self(reader, context), mut kept) = (self, Map::new());
+        let Self(reader, context) = self;
+        let mut kept = Map::new();
         while let Some(key) = map.next_key::<String>()? {
             let inner = match (context, key.as_str()) {
                 (JsonValuePosition::Pairs, _) => {

@@ -128,8 +128,10 @@ fn select(
         .ok_or("the kubeconfig has no 'current-context': add a context name after the path")?;
     let contexts = kubeconfig.contexts.into_iter();
     let context = find("context", name, contexts.map(|it| (it.name, it.context)))?;
-    let clusters = kubeconfig.clusters.into_iter();
-    let clusters = clusters.map(|it| (it.name, it.cluster));
+    let clusters = kubeconfig
+        .clusters
+        .into_iter()
+        .map(|it| (it.name, it.cluster));
     let cluster = find("cluster", &context.cluster, clusters)?;
     let users = kubeconfig.auth_infos.into_iter();
     let user = match non_empty(context.user) {
@@ -198,8 +200,11 @@ fn load(
     user.token = take_token(&mut user, directory)?;
     // As in kubectl, other credentials take precedence over a plugin.
     let is_needed = user.token.is_none() && user.username.is_none() && key.is_none();
-    let plugin = user.exec.take().filter(|_| is_needed);
-    let plugin = plugin.map(|it| prepare_plugin(it, &cluster, authority.as_ref(), directory));
+    let plugin = user
+        .exec
+        .take()
+        .filter(|_| is_needed)
+        .map(|it| prepare_plugin(it, &cluster, authority.as_ref(), directory));
     Ok(KubeconfigContext {
         name: name.to_owned(),
         cluster,
@@ -295,7 +300,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let write = |name, text: &str| {
             let text = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n"));
-            let octets = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+            let octets: Vec<_> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
             std::fs::write(directory.path().join(name), octets).unwrap();
         };
         write("token", "secret");

@@ -107,7 +107,8 @@ impl KubernetesMetrics {
     ) {
         for kind in ResourceKind::all().filter(|kind| kinds.contains(kind)) {
             let labels = [cluster, kind.name()];
-            let (before, now) = (before[kind as usize], now[kind as usize]);
+            let before = before[kind as usize];
+            let now = now[kind as usize];
             self.objects
                 .with_label_values(&labels)
                 .add(now.objects - before.objects);

@@ -28,7 +28,8 @@ pub(crate) fn rdata(rtype: Rtype, text: &str) -> Option<Vec<u8>> {
         Rtype::MX => 1,
         _ => 0,
     };
-    let (mut words, mut rdata) = (text.split_whitespace(), Vec::new());
+    let mut words = text.split_whitespace();
+    let mut rdata = Vec::new();
     for _ in 0..numbers {
         rdata.extend(words.next()?.parse::<u16>().ok()?.to_be_bytes());
     }
@@ -46,7 +47,8 @@ pub(crate) fn merge(mut records: Vec<&ZoneRecord>) -> ZoneRecords {
     records.sort_unstable();
     let mut merged = ZoneRecords::new();
     for set in records.chunk_by(|a, b| a.owner == b.owner && a.rtype == b.rtype) {
-        let (mut wire, ttl) = (Vec::new(), set.iter().map(|it| it.ttl).min().unwrap_or(0));
+        let mut wire = Vec::new();
+        let ttl = set.iter().map(|it| it.ttl).min().unwrap_or(0);
         for same in set.chunk_by(|a, b| a.rdata == b.rdata) {
             let before = wire.len();
             Rrset::write_record(&mut wire, same[0].rtype, ttl, &same[0].rdata);

@@ -170,7 +170,9 @@ mod tests {
             (ApiRequestError::Protocol(""), at_once, 2),
             (ApiRequestError::Timeout, None, 1),
         ] {
-            let (mut retry, mut time, mut sent) = (WatchRetryPolicy::new(), Duration::ZERO, 0);
+            let mut retry = WatchRetryPolicy::new();
+            let mut time = Duration::ZERO;
+            let mut sent = 0;
             while time < Duration::from_mins(1) {
                 sent += requests;
                 assert!(sent <= 10, "{failure:?}");

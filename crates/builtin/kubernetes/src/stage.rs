@@ -123,7 +123,8 @@ impl QueryStage for K8sGatewayQueryStage {
     }
 
     fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
-        let (qname, qtype) = (&request.query.qname, request.query.qtype);
+        let qname = &request.query.qname;
+        let qtype = request.query.qtype;
         // Read this before the zones, which already contain the names by the time it turns false.
         let is_awaited = self
             .sources

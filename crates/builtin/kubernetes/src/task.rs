@@ -108,7 +108,8 @@ pub fn follow(
 impl KubernetesTask {
     /// Processes changes of the watchers and of the public address. Never returns.
     async fn run(&mut self, mut public: watch::Receiver<PublicAddresses>) {
-        let (began, mut changed) = (Instant::now(), self.client.shared.changed.subscribe());
+        let began = Instant::now();
+        let mut changed = self.client.shared.changed.subscribe();
         loop {
             let now = Instant::now();
             changed.mark_unchanged();
@@ -122,9 +123,8 @@ impl KubernetesTask {
                 self.send().await;
                 self.announce(progress, now - began);
             }
-            let marks =
-                [QUERY_HOLD_TIMEOUT, ROOT_HOLD_TIMEOUT, ZONE_HOLD_TIMEOUT].map(|time| began + time);
-            let due = marks
+            let due = [QUERY_HOLD_TIMEOUT, ROOT_HOLD_TIMEOUT, ZONE_HOLD_TIMEOUT]
+                .map(|time| began + time)
                 .into_iter()
                 .filter(|mark| *mark > now)
                 .chain(self.handle.inventory().due())
@@ -142,13 +142,15 @@ impl KubernetesTask {
     /// require other resource kinds to be watched.
     fn update(&mut self, public: PublicAddresses, now: Instant) -> LoadState {
         loop {
-            let (mut objects, mut progress, mut errors) =
-                (ObjectSet::default(), LoadState::Complete, Vec::new());
+            let mut objects = ObjectSet::default();
+            let mut progress = LoadState::Complete;
+            let mut errors = Vec::new();
             let lists_any = self.watches.iter().any(|watch| {
                 self.handle.config().kinds().contains(&watch.kind)
                     && watch.listing.borrow().was_listed
             });
-            let (mut listed, mut awaited) = (0, 0);
+            let mut listed = 0;
+            let mut awaited = 0;
             for watch in &self.watches {
                 let listing = watch.listing.borrow();
                 objects.0.extend_from_slice(&listing.objects.0);
@@ -226,8 +228,11 @@ impl KubernetesTask {
 
     /// Sends the changed records, and waits until they are visible to queries.
     async fn send(&mut self) {
-        let (handle, sink, mut changes) = (&self.handle, &self.sink, Vec::new());
-        let (config, mut changed_desired) = (handle.config(), Vec::new());
+        let handle = &self.handle;
+        let sink = &self.sink;
+        let mut changes = Vec::new();
+        let config = handle.config();
+        let mut changed_desired = Vec::new();
         let records = handle.inventory().drain_changes(&mut |entry, has_grace| {
             report::report_object(&self.reporter, handle, entry);
             let source = handle.source(entry);
@@ -278,7 +283,8 @@ impl KubernetesTask {
 
     /// Updates the readiness signals from `progress` and the time `age` since the start.
     fn announce(&mut self, progress: LoadState, age: Duration) {
-        let (handle, is_settled) = (&self.handle, progress > LoadState::Unlisted);
+        let handle = &self.handle;
+        let is_settled = progress > LoadState::Unlisted;
         if age >= ROOT_HOLD_TIMEOUT {
             handle.holds_root.store(false, Ordering::Release);
         }
@@ -304,7 +310,8 @@ impl KubernetesTask {
 
     /// Replaces this source's contribution to the gauges.
     fn update_gauges(&mut self, stats: &[KindStats; ResourceKind::COUNT]) {
-        let (cluster, kinds) = (self.handle.cluster(), self.handle.config().kinds());
+        let cluster = self.handle.cluster();
+        let kinds = self.handle.config().kinds();
         self.client
             .shared
             .families

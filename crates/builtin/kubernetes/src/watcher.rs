@@ -64,7 +64,8 @@ impl ResourceKindWatcher {
         is_required: bool,
     ) -> watch::Receiver<WatchSnapshot> {
         let (listing, receiver) = watch::channel(WatchSnapshot::default());
-        let (sender, stop) = (listing.clone(), shared.api.tasks.token().clone());
+        let sender = listing.clone();
+        let stop = shared.api.tasks.token().clone();
         let mut watcher = Self {
             shared: Arc::clone(shared),
             kind,
@@ -91,7 +92,9 @@ impl ResourceKindWatcher {
 
     /// Lists and watches in a loop, retrying after errors. Never returns.
     async fn run(&mut self) {
-        let (mut retry, mut reason, mut absent_since) = (WatchRetryPolicy::new(), "start", None);
+        let mut retry = WatchRetryPolicy::new();
+        let mut reason = "start";
+        let mut absent_since = None;
         loop {
             let (failure, watched) = match self.list(reason).await {
                 Ok((path, mut revision)) => {
@@ -194,7 +197,8 @@ impl ResourceKindWatcher {
     fn apply(&self, line: &[u8], revision: &mut String) -> Result<(), ApiRequestError> {
         let event =
             json::read(line, self.kind, &self.shared.api.keys, &mut |_| {}).unwrap_or_default();
-        let (action, json) = (event["type"].as_str().unwrap_or_default(), &event["object"]);
+        let action = event["type"].as_str().unwrap_or_default();
+        let json = &event["object"];
         if !["ADDED", "MODIFIED", "DELETED", "BOOKMARK", "ERROR"].contains(&action) {
             return Err(ApiRequestError::Protocol(
                 "the watch returned a line that is not an event",
@@ -216,7 +220,8 @@ impl ResourceKindWatcher {
         if action == "BOOKMARK" {
             return Ok(());
         }
-        let (object, mut has_changed) = (KubeObject::read(self.kind, json), None);
+        let object = KubeObject::read(self.kind, json);
+        let mut has_changed = None;
         self.listing.send_modify(|listing| {
             has_changed = match action {
                 "DELETED" => Some(listing.objects.remove(&object.key)),

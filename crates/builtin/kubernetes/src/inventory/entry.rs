@@ -98,7 +98,8 @@ impl TrackedKubeObject {
             }
             _ => (self.object, self.held) = (Some(Arc::clone(&listed)), None),
         }
-        (self.listed, self.needs_reading) = (listed, true);
+        self.listed = listed;
+        self.needs_reading = true;
     }
 
     /// Starts the grace period (`linger`) of an object that the API server no longer lists.
@@ -115,10 +116,13 @@ impl TrackedKubeObject {
     /// Drops the lost addresses or the deleted object if their grace period has run out.
     pub(super) fn expire(&mut self, now: Instant) {
         if self.lingers.take_if(|until| *until <= now).is_some() {
-            (self.object, self.held, self.needs_reading) = (None, None, true);
+            self.object = None;
+            self.held = None;
+            self.needs_reading = true;
         }
         if self.held.take_if(|until| *until <= now).is_some() {
-            (self.object, self.needs_reading) = (Some(Arc::clone(&self.listed)), true);
+            self.object = Some(Arc::clone(&self.listed));
+            self.needs_reading = true;
         }
     }
 
@@ -149,7 +153,8 @@ impl TrackedKubeObject {
     /// Stores the result of evaluating the object.
     pub(super) fn set(&mut self, outcome: ObjectDnsRecords) {
         self.is_dirty |= outcome != self.outcome;
-        (self.outcome, self.needs_reading) = (outcome, false);
+        self.outcome = outcome;
+        self.needs_reading = false;
     }
 
     /// Returns whether a name or value of the object was skipped for `reason`.
@@ -260,8 +265,9 @@ impl TrackedKubeObject {
         let bad_target = omissions().find(|it| {
             lacks_target && it.reason == SkippedNameReason::BadTarget && it.names.is_empty()
         });
-        let omission = bad_target.or(about_name).cloned();
-        omission
+        bad_target
+            .or(about_name)
+            .cloned()
             .or_else(|| self.unexposed(name, config))
             .or_else(|| {
                 (config.publish_only && !self.outcome.is_withheld && self.has_name(name)).then(

@@ -17,7 +17,8 @@ proptest! {
         events in prop::collection::vec((0..8_usize, any::<[u8; 5]>(), 0..8_u64), 0..60),
         publish_only: bool,
     ) {
-        let (mut followed, mut listed) = (InventoryFixture::new(publish_only), InventoryFixture::new(publish_only));
+        let mut followed = InventoryFixture::new(publish_only);
+        let mut listed = InventoryFixture::new(publish_only);
         for (kind, choices, seconds) in events {
             let object = generate_object(KINDS[kind], choices);
             match choices[4] % 4 {

@@ -12,7 +12,9 @@ use crate::kind::{GATEWAY_API, ResourceKind};
 
 impl KubeObject {
     pub(crate) fn read(kind: ResourceKind, json: &Value) -> Self {
-        let (metadata, spec, status) = (&json["metadata"], &json["spec"], &json["status"]);
+        let metadata = &json["metadata"];
+        let spec = &json["spec"];
+        let status = &json["status"];
         let namespace = text(metadata, "namespace");
         let balancers = list(&status["loadBalancer"], "ingress");
         let mut object = Self {
@@ -173,10 +175,14 @@ fn listener(json: &Value) -> GatewayListener {
 /// Reads a `LabelSelector`. Returns `None` if it is empty or invalid.
 fn selector(json: &Value) -> Option<LabelSelector> {
     let labels = pairs(&json["matchLabels"]);
-    let labels = labels.0.iter().map(|(key, value)| format!("{key}={value}"));
-    let mut conditions: Vec<String> = labels.collect();
+    let mut conditions: Vec<String> = labels
+        .0
+        .iter()
+        .map(|(key, value)| format!("{key}={value}"))
+        .collect();
     for expression in list(json, "matchExpressions") {
-        let (key, values) = (text(expression, "key"), strings(expression, "values"));
+        let key = text(expression, "key");
+        let values = strings(expression, "values");
         conditions.push(match text(expression, "operator") {
             "In" => format!("{key} in ({})", values.join(",")),
             "NotIn" => format!("{key} notin ({})", values.join(",")),

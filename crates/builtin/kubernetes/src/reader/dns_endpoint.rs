@@ -12,7 +12,8 @@ use crate::records::{ZoneRecord, rdata};
 impl ObjectRecordBuilder<'_> {
     /// Adds the records of a DNSEndpoint.
     pub(super) fn dns_endpoint(&mut self, records: &[DnsEndpointRecord]) {
-        let (ttl, proxied) = (self.template.ttl, self.template.proxied);
+        let ttl = self.template.ttl;
+        let proxied = self.template.proxied;
         let annotated = self.template.provider_specific.take();
         for record in records {
             let Some(name) = self.name(&record.name).filter(|it| self.config.covers(it)) else {

@@ -10,7 +10,8 @@ use crate::outcome::SkippedNameReason;
 impl ObjectRecordBuilder<'_> {
     /// Turns each annotation `webhook-NAME` into the property `webhook/NAME`, as external-dns does.
     pub(super) fn read_webhook_annotations(&mut self) {
-        let (config, annotations) = (self.config, &self.object.annotations);
+        let config = self.config;
+        let annotations = &self.object.annotations;
         // The first prefix has precedence, so it is applied last.
         let mut prefixes: Vec<&str> = config.prefixes().collect();
         prefixes.reverse();
@@ -27,8 +28,11 @@ impl ObjectRecordBuilder<'_> {
     /// Sets a provider-specific property (external-dns `providerSpecific`) for the names that are
     /// added next, unless that exceeds a limit.
     pub(super) fn set_property(&mut self, name: &str, value: &str) {
-        let known = self.template.provider_specific.as_deref();
-        let is_full = known.is_some_and(|it| it.len() >= MAX_PROPERTIES && !it.contains_key(name));
+        let is_full = self
+            .template
+            .provider_specific
+            .as_deref()
+            .is_some_and(|it| it.len() >= MAX_PROPERTIES && !it.contains_key(name));
         if is_full || name.len().max(value.len()) > MAX_PROPERTY_LENGTH {
             let message = format!(
                 "is left out: a name has at most {MAX_PROPERTIES} provider-specific properties, \

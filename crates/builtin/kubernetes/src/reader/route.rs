@@ -50,7 +50,8 @@ impl<'a> ObjectRecordBuilder<'a> {
                 select::REMEDY,
             ));
         }
-        let (mut names, mut refused) = (Vec::new(), hosts.unwrap_or_default().to_vec());
+        let mut names = Vec::new();
+        let mut refused = hosts.unwrap_or_default().to_vec();
         let (accepting, rejecting): (Vec<_>, Vec<_>) = listeners
             .iter()
             .filter(|it| listener_matches(it, parent, &self.object.key))

@@ -10,8 +10,10 @@ use crate::outcome::{SkippedNameReason, SkippedNamesReport};
 impl<'a> ObjectRecordBuilder<'a> {
     /// Adds the names of a Service.
     pub(super) fn service(&mut self, service: &ServiceSpec) {
-        let (object, publishes) = (self.object, self.config.publish_only);
-        let (annotations, class) = (&object.annotations, &*object.class);
+        let object = self.object;
+        let publishes = self.config.publish_only;
+        let annotations = &object.annotations;
+        let class = &*object.class;
         let is_resolved = annotations.get("k8s-gateway.dns/resolve-endpoints") == Some("true");
         let is_headless = service.cluster_ips.iter().any(|it| **it == *"None");
         let is_exposed =
@@ -103,7 +105,8 @@ impl<'a> ObjectRecordBuilder<'a> {
     fn nodes(&mut self, service: &ServiceSpec) -> Vec<Box<str>> {
         self.outcome.needs |= ResourceKind::Node.bit();
         let local = service.is_local.then(|| self.endpoints(service));
-        let (mut private, mut public) = (Vec::new(), Vec::new());
+        let mut private = Vec::new();
+        let mut public = Vec::new();
         for node in self.objects.in_namespace(ResourceKind::Node, "") {
             if let ObjectSpec::Node(internal, external) = &node.spec
                 && local
@@ -125,7 +128,8 @@ impl<'a> ObjectRecordBuilder<'a> {
     /// Returns the Service's ready endpoints, or all of them with `publishNotReadyAddresses`.
     fn endpoints(&mut self, service: &ServiceSpec) -> Vec<&'a EndpointSliceEntry> {
         self.outcome.needs |= ResourceKind::EndpointSlice.bit();
-        let (key, mut found) = (&self.object.key, Vec::new());
+        let key = &self.object.key;
+        let mut found = Vec::new();
         for slice in self
             .objects
             .in_namespace(ResourceKind::EndpointSlice, &key.namespace)

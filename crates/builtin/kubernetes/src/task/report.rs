@@ -19,11 +19,14 @@ impl KubernetesTask {
     /// The watchers write the log lines, because several directives share them.
     pub(super) fn report_kinds(&self) {
         let cluster = self.handle.cluster();
-        let errors = self.handle.errors().into_iter();
-        let forbidden = errors.filter_map(|error| match error {
-            KubernetesSourceError::Forbidden(kind) => Some(problems::forbidden(cluster, kind)),
-            KubernetesSourceError::Unreachable(..) => None,
-        });
+        let forbidden = self
+            .handle
+            .errors()
+            .into_iter()
+            .filter_map(|error| match error {
+                KubernetesSourceError::Forbidden(kind) => Some(problems::forbidden(cluster, kind)),
+                KubernetesSourceError::Unreachable(..) => None,
+            });
         self.reporter
             .replace_with(problems::FORBIDDEN, forbidden, |_| {});
         let listed = self.handle.config().resources.as_deref();
@@ -38,7 +41,8 @@ impl KubernetesTask {
 
     /// Reports each unsupported annotation once, however many published objects have it.
     pub(super) fn report_ignored_annotations(&self) {
-        let (inventory, mut examples) = (self.handle.inventory(), BTreeMap::new());
+        let inventory = self.handle.inventory();
+        let mut examples = BTreeMap::new();
         let is_published = |entry: &&TrackedKubeObject| {
             !entry.outcome.is_withheld && !entry.outcome.names.is_empty()
         };
@@ -56,9 +60,12 @@ impl KubernetesTask {
     /// Clears the problems of objects that have an address again, or are deleted.
     pub(super) fn clear_lost_addresses(&self) {
         let inventory = self.handle.inventory();
-        let lacking = inventory.entries().iter().filter(|it| it.lacks_address());
-        let subjects = lacking.map(|entry| problems::subject(self.handle.cluster(), entry.key()));
-        let subjects: BTreeSet<String> = subjects.collect();
+        let subjects: BTreeSet<String> = inventory
+            .entries()
+            .iter()
+            .filter(|it| it.lacks_address())
+            .map(|entry| problems::subject(self.handle.cluster(), entry.key()))
+            .collect();
         self.reporter
             .retain(problems::ADDRESS_LOST, |subject| subjects.contains(subject));
     }
@@ -80,7 +87,8 @@ pub(super) fn report_object(
             warn!(plugin = PLUGIN, object = %entry.key(), %until, problem, hint, "lost its addresses, keeping the last ones");
         });
     }
-    let (object, omissions) = (entry.key(), &entry.outcome.omissions);
+    let object = entry.key();
+    let omissions = &entry.outcome.omissions;
     let invalid = omissions.iter().find(|it| it.reason.is_error());
     let mut is_new = false;
     if let Some(invalid) = invalid {
@@ -91,7 +99,9 @@ pub(super) fn report_object(
         reporter.clear(problems::BAD_OBJECTS, &subject);
     }
     for omission in omissions {
-        let (reason, cause, hint) = (omission.reason.label(), &*omission.why, omission.remedy);
+        let reason = omission.reason.label();
+        let cause = &*omission.why;
+        let hint = omission.remedy;
         if is_new && omission.reason.is_error() {
             let problem = problems::BAD_OBJECTS.code;
             warn!(plugin = PLUGIN, %object, reason, cause, problem, hint, "part of an object left out");

@@ -88,8 +88,8 @@ impl WatcherContext {
         }
         match now {
             WatcherState::Unreachable(error, hint) => {
-                let (before, problem) =
-                    (logged_reachable.replace(false), problems::UNREACHABLE.code);
+                let before = logged_reachable.replace(false);
+                let problem = problems::UNREACHABLE.code;
                 let away = problems::unreachable(cluster, error, hint);
                 self.reporter.raise_with(away, |_| match before {
                     None => warn!(
