@@ -91,8 +91,11 @@ fn first_tier(
     targets
         .chunk_by(|one, next| one.tier == next.tier)
         .find_map(|tier| {
-            let chosen = tier.iter().filter(|it| states.contains(&it.state));
-            let addresses: Vec<IpAddr> = chosen.map(|it| it.address).collect();
+            let addresses: Vec<IpAddr> = tier
+                .iter()
+                .filter(|it| states.contains(&it.state))
+                .map(|it| it.address)
+                .collect();
             let v4 = addresses.iter().filter(|it| it.is_ipv4()).count();
             (v4.max(addresses.len() - v4) >= min_count.into()).then_some(addresses)
         })
@@ -177,7 +180,8 @@ mod tests {
     /// Applies the target states of each step at its time in seconds. Returns the last digit of
     /// each served address, and the TTL.
     fn after(pool: &PoolDefinition, steps: &[(u64, &str)]) -> (String, u32) {
-        let (start, mut answer) = (Instant::now(), PoolAnswer::default());
+        let start = Instant::now();
+        let mut answer = PoolAnswer::default();
         for (second, states) in steps {
             let targets = states
                 .chars()

@@ -48,7 +48,8 @@ pub(crate) fn spawn_lookups(
     }
     let mut tasks = JoinSet::new();
     for (name, interval) in intervals {
-        let (host, permits) = (Arc::clone(name), Arc::clone(permits));
+        let host = Arc::clone(name);
+        let permits = Arc::clone(permits);
         let lookup = move || system_lookup(Arc::clone(&host), Arc::clone(&permits));
         tasks.spawn(poll_host(Arc::clone(name), interval, hosts.clone(), lookup));
     }
@@ -116,7 +117,8 @@ fn update(host: &mut HostLookupStatus, result: Result<Vec<IpAddr>, String>) -> b
         Ok(mut addresses) => {
             host.is_truncated = addresses.len() > MAX_HOST_ADDRESSES;
             addresses.truncate(MAX_HOST_ADDRESSES);
-            (host.addresses, host.error) = (addresses, None);
+            host.addresses = addresses;
+            host.error = None;
         }
         Err(error) => host.error = Some(error),
     }

@@ -79,13 +79,15 @@ impl PoolRegistry {
                     .push((Arc::clone(&it.pool), it.answer.clone()));
             }
         }
-        let names = pools.iter().flat_map(|pool| pool.hosts());
-        let hosts = names.map(|name| (Arc::clone(name), self.last_lookup(name)));
+        let hosts = pools
+            .iter()
+            .flat_map(|pool| pool.hosts())
+            .map(|name| (Arc::clone(name), self.last_lookup(name)));
         let hosts = watch::Sender::new(hosts.collect());
         let pools = pools.iter().map(|pool| {
             let mut running = ActivePool::new(Arc::clone(pool));
-            let same_name = before.get(&running.name);
-            running.answer = same_name
+            running.answer = before
+                .get(&running.name)
                 .and_then(|it| predecessor(pool, it))
                 .cloned()
                 .unwrap_or_default();
@@ -112,7 +114,8 @@ impl PoolRegistry {
 
     /// Keeps the rows of a group up to date until the channel to the table is closed.
     pub async fn run(mut self, group: Arc<ServerBlockPools>, sink: PoolRecordSink) {
-        let (mut probes, mut votes) = (self.prober.changes(), self.count.subscribe());
+        let mut probes = self.prober.changes();
+        let mut votes = self.count.subscribe();
         // The problems end with this task, however long the group is still referenced.
         let reporter = ProblemReporter::new();
         let pools: Vec<_> = group.lock().iter().map(|it| Arc::clone(&it.pool)).collect();
@@ -124,7 +127,7 @@ impl PoolRegistry {
             let known = hosts.borrow_and_update().clone();
             let changes = self.update(&group, &known, &sink, &reporter);
             self.served.send_modify(|_| ());
-            let announcements = Vec::from_iter(group.lock().iter().map(ActivePool::announcement));
+            let announcements: Vec<_> = group.lock().iter().map(ActivePool::announcement).collect();
             let batch = RecordChangeBatch {
                 changes,
                 published: Some(Box::new(move || {

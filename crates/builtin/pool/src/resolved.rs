@@ -26,12 +26,15 @@ pub(crate) fn resolve(pool: &PoolDefinition, hosts: &[HostLookupStatus]) -> Reso
     let fixed = |address| TargetAddressSource::Address(AddressTarget::Fixed(address));
     // Docker hands the address of a stopped container to the next one that starts.
     let is_reassigned = |address: &IpAddr| {
-        let mut current = hosts.iter().filter(|it| it.error.is_none());
-        current.any(|it| it.addresses.contains(address))
+        hosts
+            .iter()
+            .filter(|it| it.error.is_none())
+            .any(|it| it.addresses.contains(address))
     };
     // Each target keeps one slot, so that a large first tier cannot displace the backups.
     let mut spare = usize::from(MAX_POOL_TARGETS).saturating_sub(pool.targets.len());
-    let (mut targets, mut truncated) = (Vec::new(), Vec::new());
+    let mut targets = Vec::new();
+    let mut truncated = Vec::new();
     for target in &pool.targets {
         let name = target.source.host();
         let Some(host) = hosts.iter().find(|it| Some(&it.name) == name) else {
@@ -65,8 +68,9 @@ mod tests {
 
     #[test]
     fn a_pool_has_128_addresses_at_most_and_keeps_its_backups() {
-        let hosts = ["a", "b", "c", "d", "e"].into_iter().zip(0..);
-        let hosts: Vec<_> = hosts
+        let hosts: Vec<_> = ["a", "b", "c", "d", "e"]
+            .into_iter()
+            .zip(0..)
             .map(|(name, n)| host(name, n * 32..n * 32 + 32))
             .collect();
         let pool = tiers(&["a", "b", "c", "d", "e", "198.51.100.1"]);

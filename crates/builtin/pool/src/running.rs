@@ -103,8 +103,11 @@ impl ActivePool {
 
     /// Returns the lookups of the host names that are not switched off.
     fn active_hosts(&self) -> impl Iterator<Item = &HostLookupStatus> {
-        let active = self.pool.targets.iter().filter(|it| !it.is_off);
-        active.filter_map(|it| self.lookup(it.source.host()?))
+        self.pool
+            .targets
+            .iter()
+            .filter(|it| !it.is_off)
+            .filter_map(|it| self.lookup(it.source.host()?))
     }
 
     fn lookup(&self, name: &str) -> Option<&HostLookupStatus> {
@@ -165,17 +168,16 @@ impl ActivePool {
 
     /// Returns whether a target of the first tier waits for the public address or for a lookup.
     fn lacks_address(&self, public: &PublicAddresses) -> bool {
-        let mut first = self
-            .pool
+        self.pool
             .targets
             .iter()
-            .filter(|target| !target.is_off && target.tier == 0);
-        first.any(|target| match &target.source {
-            TargetAddressSource::Address(target) => public.resolve(&[*target]).is_empty(),
-            TargetAddressSource::Host(name) => {
-                self.lookup(name).is_none_or(HostLookupStatus::is_pending)
-            }
-        })
+            .filter(|target| !target.is_off && target.tier == 0)
+            .any(|target| match &target.source {
+                TargetAddressSource::Address(target) => public.resolve(&[*target]).is_empty(),
+                TargetAddressSource::Host(name) => {
+                    self.lookup(name).is_none_or(HostLookupStatus::is_pending)
+                }
+            })
     }
 
     /// Returns a callback that announces the pool's progress, for when its current rows are served.
@@ -303,8 +305,12 @@ impl ActivePool {
     fn probe(&self, prober: &HealthProber, public: &PublicAddresses) -> Vec<ProbedTarget> {
         let pool = self.resolved.load();
         let addresses = |listed: &PoolTarget| public.resolve(listed.source.address().as_slice());
-        let off = pool.targets.iter().filter(|it| it.is_off);
-        let off: Vec<IpAddr> = off.flat_map(addresses).collect();
+        let off: Vec<IpAddr> = pool
+            .targets
+            .iter()
+            .filter(|it| it.is_off)
+            .flat_map(addresses)
+            .collect();
         let mut targets: Vec<ProbedTarget> = Vec::with_capacity(pool.targets.len());
         for listed in &pool.targets {
             for address in addresses(listed) {
@@ -358,7 +364,8 @@ impl ProbedTarget {
         if self.probes.is_empty() {
             return;
         }
-        (self.vote, self.status.is_in_doubt) = (Some(true), false);
+        self.vote = Some(true);
+        self.status.is_in_doubt = false;
         for health in self.probes.iter().map(|probe| probe.health()) {
             self.status.is_in_doubt |= health.is_transitioning();
             if self.vote != Some(false) && health.is_up != Some(true) {

@@ -55,8 +55,9 @@ impl PoolResponseFilter {
     /// Returns the pool for `name`, or for the closest wildcard above it.
     fn find(&self, name: &Name) -> Option<Guard<Arc<PoolDefinition>>> {
         let pool = self.0.get(name).or_else(|| {
-            let mut above = name.ancestors().skip(1);
-            above.find_map(|name| self.0.get(&name.wildcard_child()?))
+            name.ancestors()
+                .skip(1)
+                .find_map(|name| self.0.get(&name.wildcard_child()?))
         });
         pool.map(|pool| pool.load())
     }
@@ -133,10 +134,11 @@ fn select_addresses(pool: &PoolDefinition, reply: &mut DecodedReply, qtype: Rtyp
         .records
         .iter()
         .any(|it| is_answer(it, Rtype::RRSIG) && it.rdata.starts_with(&qtype.0.to_be_bytes()));
-    let drawn = pool
+    let mut drawn = pool
         .select_addresses(&addresses, random)
-        .filter(|drawn| !is_signed || drawn.len() == addresses.len());
-    let mut drawn = drawn.unwrap_or(addresses).into_iter();
+        .filter(|drawn| !is_signed || drawn.len() == addresses.len())
+        .unwrap_or(addresses)
+        .into_iter();
     reply.records.retain_mut(|record| {
         if !is_answer(record, qtype) {
             return true;
