@@ -59,7 +59,8 @@ pub fn setup(
 ) -> Option<Located<WanAddressConfig>> {
     let directive = scope.once(written)?;
     scope.warn_of_arguments(directive);
-    let (mut wan, mut is_valid) = (WanAddressConfig::default(), true);
+    let mut wan = WanAddressConfig::default();
+    let mut is_valid = true;
     scope.properties(directive, |words, _| {
         read_property(words, &mut wan).inspect_err(|_| is_valid = false)
     });
@@ -101,9 +102,10 @@ fn read_property(
         }
         "quorum" => settings.quorum = Some(read_number(words, MAX_SERVERS)?.into()),
         "suffix" => {
-            let suffix = words.expect()?.text.parse::<Ipv6Addr>();
-            let suffix = suffix
-                .map_err(|_| words.error("write the host part as an IPv6 address, such as ::53"))?;
+            let suffix =
+                words.expect()?.text.parse::<Ipv6Addr>().map_err(|_| {
+                    words.error("write the host part as an IPv6 address, such as ::53")
+                })?;
             if words.remaining() > 0 {
                 settings.prefix = read_number(words, 112)?;
             }

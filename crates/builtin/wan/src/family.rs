@@ -57,7 +57,8 @@ impl PublicAddressState {
             .get_or_insert((new, began + CONFIRMATION_DELAY));
         let is_adopted = self.address.is_none() || due <= began;
         if is_adopted {
-            (self.address, self.candidate) = (Some(new), None);
+            self.address = Some(new);
+            self.candidate = None;
         }
         is_adopted
     }
@@ -123,7 +124,8 @@ mod tests {
 
     #[test]
     fn a_change_is_pending_until_it_is_confirmed() {
-        let (mut family, start) = (PublicAddressState::default(), Instant::now());
+        let mut family = PublicAddressState::default();
+        let start = Instant::now();
         for (seconds, last, is_pending) in [(0, 1, false), (1, 2, true), (11, 2, false)] {
             let address = IpAddr::from([192, 0, 2, last]);
             let answer = WanLookupResult {
@@ -145,7 +147,8 @@ mod tests {
 
     /// The address after each round. A digit stands for an address, a hyphen for none.
     fn addresses(rounds: &[&str], seconds: u64, quorum: Option<usize>) -> String {
-        let (mut family, mut now) = (PublicAddressState::default(), Instant::now());
+        let mut family = PublicAddressState::default();
+        let mut now = Instant::now();
         let answer = |digit| WanLookupResult {
             server: String::new(),
             address: format!("192.0.2.{digit}")

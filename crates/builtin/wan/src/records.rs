@@ -85,7 +85,8 @@ impl RecordSyncTracker {
     fn count_update(&self, record: &PublicAddressRecord, metrics: &WanMetrics, now: Instant) {
         let key = labels(record);
         let since = self.stale_since.get(&key).copied().flatten().unwrap_or(now);
-        let (name, rtype) = (&*key.0, key.1);
+        let name = &*key.0;
+        let rtype = key.1;
         metrics.updates.with_label_values(&[name, rtype]).inc();
         metrics
             .duration
@@ -129,16 +130,16 @@ impl RecordSyncTracker {
     /// Returns the primary A record (preferred names first, then fewest labels) and whether it is
     /// in sync everywhere. A publisher's record takes precedence over the local one.
     pub(crate) fn first(&self) -> Option<(PublicAddressRecord, bool)> {
-        let records = self
+        let first = self
             .holders
             .values()
             .rev()
             .flatten()
-            .filter(|it| it.address.is_ipv4());
-        let first = records.min_by_key(|it| {
-            let name = it.name.to_string();
-            (!self.preferred.contains(&name), it.name.label_count(), name)
-        })?;
+            .filter(|it| it.address.is_ipv4())
+            .min_by_key(|it| {
+                let name = it.name.to_string();
+                (!self.preferred.contains(&name), it.name.label_count(), name)
+            })?;
         Some((
             first.clone(),
             self.stale_since.get(&labels(first))?.is_none(),

@@ -69,8 +69,10 @@ pub(crate) async fn query_all(
 
 /// Queries one server for our address. Returns `None` if the server has no address of the family.
 async fn query_server(server: &WanDiscoveryServer, is_v6: bool) -> io::Result<Option<IpAddr>> {
-    let found = look_up(&server.host, server.port).await;
-    let mut found = found.map_err(io::Error::other)?.addresses;
+    let mut found = look_up(&server.host, server.port)
+        .await
+        .map_err(io::Error::other)?
+        .addresses;
     found.retain(|it| it.is_ipv6() == is_v6);
     // Choose at random, so that one dead address does not make the server fail every round.
     let Some(&address) = found.get(usize::from(rand::random::<u16>()) % found.len().max(1)) else {

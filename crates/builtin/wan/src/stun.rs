@@ -29,7 +29,8 @@ const WAITS: [Duration; 3] = [
 
 /// Queries a STUN server over UDP, with retransmissions. The caller must apply a timeout.
 pub(crate) async fn over_udp(server: SocketAddr) -> io::Result<IpAddr> {
-    let (request, socket) = (StunBindingRequest::new(), connect_udp(server).await?);
+    let request = StunBindingRequest::new();
+    let socket = connect_udp(server).await?;
     for wait in WAITS {
         socket.send(&request.0).await?;
         let response = async {
@@ -50,7 +51,8 @@ pub(crate) async fn over_udp(server: SocketAddr) -> io::Result<IpAddr> {
 
 /// Queries a STUN server over TCP. The caller must apply a timeout.
 pub(crate) async fn over_tcp(server: SocketAddr) -> io::Result<IpAddr> {
-    let (request, mut stream) = (StunBindingRequest::new(), TcpStream::connect(server).await?);
+    let request = StunBindingRequest::new();
+    let mut stream = TcpStream::connect(server).await?;
     stream.write_all(&request.0).await?;
     let mut message = Vec::with_capacity(MAX_MESSAGE);
     while message.len() < MAX_MESSAGE && stream.read_buf(&mut message).await? > 0 {

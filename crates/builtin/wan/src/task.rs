@@ -135,7 +135,8 @@ impl WanMonitor {
             .max(settings.interval / 2);
         let mut backoff = Backoff::new(RETRY_DELAY.min(usual), usual);
         loop {
-            let (began, host) = (Instant::now(), (self.0.host)());
+            let began = Instant::now();
+            let host = (self.0.host)();
             let answers = tokio::join!(
                 round::query_all(&settings, &host, false),
                 round::query_all(&settings, &host, true)
@@ -148,8 +149,10 @@ impl WanMonitor {
                 backoff.reset();
                 usual
             };
-            let confirmations = families.iter().filter_map(|it| Some(it.candidate?.1));
-            let next = confirmations.fold(began + pause, Instant::min);
+            let next = families
+                .iter()
+                .filter_map(|it| Some(it.candidate?.1))
+                .fold(began + pause, Instant::min);
             sleep_until(next).await;
         }
     }

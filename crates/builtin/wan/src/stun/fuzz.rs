@@ -55,8 +55,11 @@ fn masked(address: IpAddr) -> Vec<u8> {
         IpAddr::V4(address) => address.octets().to_vec(),
         IpAddr::V6(address) => address.octets().to_vec(),
     };
-    let pairs = octets.iter().zip(&REQUEST.0[4..]);
-    pairs.map(|(octet, mask)| octet ^ mask).collect()
+    octets
+        .iter()
+        .zip(&REQUEST.0[4..])
+        .map(|(octet, mask)| octet ^ mask)
+        .collect()
 }
 
 #[cfg(test)]
