@@ -89,8 +89,8 @@ impl ClientActivity {
     ) -> usize {
         let hash = |address| self.hasher.hash_one(ClientOrigin { address, mac: None });
         let hashes: BTreeSet<u64> = addresses.into_iter().map(hash).collect();
-        let sample = self.sample.iter();
-        sample
+        self.sample
+            .iter()
             .filter(|slot| hashes.contains(&slot.load(Relaxed)))
             .count()
     }

@@ -109,32 +109,35 @@ impl ConfiguredClients {
 
     /// Returns an address for each ID. For a range, it is the first that no narrower range has named.
     pub(crate) fn sample_addresses(&self) -> impl Iterator<Item = IpAddr> {
-        let ids = self
+        let addresses = self
             .rules
             .iter()
-            .flat_map(|(rule, _)| rule.ids.iter().map(|id| (rule.name, id)));
-        let addresses = ids.filter_map(|(name, id)| match id {
-            ClientId::Network(network) => {
-                let mut addresses = network.hosts().take(MAX_SAMPLE_ADDRESSES);
-                addresses.find(|address| self.identify(*address, None).name == Some(name))
-            }
-            ClientId::Mac(_) => None,
-        });
+            .flat_map(|(rule, _)| rule.ids.iter().map(|id| (rule.name, id)))
+            .filter_map(|(name, id)| match id {
+                ClientId::Network(network) => network
+                    .hosts()
+                    .take(MAX_SAMPLE_ADDRESSES)
+                    .find(|address| self.identify(*address, None).name == Some(name)),
+                ClientId::Mac(_) => None,
+            });
         addresses.chain(self.placeholders.keys().copied())
     }
 
     /// Returns an address that gets `name` from the configuration: a configured address if there is
     /// one, otherwise a placeholder.
     pub(crate) fn sample_address(&self, name: ClientName) -> Option<IpAddr> {
-        let rules = self.rules.iter().filter(|(rule, _)| rule.name == name);
-        let networks = rules
+        let networks = self
+            .rules
+            .iter()
+            .filter(|(rule, _)| rule.name == name)
             .flat_map(|(rule, _)| &rule.ids)
             .filter_map(|id| match id {
                 ClientId::Network(network) => Some(network),
                 ClientId::Mac(_) => None,
             });
-        let addresses = networks.flat_map(|network| network.hosts().take(MAX_SAMPLE_ADDRESSES));
-        let mut addresses = addresses.chain(self.placeholders.keys().copied());
-        addresses.find(|address| self.identify(*address, None).name == Some(name))
+        networks
+            .flat_map(|network| network.hosts().take(MAX_SAMPLE_ADDRESSES))
+            .chain(self.placeholders.keys().copied())
+            .find(|address| self.identify(*address, None).name == Some(name))
     }
 }

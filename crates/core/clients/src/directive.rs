@@ -51,7 +51,8 @@ pub fn setup(
     written: &[&RawDirective],
 ) -> Option<Located<ClientSettings>> {
     let first = written.first()?;
-    let (mut settings, mut owners) = (ClientSettings::default(), BTreeMap::new());
+    let mut settings = ClientSettings::default();
+    let mut owners = BTreeMap::new();
     for directive in written {
         let end = ArgumentCursor::arguments(scope.plugin, directive).end();
         scope.sink.ok_or_record(end);

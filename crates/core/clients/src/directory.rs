@@ -108,19 +108,24 @@ impl ClientDirectory {
     pub fn by_name(&self, name: ClientName) -> Option<NamedClient> {
         let (tracker, snapshot) = (self.0.tracker(), self.0.snapshot.load());
         let table = &tracker.table;
-        let seen = snapshot.clients.values().filter(|it| it.name == Some(name));
-        let seen = seen.max_by_key(|it| {
-            (
-                it.is_name_trusted,
-                table.last_query(it.address),
-                it.address.is_ipv4(),
-            )
-        });
+        let seen = snapshot
+            .clients
+            .values()
+            .filter(|it| it.name == Some(name))
+            .max_by_key(|it| {
+                (
+                    it.is_name_trusted,
+                    table.last_query(it.address),
+                    it.address.is_ipv4(),
+                )
+            });
         let identity = seen.copied().or_else(|| {
             let configured = snapshot.configured.sample_address(name).into_iter();
             let containers = snapshot.containers.keys().copied();
-            let mut clients = configured.chain(containers).map(|it| self.by_address(it));
-            clients.find(|it| it.name == Some(name))
+            configured
+                .chain(containers)
+                .map(|it| self.by_address(it))
+                .find(|it| it.name == Some(name))
         })?;
         Some(NamedClient {
             identity,
@@ -137,14 +142,14 @@ impl ClientDirectory {
     /// a configured client. Those that have been seen come first.
     pub fn identities(&self) -> Vec<ClientIdentity> {
         let snapshot = self.0.snapshot.load();
-        let mut seen = Vec::from_iter(snapshot.clients.values().copied());
+        let mut seen: Vec<_> = snapshot.clients.values().copied().collect();
         seen.sort_unstable_by_key(|client| client.address);
         let others = snapshot
             .containers
             .keys()
             .copied()
-            .chain(snapshot.configured.sample_addresses());
-        let others = others.filter(|address| !snapshot.clients.contains_key(address));
+            .chain(snapshot.configured.sample_addresses())
+            .filter(|address| !snapshot.clients.contains_key(address));
         seen.extend(others.map(|address| snapshot.identify(ClientOrigin { address, mac: None })));
         seen
     }
@@ -208,7 +213,8 @@ impl ClientDirectory {
     /// named by a deny rule or an offline time.
     /// Where an address may belong to several clients, these take precedence.
     pub fn set_restricted(&self, names: Vec<ClientName>) {
-        let (mut tracker, names) = (self.0.tracker(), names.into_iter().collect());
+        let mut tracker = self.0.tracker();
+        let names = names.into_iter().collect();
         if tracker.table.restricted != names {
             tracker.table.restricted = names;
             self.apply_names(&mut tracker);

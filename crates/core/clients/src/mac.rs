@@ -27,7 +27,8 @@ impl MacAddress {
 
     /// Parses groups of hexadecimal digits, each of which is padded to the greatest length.
     fn from_groups(text: &str, separator: char, lengths: RangeInclusive<usize>) -> Option<Self> {
-        let (mut number, mut digits) = (0_u64, 0);
+        let mut number = 0_u64;
+        let mut digits = 0;
         for group in text.split(separator) {
             if !lengths.contains(&group.len())
                 || !group.bytes().all(|digit| digit.is_ascii_hexdigit())

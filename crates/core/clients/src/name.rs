@@ -60,8 +60,9 @@ impl ClientName {
     /// Returns the name as ASCII bytes.
     #[inline]
     pub fn as_bytes(&self) -> &[u8] {
-        let octets = self.octets.get(..usize::from(self.length));
-        octets.unwrap_or_default()
+        self.octets
+            .get(..usize::from(self.length))
+            .unwrap_or_default()
     }
 
     /// Returns the name as text.

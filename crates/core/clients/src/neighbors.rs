@@ -52,7 +52,8 @@ pub(crate) fn read() -> io::Result<Vec<Neighbor>> {
     request.extend(NLM_F_REQUEST_DUMP.to_ne_bytes());
     request.resize(length, 0);
     send(socket.as_raw_fd(), &request, MsgFlags::empty())?;
-    let (mut neighbors, mut buffer) = (Vec::new(), vec![0; 32 << 10]);
+    let mut neighbors = Vec::new();
+    let mut buffer = vec![0; 32 << 10];
     while neighbors.len() < MAX_NEIGHBORS {
         let length = recv(socket.as_raw_fd(), &mut buffer, MsgFlags::empty())?;
         let messages = buffer.get(..length).unwrap_or_default();
@@ -67,8 +68,9 @@ pub(crate) fn read() -> io::Result<Vec<Neighbor>> {
 fn parse_messages(mut messages: &[u8], neighbors: &mut Vec<Neighbor>) -> io::Result<bool> {
     while let Some(&[l0, l1, l2, l3, t0, t1]) = messages.first_chunk() {
         let length = usize::try_from(u32::from_ne_bytes([l0, l1, l2, l3])).unwrap_or_default();
-        let body = messages.get(MESSAGE_HEADER_LEN..length);
-        let body = body.ok_or(io::ErrorKind::InvalidData)?;
+        let body = messages
+            .get(MESSAGE_HEADER_LEN..length)
+            .ok_or(io::ErrorKind::InvalidData)?;
         match u16::from_ne_bytes([t0, t1]) {
             NLMSG_DONE => return Ok(true),
             NLMSG_ERROR => {
@@ -78,8 +80,9 @@ fn parse_messages(mut messages: &[u8], neighbors: &mut Vec<Neighbor>) -> io::Res
             RTM_NEWNEIGH => neighbors.extend(parse_neighbor(body)),
             _ => {}
         }
-        let rest = messages.get(length.next_multiple_of(4)..);
-        messages = rest.unwrap_or_default();
+        messages = messages
+            .get(length.next_multiple_of(4)..)
+            .unwrap_or_default();
     }
     Ok(false)
 }
@@ -127,14 +130,16 @@ mod tests {
 
     #[test]
     fn failed_and_multicast_entries_are_skipped_and_truncated_input_is_safe() {
-        let (mac, group) = ([2, 0, 0, 0, 0, 7], [1, 0, 0x5e, 0, 0, 1]);
+        let mac = [2, 0, 0, 0, 0, 7];
+        let group = [1, 0, 0x5e, 0, 0, 1];
         let messages = [
             message(0x02, &[(NDA_LLADDR, &mac), (NDA_DST, &[192, 0, 2, 7])]),
             message(NUD_INCOMPLETE, &[(NDA_DST, &[192, 0, 2, 8])]),
             message(0x20, &[(NDA_DST, &[192, 0, 2, 9])]),
             message(0x40, &[(NDA_DST, &[224, 0, 0, 1]), (NDA_LLADDR, &group)]),
         ];
-        let (messages, mut found) = (messages.concat(), Vec::new());
+        let messages = messages.concat();
+        let mut found = Vec::new();
         assert!(!parse_messages(&messages, &mut found).unwrap());
         let neighbor = |last, mac| Neighbor {
             address: IpAddr::from([192, 0, 2, last]),

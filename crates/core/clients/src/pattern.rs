@@ -126,8 +126,10 @@ impl ClientId {
         if let Some(mac) = MacAddress::parse(word) {
             return Some(Self::Mac(mac));
         }
-        let network = word.parse::<IpNet>().ok();
-        let network = network.or_else(|| word.parse::<IpAddr>().ok().map(IpNet::from))?;
+        let network = word
+            .parse::<IpNet>()
+            .ok()
+            .or_else(|| word.parse::<IpAddr>().ok().map(IpNet::from))?;
         let network = match (network, network.network().to_canonical()) {
             (IpNet::V6(mapped), IpAddr::V4(address)) => {
                 let length = mapped.prefix_len().checked_sub(96)?;

@@ -107,7 +107,11 @@ pub(crate) fn router_relays() -> Problem {
 
 /// Adds the affected clients to a problem. Returns `None` if there are none.
 fn with_clients(problem: Problem, names: &BTreeSet<ClientName>) -> Option<Problem> {
-    let names = Vec::from_iter(names.iter().map(ClientName::as_str)).join(", ");
+    let names = names
+        .iter()
+        .map(ClientName::as_str)
+        .collect::<Vec<_>>()
+        .join(", ");
     (!names.is_empty()).then(|| problem.with_private_detail(format!("This concerns {names}.")))
 }
 

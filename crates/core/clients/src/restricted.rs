@@ -60,7 +60,8 @@ impl RestrictedDevices {
                 last_query_here: None,
             });
         }
-        let (recorded, mut new) = (self.recorded.replace(now), Vec::new());
+        let recorded = self.recorded.replace(now);
+        let mut new = Vec::new();
         #[expect(clippy::iter_over_hash_type, reason = "only the latest times are kept")]
         for client in naming.clients.values() {
             let Some(query) = table
@@ -145,14 +146,18 @@ impl RestrictedDevices {
             return BTreeSet::new();
         }
         let newest = self.newest_unknown_device(table, naming);
-        let rules = table.configured.rules().iter().map(|(rule, _)| rule);
-        let missing = rules.filter(|rule| {
-            let has_mac = rule.ids.iter().any(|id| matches!(id, ClientId::Mac(_)));
-            let device = self.devices.get(&rule.name).filter(is_silent);
-            // Without stored sightings, all devices are new until each has had its turn.
-            let left = device.map(|device| device.last_query.unwrap_or(device.since + DAY));
-            has_mac && left.is_some() && left <= newest
-        });
+        let missing = table
+            .configured
+            .rules()
+            .iter()
+            .map(|(rule, _)| rule)
+            .filter(|rule| {
+                let has_mac = rule.ids.iter().any(|id| matches!(id, ClientId::Mac(_)));
+                let device = self.devices.get(&rule.name).filter(is_silent);
+                // Without stored sightings, all devices are new until each has had its turn.
+                let left = device.map(|device| device.last_query.unwrap_or(device.since + DAY));
+                has_mac && left.is_some() && left <= newest
+            });
         missing.map(|rule| rule.name).collect()
     }
 
@@ -164,19 +169,20 @@ impl RestrictedDevices {
             sighting.first + DAY <= self.time
                 && name.is_none_or(|name| !self.devices.contains_key(&name))
         })?;
-        let recent = self
+        let (known, unknown): (Vec<&Sighting>, Vec<_>) = self
             .sightings
             .iter()
-            .filter(|sighting| sighting.mac.is_some() && self.time < sighting.last + DAY);
-        let (known, unknown): (Vec<&Sighting>, Vec<_>) = recent.partition(|sighting| {
-            naming.role_of(sighting.address) != ClientRole::Device
-                || sighting.client(table).name.is_some()
-        });
-        let known = BTreeSet::from_iter(known.iter().map(|sighting| sighting.mac));
-        let unknown = unknown
+            .filter(|sighting| sighting.mac.is_some() && self.time < sighting.last + DAY)
+            .partition(|sighting| {
+                naming.role_of(sighting.address) != ClientRole::Device
+                    || sighting.client(table).name.is_some()
+            });
+        let known: BTreeSet<_> = known.iter().map(|sighting| sighting.mac).collect();
+        unknown
             .iter()
-            .filter(|sighting| !known.contains(&sighting.mac));
-        unknown.map(|sighting| sighting.first).max()
+            .filter(|sighting| !known.contains(&sighting.mac))
+            .map(|sighting| sighting.first)
+            .max()
     }
 
     fn is_long_ago(&self, time: u64) -> bool {

@@ -139,11 +139,13 @@ impl ReverseLookupBlock {
             local: LOCALHOST,
             transport: Transport::Udp,
         };
-        let mut results = self.zones.iter().map(|stage| stage.answer(&request));
-        results.find_map(|result| match result {
-            QueryStageResult::Reply(reply, _) => Some(reply),
-            _ => None,
-        })
+        self.zones
+            .iter()
+            .map(|stage| stage.answer(&request))
+            .find_map(|result| match result {
+                QueryStageResult::Reply(reply, _) => Some(reply),
+                _ => None,
+            })
     }
 
     /// Returns the index of the `forward` directive for a reverse name, if it sends the name only
@@ -193,8 +195,10 @@ impl UpstreamReverseQuery {
 
 /// Returns the client name and the TTL of the first PTR record in the answer section.
 fn answered_name(reply: &DecodedReply) -> Option<(ClientName, Duration)> {
-    let mut records = reply.records.iter();
-    let record = records.find(|it| it.section == Section::Answer && it.rtype == Rtype::PTR)?;
+    let record = reply
+        .records
+        .iter()
+        .find(|it| it.section == Section::Answer && it.rtype == Rtype::PTR)?;
     let ttl = Duration::from_secs(record.ttl.into());
     Some((first_label(&record.rdata)?, ttl))
 }

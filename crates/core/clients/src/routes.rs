@@ -10,10 +10,13 @@ const MAX_TABLE_SIZE: u64 = 1 << 20;
 
 /// Returns the IPv4 and IPv6 default gateways in this thread's network namespace.
 pub(crate) fn default_gateways() -> BTreeSet<IpAddr> {
-    let (ipv4, ipv6) = (read_table("route"), read_table("ipv6_route"));
-    let ipv4 = ipv4.lines().filter_map(ipv4_gateway);
-    let gateways = ipv4.chain(ipv6.lines().filter_map(ipv6_gateway));
-    gateways.filter(|it| !it.is_unspecified()).collect()
+    let ipv4 = read_table("route");
+    let ipv6 = read_table("ipv6_route");
+    ipv4.lines()
+        .filter_map(ipv4_gateway)
+        .chain(ipv6.lines().filter_map(ipv6_gateway))
+        .filter(|it| !it.is_unspecified())
+        .collect()
 }
 
 /// Returns a table's text, which is empty if the kernel lacks the address family.

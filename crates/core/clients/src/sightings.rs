@@ -193,7 +193,8 @@ mod tests {
 
     #[test]
     fn a_flood_of_addresses_displaces_no_device() {
-        let (mut sightings, device) = (Sightings::default(), seen(0, Some([2; 6]), 1));
+        let mut sightings = Sightings::default();
+        let device = seen(0, Some([2; 6]), 1);
         let flood = (1..5_000).map(|address| seen(address, None, 2));
         sightings.merge(flood.chain([device]), &ClientTable::default(), 2);
         assert_eq!(sightings.iter().count(), MAX_SIGHTINGS);

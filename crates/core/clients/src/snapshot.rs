@@ -35,14 +35,13 @@ impl KnownClients {
     /// Iterates over each address that has been seen, each container and each configured ID, with its
     /// MAC address.
     pub fn origins(&self) -> impl Iterator<Item = (IpAddr, Option<MacAddress>)> {
-        let seen = self
-            .0
+        self.0
             .clients
             .keys()
             .chain(self.0.containers.keys())
-            .copied();
-        let addresses = seen.chain(self.0.configured.sample_addresses());
-        addresses.map(|address| (address, self.identify(address, None).mac))
+            .copied()
+            .chain(self.0.configured.sample_addresses())
+            .map(|address| (address, self.identify(address, None).mac))
     }
 
     /// Identifies the client that has an address and, if one is given, a MAC address.

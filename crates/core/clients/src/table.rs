@@ -109,15 +109,19 @@ impl ClientTable {
         let is_router = |address: IpAddr| {
             self.host.gateways.contains(&address) || self.configured.is_forwarder(address)
         };
-        let routers = neighbors.iter().filter(|it| is_router(it.address));
-        let router_macs: BTreeSet<MacAddress> = routers.filter_map(|it| it.mac).collect();
+        let router_macs: BTreeSet<MacAddress> = neighbors
+            .iter()
+            .filter(|it| is_router(it.address))
+            .filter_map(|it| it.mac)
+            .collect();
         for (address, tracked) in &mut self.addresses {
             tracked.awaits_mac = false;
             if tracked.mac.is_some_and(|mac| router_macs.contains(&mac)) && !is_router(*address) {
                 tracked.mac = None;
             }
         }
-        let (mut untracked, mut router_ipv6) = (Vec::new(), BTreeSet::new());
+        let mut untracked = Vec::new();
+        let mut router_ipv6 = BTreeSet::new();
         for &Neighbor { address, mac } in neighbors {
             // With proxy ARP, a router answers for the hosts behind it.
             if mac.is_some_and(|mac| router_macs.contains(&mac)) && !is_router(address) {
@@ -142,8 +146,10 @@ impl ClientTable {
     fn mark_overlaps(&mut self) {
         let mut overlaps = Vec::new();
         for addresses in self.addresses_by_mac().into_values() {
-            let ipv4 = addresses.iter().filter(|address| address.is_ipv4());
-            let ipv4 = ipv4.filter_map(|address| self.addresses.get_key_value(address));
+            let ipv4 = addresses
+                .iter()
+                .filter(|address| address.is_ipv4())
+                .filter_map(|address| self.addresses.get_key_value(address));
             for (address, tracked) in ipv4.clone() {
                 let between = tracked.last_queries.start + 1..tracked.last_queries.end;
                 let others = ipv4
@@ -164,16 +170,19 @@ impl ClientTable {
     /// Notes that the kernel is about to look for the MAC address of `address`. Returns `false` if
     /// that is not needed.
     pub(crate) fn expect_mac(&mut self, address: IpAddr) -> bool {
-        let tracked = self.addresses.get_mut(&address);
-        let tracked = tracked.filter(|it| it.mac.is_none() && !it.awaits_mac);
-        tracked.map(|it| it.awaits_mac = true).is_some()
+        self.addresses
+            .get_mut(&address)
+            .filter(|it| it.mac.is_none() && !it.awaits_mac)
+            .map(|it| it.awaits_mac = true)
+            .is_some()
     }
 
     /// Returns whether the kernel is looking for the MAC address of `address`, and has found it on
     /// no link.
     pub(crate) fn awaits_mac(&self, address: IpAddr) -> bool {
-        let tracked = self.addresses.get(&address);
-        tracked.is_some_and(|it| it.awaits_mac && it.mac.is_none())
+        self.addresses
+            .get(&address)
+            .is_some_and(|it| it.awaits_mac && it.mac.is_none())
     }
 
     /// Iterates over the addresses of this host and its containers.
@@ -221,8 +230,9 @@ impl ClientTable {
             let mut addresses: Vec<IpAddr> = self.addresses.keys().copied().collect();
             addresses.sort_by_cached_key(|it| Reverse(self.last_query(*it)));
             let is_neighbor = |address: &mut IpAddr| {
-                let tracked = self.addresses.get(address);
-                tracked.is_some_and(|it| it.mac.is_some() || it.awaits_mac)
+                self.addresses
+                    .get(address)
+                    .is_some_and(|it| it.mac.is_some() || it.awaits_mac)
             };
             let reserved = addresses
                 .extract_if(.., is_neighbor)

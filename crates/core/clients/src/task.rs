@@ -128,7 +128,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_held_query_shortens_the_pause_after_a_slow_update() {
-        let (state, start) = (ClientDirectoryState::default(), now());
+        let state = ClientDirectoryState::default();
+        let start = now();
         state.pause(MAX_PAUSE).await;
         assert_eq!(now() - start, MAX_PAUSE);
         let _end = state.start([192, 0, 2, 7].into()).unwrap();

@@ -202,15 +202,21 @@ impl ClientTracker {
     fn check_gateways(&self, activity: &ClientActivity) {
         let sources = self.sources.as_ref();
         let is_bridged = sources.is_some_and(|sources| sources.is_in_bridged_container);
-        let gateways = self.table.host.gateways.iter().filter(|_| is_bridged);
-        let found = gateways
+        let found = self
+            .table
+            .host
+            .gateways
+            .iter()
+            .filter(|_| is_bridged)
             .filter_map(|it| problems::one_client(*it, activity.sampled_queries_from([*it])));
         self.reporter.replace(problems::ONE_CLIENT, found);
     }
 
     /// Reports the signs that restrictions do not reach their devices.
     fn check_restricted(&mut self, activity: &ClientActivity, naming: &ClientNaming, now: Instant) {
-        let (table, restricted, reporter) = (&self.table, &mut self.restricted, &self.reporter);
+        let table = &self.table;
+        let restricted = &mut self.restricted;
+        let reporter = &self.reporter;
         restricted.update(table, naming, now, time_of_day());
         let missing = problems::device_missing(&restricted.missing(table, naming));
         reporter.replace(problems::DEVICE_MISSING, missing);

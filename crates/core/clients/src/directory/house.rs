@@ -28,7 +28,8 @@ impl ClientDirectory {
 
     /// Adds the sightings of another member or of an earlier run.
     pub fn add_sightings(&self, sightings: Vec<Sighting>) {
-        let (tracker, now) = (&mut *self.0.tracker(), time_of_day().earliest().as_secs());
+        let tracker = &mut *self.0.tracker();
+        let now = time_of_day().earliest().as_secs();
         tracker
             .restricted
             .sightings
@@ -37,7 +38,8 @@ impl ClientDirectory {
 
     /// Forgets the sightings of some clients, or of all.
     pub fn forget_sightings(&self, pattern: Option<&ClientPattern>) {
-        let (known, mut tracker) = (self.known(), self.0.tracker());
+        let known = self.known();
+        let mut tracker = self.0.tracker();
         // The queries of the last second would otherwise bring their clients back.
         tracker.record_reports(now());
         let restricted = &mut tracker.restricted;

@@ -47,7 +47,8 @@ fn identify(sender: &str, options: &[(u16, &[u8])]) -> ClientIdentity {
 
 #[test]
 fn the_mac_address_wins_and_then_the_narrowest_range() {
-    let (subnet, mac) = ([0, 1, 32, 0, 192, 0, 2, 1], [2, 0, 0, 0, 0, 7]);
+    let subnet = [0, 1, 32, 0, 192, 0, 2, 1];
+    let mac = [2, 0, 0, 0, 0, 7];
     let options = [(OPTION_SUBNET, &subnet[..]), (65001, &mac[..])];
     assert_eq!(identify("::ffff:192.0.2.9", &[]).to_string(), "guests");
     assert_eq!(identify("198.51.100.1", &options[..1]).to_string(), "nas");
@@ -73,7 +74,8 @@ fn configured_clients_are_found_by_name_before_their_first_query() {
 
 #[tokio::test]
 async fn a_task_ends_when_its_configuration_is_replaced() {
-    let (directory, settings) = (ClientDirectory::default(), ClientSettings::default());
+    let directory = ClientDirectory::default();
+    let settings = ClientSettings::default();
     let generation = directory.configure(&settings, None);
     let task = Arc::clone(&directory.0).run(Handle::current(), generation);
     directory.configure(&settings, None);

@@ -104,7 +104,8 @@ impl UpstreamNameState {
     pub(super) fn finish(&mut self, result: UpstreamReverseResult, now: Instant) {
         let delay = match result {
             UpstreamReverseResult::Answered { name, ttl } => {
-                (self.name, self.failures) = (name, 0);
+                self.name = name;
+                self.failures = 0;
                 ttl.clamp(MIN_NAME_TTL, MAX_NAME_TTL)
             }
             UpstreamReverseResult::Failed => {

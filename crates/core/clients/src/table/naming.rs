@@ -63,7 +63,8 @@ impl ClientNaming {
 
 impl ClientTable {
     pub(crate) fn name_clients(&self, now: Instant) -> ClientNaming {
-        let (devices, no_device) = (self.devices(now), DeviceState::default());
+        let devices = self.devices(now);
+        let no_device = DeviceState::default();
         let mut naming = ClientNaming::default();
         let servers = self.own_addresses().chain(self.members.iter().copied());
         naming
@@ -75,17 +76,23 @@ impl ClientTable {
             .roles
             .extend(routers.map(|address| (*address, ClientRole::Router)));
         for (mac, device) in devices.iter().filter(|(_, device)| device.is_shared) {
-            let addresses = device.ipv4.iter().map(|address| IpAddr::V4(*address));
-            let mut unnamed = addresses.filter(|it| self.configured.name_of_address(*it).is_none());
-            let second = unnamed.nth(1).filter(|_| self.configured.has_mac(*mac));
-            let name = second.and_then(|it| self.configured.identify(it, Some(*mac)).name);
+            let name = device
+                .ipv4
+                .iter()
+                .map(|address| IpAddr::V4(*address))
+                .filter(|it| self.configured.name_of_address(*it).is_none())
+                .nth(1)
+                .filter(|_| self.configured.has_mac(*mac))
+                .and_then(|it| self.configured.identify(it, Some(*mac)).name);
             naming
                 .ambiguous
                 .extend(name.filter(|name| self.restricted.contains(name)));
         }
         for (address, tracked) in &self.addresses {
-            let device = tracked.mac.and_then(|mac| devices.get(&mac));
-            let device = device.unwrap_or(&no_device);
+            let device = tracked
+                .mac
+                .and_then(|mac| devices.get(&mac))
+                .unwrap_or(&no_device);
             let own = self.own_identity(*address, tracked, device.is_shared);
             let mut client = (self.inherit_restriction(own, device))
                 .unwrap_or_else(|| inherit_name(own, device));
@@ -183,8 +190,8 @@ impl ClientTable {
     }
 
     fn devices(&self, now: Instant) -> BTreeMap<MacAddress, DeviceState> {
-        let devices = self.addresses_by_mac().into_iter();
-        devices
+        self.addresses_by_mac()
+            .into_iter()
             .map(|(mac, addresses)| (mac, self.device(&addresses, now)))
             .collect()
     }

@@ -42,28 +42,41 @@ impl ClientTable {
         let clients = self.name_clients(now).clients;
         let mut groups: BTreeMap<ClientGroupKey, ClientSummary> = BTreeMap::new();
         for client in self.addresses.keys().filter_map(|it| clients.get(it)) {
-            let (name, mac) = (client.name, client.mac);
+            let name = client.name;
+            let mac = client.mac;
             let address = Some(client.address).filter(|_| name.is_none() && mac.is_none());
             let group = groups.entry(ClientGroupKey { name, mac, address });
             let group = group.or_default();
-            (group.name, group.mac) = (name, mac);
-            let sources = group.source.into_iter().chain(client.source);
-            group.source = sources.min_by_key(|it| (*it == ClientNameSource::SameMac, *it));
+            group.name = name;
+            group.mac = mac;
+            group.source = group
+                .source
+                .into_iter()
+                .chain(client.source)
+                .min_by_key(|it| (*it == ClientNameSource::SameMac, *it));
             group.addresses.push(client.address);
-            let candidates = [client.address].into_iter().chain(group.current);
-            group.current =
-                candidates.max_by_key(|address| (address.is_ipv4(), self.last_query(*address)));
-            let idle = self.last_query(client.address);
-            let idle = idle.map(|last| now.saturating_duration_since(last));
+            group.current = [client.address]
+                .into_iter()
+                .chain(group.current)
+                .max_by_key(|address| (address.is_ipv4(), self.last_query(*address)));
+            let idle = self
+                .last_query(client.address)
+                .map(|last| now.saturating_duration_since(last));
             group.idle = group.idle.into_iter().chain(idle).min();
         }
         let is_assigned = |it: &ClientSummary| it.source.is_some_and(ClientNameSource::is_assigned);
         let mut summaries: Vec<ClientSummary> = groups.into_values().collect();
         summaries.retain(|it| it.idle.is_some() || is_assigned(it));
-        let seen = summaries.iter().filter(|it| is_assigned(it));
-        let mut listed: BTreeSet<ClientName> = seen.filter_map(|it| it.name).collect();
-        let rules = self.configured.rules().iter();
-        let unseen = rules.filter(|(rule, _)| listed.insert(rule.name));
+        let mut listed: BTreeSet<ClientName> = summaries
+            .iter()
+            .filter(|it| is_assigned(it))
+            .filter_map(|it| it.name)
+            .collect();
+        let unseen = self
+            .configured
+            .rules()
+            .iter()
+            .filter(|(rule, _)| listed.insert(rule.name));
         summaries.extend(unseen.map(|(rule, source)| ClientSummary {
             name: Some(rule.name),
             source: Some(*source),

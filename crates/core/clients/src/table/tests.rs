@@ -63,7 +63,8 @@ impl SimulatedNetwork {
 
     /// Updates the table and then lets `seconds` pass.
     fn update(&mut self, seconds: u64) {
-        let (table, now) = (&mut self.table, self.now);
+        let table = &mut self.table;
+        let now = self.now;
         table.update_neighbors(&self.neighbors, now);
         table.enforce_limits();
         table.update_local_names(false, |_| LocalReverseResult::Forwarded);
@@ -95,10 +96,13 @@ impl SimulatedNetwork {
 
     /// Gives each name an ID, and restricts the client `tablet`.
     fn configure(&mut self, clients: &[(&str, &str)]) {
-        let names = Vec::from_iter(clients.iter().map(|(client, id)| ClientNameRule {
-            name: name(client),
-            ids: vec![ClientId::parse(id).unwrap()],
-        }));
+        let names: Vec<_> = clients
+            .iter()
+            .map(|(client, id)| ClientNameRule {
+                name: name(client),
+                ids: vec![ClientId::parse(id).unwrap()],
+            })
+            .collect();
         self.table.configured =
             Arc::new(ConfiguredClients::new(&ClientSettings::default(), &names));
         self.table.restricted = [name("tablet")].into();
@@ -366,7 +370,8 @@ fn a_flood_of_addresses_does_not_displace_an_idle_device() {
 
 #[test]
 fn a_silent_device_is_missing_only_while_a_newer_unknown_one_is_in_use() {
-    let (mut network, mut devices) = (SimulatedNetwork::new(), RestrictedDevices::default());
+    let mut network = SimulatedNetwork::new();
+    let mut devices = RestrictedDevices::default();
     network.configure(&[("tablet", MAC)]);
     network.visit(8, &[SECOND_IPV4]);
     network.visit(7, &[IPV4]);
@@ -390,7 +395,8 @@ fn a_silent_device_is_missing_only_while_a_newer_unknown_one_is_in_use() {
 
 #[test]
 fn the_devices_of_the_first_day_after_a_start_are_not_new() {
-    let (mut network, mut devices) = (SimulatedNetwork::new(), RestrictedDevices::default());
+    let mut network = SimulatedNetwork::new();
+    let mut devices = RestrictedDevices::default();
     network.configure(&[("tablet", MAC)]);
     for _ in 0..5 {
         assert!(!network.is_missing(&mut devices));
@@ -435,7 +441,8 @@ fn a_standby_does_not_miss_a_device_that_asks_the_other_member() {
 
 #[test]
 fn no_device_is_missing_on_the_first_day_after_a_holiday() {
-    let (mut network, mut devices) = (SimulatedNetwork::new(), RestrictedDevices::default());
+    let mut network = SimulatedNetwork::new();
+    let mut devices = RestrictedDevices::default();
     devices.sightings.policy.max_age = Duration::from_secs(7 * DAY);
     network.configure(&[("tablet", MAC)]);
     network.visit(7, &[IPV4]);
