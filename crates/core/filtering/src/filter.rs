@@ -130,8 +130,9 @@ pub enum QueryDecision<'a> {
 impl BlockFilter {
     /// Creates the filter for at most 64 directives.
     pub fn new(directives: Vec<FilterDirective>) -> Self {
-        let patterns = directives.iter();
-        let patterns = patterns.flat_map(|it| it.clients.iter().chain(&it.except_clients));
+        let patterns = directives
+            .iter()
+            .flat_map(|it| it.clients.iter().chain(&it.except_clients));
         Self {
             selection: ClientSelection::of(patterns),
             directives,
@@ -141,26 +142,26 @@ impl BlockFilter {
     /// Iterates over the lists of all directives, each with its effect.
     pub fn lists(&self) -> impl Iterator<Item = (&SharedList, RuleAction)> {
         self.directives.iter().flat_map(|directive| {
-            let blocking = directive
+            directive
                 .blocklists
                 .iter()
-                .map(|list| (&**list, RuleAction::Deny));
-            blocking.chain(
-                directive
-                    .allowlists
-                    .iter()
-                    .map(|list| (&**list, RuleAction::Allow)),
-            )
+                .map(|list| (&**list, RuleAction::Deny))
+                .chain(
+                    directive
+                        .allowlists
+                        .iter()
+                        .map(|list| (&**list, RuleAction::Allow)),
+                )
         })
     }
 
     /// Iterates over the names in all `allow` and `deny` properties.
     pub fn configured_names(&self) -> impl Iterator<Item = &Name> {
-        let rules = self
-            .directives
+        self.directives
             .iter()
-            .flat_map(|directive| directive.names.values());
-        rules.flatten().map(|rule| &rule.name.value)
+            .flat_map(|directive| directive.names.values())
+            .flatten()
+            .map(|rule| &rule.name.value)
     }
 
     /// Returns whether a bare name in a list matches its subdomains for every client.
@@ -180,11 +181,13 @@ impl BlockFilter {
     ) -> ClientFilter<'a> {
         let selection = self.selection.max(index.selection);
         let client = (selection != ClientSelection::Nothing).then(identify);
-        let (mut applying, mut is_excepted) = (u64::MAX, false);
+        let mut applying = u64::MAX;
+        let mut is_excepted = false;
         if let Some(client) = &client {
             applying = 0;
             for (bit, directive) in (0..u64::BITS).zip(&self.directives) {
-                let (selected, excepted) = (&directive.clients, &directive.except_clients);
+                let selected = &directive.clients;
+                let excepted = &directive.except_clients;
                 if !selected.is_empty() && !selected.iter().any(|it| it.matches(client)) {
                     continue;
                 }
@@ -321,8 +324,7 @@ impl<'a> ClientFilter<'a> {
 
     /// Returns the client if it has an offline time of its own, and otherwise its group.
     pub fn offline_audience(&self) -> Audience {
-        let mut exceptions = self.index.household.exceptions().iter();
-        let own = exceptions.find(|exception| {
+        let own = self.index.household.exceptions().iter().find(|exception| {
             exception.is_offline() && self.client.is_some_and(|client| exception.selects(&client))
         });
         own.map_or(Audience::Group(self.group.settings.name), |own| {
@@ -342,16 +344,16 @@ impl<'a> ClientFilter<'a> {
     /// Applies the pauses and offline times that are in effect at `now`.
     #[inline]
     pub fn set_time(&mut self, now: Instant) {
-        let (client, group) = (self.client.as_ref(), &self.group.settings.name);
-        let pauses = self
+        let client = self.client.as_ref();
+        let group = &self.group.settings.name;
+        self.pause = self
             .index
             .household
             .pauses()
             .iter()
-            .map(|pause| &pause.value);
-        let pauses =
-            pauses.filter(|it| now < it.until && it.audience.includes(client, group, true));
-        self.pause = pauses.max_by_key(|pause| pause.until);
+            .map(|pause| &pause.value)
+            .filter(|it| now < it.until && it.audience.includes(client, group, true))
+            .max_by_key(|pause| pause.until);
         self.state = self.index.state_in(self.group, client, now);
         // A TTL of 0 would keep nothing in any cache during the last second of a pause.
         let resumes = self.pause.map(|pause| pause.until + Duration::from_secs(1));
@@ -416,7 +418,8 @@ impl<'a> ClientFilter<'a> {
     #[inline]
     fn directives(&self) -> impl Iterator<Item = &'a FilterDirective> + use<'a> {
         let applying = self.applying;
-        let numbered = (0..u64::BITS).zip(&self.filter.directives);
-        numbered.filter_map(move |(bit, it)| (applying >> bit & 1 == 1).then_some(it))
+        (0..u64::BITS)
+            .zip(&self.filter.directives)
+            .filter_map(move |(bit, it)| (applying >> bit & 1 == 1).then_some(it))
     }
 }

@@ -35,7 +35,8 @@ pub fn check(input: &[u8]) -> bool {
         }
     }
     for rule in rules.iter().filter(|rule| !rule.is_badfilter) {
-        let (id, mut found) = (RuleId::of(rule), Vec::new());
+        let id = RuleId::of(rule);
+        let mut found = Vec::new();
         let line = find_line(&mut &*input, id).expect("it was read before");
         assert!(line.is_some(), "{rule:?}");
         let mut visit = |matched: RuleMatch| found.push(matched.id);

@@ -70,10 +70,14 @@ impl HouseholdIndex {
         previous: Option<&Self>,
         mut run: impl FnMut(&ListLocation) -> Arc<RunningList>,
     ) -> Self {
-        let lists = Vec::from_iter(household.lists().iter().map(|list| AddedList {
-            running: (!list.is_disabled).then(|| run(&list.location())),
-            settings: list.value.clone(),
-        }));
+        let lists: Vec<_> = household
+            .lists()
+            .iter()
+            .map(|list| AddedList {
+                running: (!list.is_disabled).then(|| run(&list.location())),
+                settings: list.value.clone(),
+            })
+            .collect();
         Self::with_lists(household, now, previous, lists)
     }
 
@@ -93,11 +97,10 @@ impl HouseholdIndex {
     ) -> Self {
         let RulesInEffect { rules, changes } = household.rules_in_effect(now);
         // Any audience but a group or a named client may include clients of every group.
-        let changes = Vec::from_iter(
-            changes
-                .iter()
-                .map(|(audience, time)| (household.group_of(audience), *time)),
-        );
+        let changes: Vec<_> = changes
+            .iter()
+            .map(|(audience, time)| (household.group_of(audience), *time))
+            .collect();
         let for_services = rules.iter().filter(|rule| rule.names.service().is_some());
         let with_services = BTreeSet::from_iter(for_services.map(|rule| rule.audience.group()));
         let index = |group: &Group| {
@@ -111,7 +114,8 @@ impl HouseholdIndex {
                 ..IndexedGroup::new(group, household.offline_periods(group, now), &lists)
             }
         };
-        let (default, unconfigured) = (default_name(), Group::new(default_name()));
+        let default = default_name();
+        let unconfigured = Group::new(default_name());
         let default_group = index(household.group(default).unwrap_or(&unconfigured));
         let groups = Vec::from_iter(
             household
@@ -119,10 +123,15 @@ impl HouseholdIndex {
                 .filter(|group| group.name != default)
                 .map(index),
         );
-        let membership = HashMap::from_iter(household.clients().iter().filter_map(|client| {
-            let position = groups.binary_search_by_key(&client.group, |group| group.settings.name);
-            Some((client.name, position.ok()?))
-        }));
+        let membership: HashMap<_, _> = household
+            .clients()
+            .iter()
+            .filter_map(|client| {
+                let position =
+                    groups.binary_search_by_key(&client.group, |group| group.settings.name);
+                Some((client.name, position.ok()?))
+            })
+            .collect();
         let is_ever_offline = groups
             .iter()
             .chain([&default_group])
@@ -165,10 +174,12 @@ impl HouseholdIndex {
     /// Returns the group of a client. A name that the device may have chosen does not count.
     #[inline]
     pub fn group_of(&self, client: Option<&ClientIdentity>) -> &IndexedGroup {
-        let trusted = client.filter(|client| client.is_name_trusted);
-        let position = trusted.and_then(|client| self.membership.get(client.name.as_ref()?));
-        let group = position.and_then(|position| self.groups.get(*position));
-        group.unwrap_or(&self.default_group)
+        let position = client
+            .filter(|client| client.is_name_trusted)
+            .and_then(|client| self.membership.get(client.name.as_ref()?));
+        position
+            .and_then(|position| self.groups.get(*position))
+            .unwrap_or(&self.default_group)
     }
 
     /// Iterates over the groups, starting with the default one.

@@ -139,7 +139,8 @@ impl SharedList {
 
     /// Makes queries use a new version of the list.
     pub fn publish(&self, rules: RuleSet) {
-        let (has_addresses, has_badfilters) = (rules.has_addresses(), rules.has_badfilters());
+        let has_addresses = rules.has_addresses();
+        let has_badfilters = rules.has_badfilters();
         self.rules.store(Arc::new(rules));
         self.has_addresses.store(has_addresses, Ordering::Relaxed);
         self.has_badfilters.store(has_badfilters, Ordering::Relaxed);

@@ -172,12 +172,15 @@ fn parse(
 ) -> Result<ParsedList, ListLoadError> {
     let mut lines = ListLineReader::new(source)?;
     let mut builder = RuleSetBuilder::new(author == ListAuthor::User);
-    let (mut skipped_lines, mut examples) = (0, Vec::new());
-    let (mut foreign_lines, mut other_format) = (0, None);
+    let mut skipped_lines = 0;
+    let mut examples = Vec::new();
+    let mut foreign_lines = 0;
+    let mut other_format = None;
     // Even a regular expression that is skipped takes time to compile.
     let mut skipped_regexes = 0;
     let mut address_regexes = 0;
-    let (mut is_at_start, mut suffix_rule) = (true, None);
+    let mut is_at_start = true;
+    let mut suffix_rule = None;
     while let Some(line) = lines.next_line()? {
         if is_at_start && let Some(&first) = line.text.trim_ascii_start().first() {
             is_at_start = false;

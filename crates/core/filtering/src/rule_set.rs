@@ -132,8 +132,9 @@ impl RuleSet {
             IpAddr::V6(_) => &self.v6_prefix_lengths,
         };
         for network in lengths.iter().flat_map(|&it| IpNet::new(address, it)) {
-            let entries = self.entries.find(network_fingerprint(network.trunc()));
-            entries.for_each(|entry| visit(entry.into()));
+            self.entries
+                .find(network_fingerprint(network.trunc()))
+                .for_each(|entry| visit(entry.into()));
         }
     }
 
@@ -173,7 +174,8 @@ impl RuleSetBuilder {
     }
 
     pub(crate) fn add(&mut self, rule: ListRule) -> Result<(), SkipReason> {
-        let (set, id) = (&mut self.set, RuleId::of(&rule));
+        let set = &mut self.set;
+        let id = RuleId::of(&rule);
         let may_be_broad = self.may_be_broad || !rule.conditions.is_empty();
         let is_unconditional = rule.conditions.is_empty();
         let of_name_or_glob = common_suffix(&rule);

@@ -74,12 +74,11 @@ impl ServiceTable {
     /// Iterates over the services that have a rule.
     pub fn owners(&self, rule: RuleId) -> impl Iterator<Item = &ServiceId> {
         let start = self.owners.partition_point(|(id, _)| *id < rule);
-        let owners = self
-            .owners
+        self.owners
             .iter()
             .skip(start)
-            .take_while(move |(id, _)| *id == rule);
-        owners.filter_map(|(_, position)| Some(&self.services.get(*position)?.id))
+            .take_while(move |(id, _)| *id == rule)
+            .filter_map(|(_, position)| Some(&self.services.get(*position)?.id))
     }
 }
 
@@ -90,10 +89,13 @@ pub(crate) fn parse_catalog(
     allowance: RuleSetSize,
 ) -> Result<ParsedList, ListLoadError> {
     let entries = read_entries(source)?;
-    let (mut builder, mut table) = (RuleSetBuilder::new(false), ServiceTable::default());
+    let mut builder = RuleSetBuilder::new(false);
+    let mut table = ServiceTable::default();
     let mut skipped_lines = 0;
     for (id, entry) in entries {
-        let (position, mut rules, mut samples) = (table.services.len(), 0, NameSamples::default());
+        let position = table.services.len();
+        let mut rules = 0;
+        let mut samples = NameSamples::default();
         for line in &entry.rules {
             let Some(rule) = blocking_rule(line) else {
                 skipped_lines += 1;
@@ -115,10 +117,8 @@ pub(crate) fn parse_catalog(
             builder.size().check(allowance)?;
         }
         if rules > 0 {
-            let (name, group) = (
-                entry.name.as_deref().unwrap_or(&entry.id),
-                entry.group.as_deref(),
-            );
+            let name = entry.name.as_deref().unwrap_or(&entry.id);
+            let group = entry.group.as_deref();
             table.services.push(Service {
                 name: shown(name),
                 group: group.map(shown),
@@ -148,10 +148,8 @@ pub(crate) fn parse_catalog(
 
 /// Returns the entries that have a valid ID, ordered by it. Of two with the same ID, the first counts.
 fn read_entries(source: impl Read) -> Result<Vec<(ServiceId, CatalogFileEntry)>, ListLoadError> {
-    let (mut source, mut text) = (
-        decoded(source)?.take((MAX_CATALOG_MIB << 20) + 1),
-        Vec::new(),
-    );
+    let mut source = decoded(source)?.take((MAX_CATALOG_MIB << 20) + 1);
+    let mut text = Vec::new();
     source.read_to_end(&mut text)?;
     if source.limit() == 0 {
         return Err(ListLoadError::NoCatalog(format!(
@@ -171,11 +169,11 @@ fn read_entries(source: impl Read) -> Result<Vec<(ServiceId, CatalogFileEntry)>,
             "it has more than {MAX_SERVICES} services"
         )));
     }
-    let entries = file
+    let mut entries: Vec<(ServiceId, _)> = file
         .blocked_services
         .into_iter()
-        .filter_map(|entry| Some((entry.id.parse().ok()?, entry)));
-    let mut entries: Vec<(ServiceId, _)> = entries.collect();
+        .filter_map(|entry| Some((entry.id.parse().ok()?, entry)))
+        .collect();
     entries.sort_by(|one, other| one.0.cmp(&other.0));
     entries.dedup_by(|later, first| later.0 == first.0);
     Ok(entries)
@@ -237,7 +235,8 @@ mod tests {
             ("chat-1.test", &["chat"]),
             ("a.test", &[]),
         ] {
-            let (name, mut found): (Name, _) = (name.parse().unwrap(), Vec::new());
+            let name: Name = name.parse().unwrap();
+            let mut found = Vec::new();
             rules.find_name(
                 &CheckedName::new(name.as_wire(), Rtype::A),
                 false,

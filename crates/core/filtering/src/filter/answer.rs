@@ -33,7 +33,8 @@ impl<'a> ClientFilter<'a> {
             Rtype::SVCB | Rtype::HTTPS => Section::Additional,
             _ => Section::Answer,
         };
-        let (mut listed, mut private) = (None, None);
+        let mut listed = None;
+        let mut private = None;
         for record in response.records().take_while(|it| it.section <= last) {
             if record.rtype == Rtype::CNAME && listed.is_none() {
                 listed = self.check_alias(name, &record);

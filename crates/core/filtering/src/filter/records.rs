@@ -15,11 +15,11 @@ pub(super) fn addresses(rtype: Rtype, rdata: &[u8]) -> impl Iterator<Item = IpAd
     let whole = matches!(rtype, Rtype::A | Rtype::AAAA).then_some(rdata);
     let parameters = matches!(rtype, Rtype::SVCB | Rtype::HTTPS).then_some(rdata);
     let hints = address_hints(parameters.and_then(svcb_parameters).unwrap_or_default());
-    let addresses = whole
+    whole
         .into_iter()
         .chain(hints)
-        .filter_map(address_from_rdata);
-    addresses.map(|address| address.to_canonical())
+        .filter_map(address_from_rdata)
+        .map(|address| address.to_canonical())
 }
 
 /// Skips the priority and the uncompressed target name of an SVCB record (RFC 9460 §2.2).

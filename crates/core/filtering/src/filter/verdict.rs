@@ -158,10 +158,8 @@ impl<'a> ClientFilter<'a> {
     }
 
     fn add_runtime(&self, found: &mut StrongestRules<'a>, rule: &'a Rule, types: TypeMatch) {
-        let (allows, is_narrow) = (
-            rule.action == RuleAction::Allow,
-            rule.audience != Audience::All,
-        );
+        let allows = rule.action == RuleAction::Allow;
+        let is_narrow = rule.audience != Audience::All;
         let applies =
             rule.audience
                 .includes(self.client.as_ref(), &self.group.settings.name, allows)
@@ -238,7 +236,8 @@ impl<'a> StrongestRules<'a> {
     /// Returns the rule that blocks, if one wins. During a pause, only a marked one can.
     #[inline]
     pub fn blocking(&self, is_paused: bool) -> Option<RuleVerdict<'a>> {
-        let (strongest, allow) = (self.block?, self.allow.map(|allow| allow.strength));
+        let strongest = self.block?;
+        let allow = self.allow.map(|allow| allow.strength);
         let candidates = [
             (Some(strongest).filter(|_| !is_paused), allow),
             (self.marked_rule, allow),

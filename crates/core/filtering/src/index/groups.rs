@@ -46,15 +46,15 @@ impl IndexedGroup {
     pub(super) fn new(group: &Group, offline: OfflinePeriods, lists: &[AddedList]) -> Self {
         let lists = lists
             .iter()
-            .filter(|list| list.settings.applies_to(group.name));
-        let lists = lists.filter_map(|AddedList { settings, running }| {
-            Some(GroupList {
-                list: Arc::clone(&running.as_ref()?.list),
-                is_allowlist: settings.is_allowlist,
-                is_always: settings.is_always(),
-                is_chosen: settings.groups.names_explicitly(group.name),
-            })
-        });
+            .filter(|list| list.settings.applies_to(group.name))
+            .filter_map(|AddedList { settings, running }| {
+                Some(GroupList {
+                    list: Arc::clone(&running.as_ref()?.list),
+                    is_allowlist: settings.is_allowlist,
+                    is_always: settings.is_always(),
+                    is_chosen: settings.groups.names_explicitly(group.name),
+                })
+            });
         Self {
             settings: group.clone(),
             lists: lists.collect(),

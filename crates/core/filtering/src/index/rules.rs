@@ -30,12 +30,12 @@ const REGEXES_PER_SET: usize = 250;
 impl RuleIndex {
     pub(super) fn new(rules: &[Arc<Stored<Rule>>], previous: Option<&Self>) -> Self {
         let compiled = || previous.iter().flat_map(|index| &index.regex_sets);
-        let known = HashSet::from_iter(
-            compiled()
-                .flat_map(|set| set.patterns())
-                .map(String::as_str),
-        );
-        let (mut index, mut patterns) = (Self::default(), Vec::new());
+        let known: HashSet<_> = compiled()
+            .flat_map(|set| set.patterns())
+            .map(String::as_str)
+            .collect();
+        let mut index = Self::default();
+        let mut patterns = Vec::new();
         for rule in rules {
             match &rule.names {
                 NamePattern::Subdomains(name) | NamePattern::Exact(name) => {
@@ -91,8 +91,8 @@ impl RuleIndex {
         {
             // Only `matches` allocates, and few names get that far.
             if set.is_match(name.text()) {
-                let matches = set.matches(name.text()).into_iter();
-                matches
+                set.matches(name.text())
+                    .into_iter()
                     .filter_map(|position| rules.get(position))
                     .for_each(|rule| visit(rule));
             }

@@ -114,11 +114,11 @@ fn each_form_matches_its_names() {
 fn a_private_address_in_a_local_file_belongs_to_a_host() {
     let text = "0.0.0.1 a.test\n192.168.1.20 nas.test\n";
     let list = parse_own_list(text.as_bytes(), ALLOWANCE).unwrap();
-    let skipped = Vec::from_iter(
-        list.examples
-            .iter()
-            .map(|skipped| (skipped.line.number, skipped.reason)),
-    );
+    let skipped: Vec<_> = list
+        .examples
+        .iter()
+        .map(|skipped| (skipped.line.number, skipped.reason))
+        .collect();
     assert_eq!(skipped, [(2, SkipReason::RealAddress)]);
 }
 
@@ -157,7 +157,11 @@ fn each_unusable_line_is_skipped_for_its_reason() {
         ("/((a{100}){100}){100}/", SkipReason::Regex),
     ] {
         let list = parse(format!("b.test\n{line}\nc.test")).unwrap();
-        let skipped = Vec::from_iter(list.examples.iter().map(|it| (it.line.number, it.reason)));
+        let skipped: Vec<_> = list
+            .examples
+            .iter()
+            .map(|it| (it.line.number, it.reason))
+            .collect();
         assert_eq!(skipped, [(2, reason)], "{line}");
         assert_eq!(list.rules.len(), 2, "{line}");
     }
@@ -235,7 +239,7 @@ fn only_ten_skipped_lines_are_kept() {
 
 #[test]
 fn a_list_beyond_a_limit_is_refused() {
-    let lines = |count, line: fn(usize) -> String| String::from_iter((0..count).map(line));
+    let lines = |count, line: fn(usize) -> String| (0..count).map(line).collect::<String>();
     let patterns = |count| parse(lines(count, |it| format!("||ad{it}*.test^\n")));
     assert!(!matches(&patterns(MAX_PATTERNS).unwrap(), "ad4999x.test").is_empty());
     let error = patterns(MAX_PATTERNS + 1).unwrap_err();

@@ -128,7 +128,7 @@ fn is_sink(address: IpAddr, author: ListAuthor) -> bool {
 
 /// Returns whether the value of `dnsrewrite` is an error, a sink address or a block page.
 fn is_blocking_rewrite(value: &str, author: ListAuthor) -> bool {
-    match *Vec::from_iter(value.split(';')) {
+    match *value.split(';').collect::<Vec<_>>() {
         ["NOERROR" | "NXDOMAIN" | "REFUSED" | "SERVFAIL"]
         | ["NOERROR" | "NXDOMAIN" | "REFUSED" | "SERVFAIL", "", ""] => true,
         [answer] | ["NOERROR", "A" | "AAAA" | "CNAME", answer] => {
@@ -200,7 +200,8 @@ fn parse_rule(line: &str, author: ListAuthor) -> Result<ListRule, SkipReason> {
         false => text.find('$'),
     };
     let (pattern, modifiers) = text.split_at(modifiers_at.unwrap_or(text.len()));
-    let (mut is_important, mut is_badfilter) = (false, false);
+    let mut is_important = false;
+    let mut is_badfilter = false;
     let mut conditions = RuleConditions::default();
     for modifier in modifiers.get(1..).into_iter().flat_map(|it| it.split(',')) {
         match modifier {
@@ -255,10 +256,11 @@ fn parse_target(
     let (start, rest) = split_start(pattern);
     let text = rest.strip_suffix('|').unwrap_or(rest);
     // In a URL, each of these ends the host name.
-    let mut ends = ["^", "^*", "/*"]
+    let text = ["^", "^*", "/*"]
         .into_iter()
-        .filter(|end| start != GlobStart::Anywhere || *end == "^");
-    let text = ends.find_map(|end| text.strip_suffix(end)).unwrap_or(text);
+        .filter(|end| start != GlobStart::Anywhere || *end == "^")
+        .find_map(|end| text.strip_suffix(end))
+        .unwrap_or(text);
     let is_anchored_at_end = text.len() < rest.len();
     if let Some(network) = parse_network(text) {
         return match network.prefix_len() {
@@ -291,8 +293,7 @@ fn parse_target(
     if text.contains('/') {
         return Err(SkipReason::ForBrowsers);
     }
-    let glob = GlobPattern::new(start, text, is_anchored_at_end);
-    let glob = glob
+    let glob = GlobPattern::new(start, text, is_anchored_at_end)
         .filter(|_| !text.contains(".."))
         .ok_or(SkipReason::Invalid)?;
     Ok(RuleTarget::Glob(glob))

@@ -81,8 +81,11 @@ impl EntrySet {
             Some(&[start, end, ..]) => self.entries.get(start as usize..end as usize),
             _ => None,
         };
-        let candidates = candidates.unwrap_or_default().iter().copied();
-        candidates.filter(move |entry| (entry.0 ^ fingerprint) & !KIND_MASK == 0)
+        candidates
+            .unwrap_or_default()
+            .iter()
+            .copied()
+            .filter(move |entry| (entry.0 ^ fingerprint) & !KIND_MASK == 0)
     }
 }
 
