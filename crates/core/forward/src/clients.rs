@@ -47,8 +47,10 @@ impl AllowedClients {
             Some(AllowFrom::Networks(networks)) => networks.iter().copied().collect(),
             Some(AllowFrom::Any) => {
                 let everywhere = [IpAddr::from([0_u8; 4]), IpAddr::from([0_u8; 16])];
-                let all = everywhere.iter().filter_map(|ip| IpNet::new(*ip, 0).ok());
-                all.collect()
+                everywhere
+                    .iter()
+                    .filter_map(|ip| IpNet::new(*ip, 0).ok())
+                    .collect()
             }
         }
     }
@@ -163,10 +165,11 @@ fn trusted_networks(addresses: &[HostInterfaceAddress]) -> Vec<IpNet> {
                 v4.is_private() || v4.is_link_local();
         }
     }
-    let private = addresses
+    let networks: BTreeSet<IpNet> = addresses
         .iter()
-        .filter(|own| is_private.get(&*own.interface) == Some(&true));
-    let networks: BTreeSet<IpNet> = private.map(|own| own.network.trunc()).collect();
+        .filter(|own| is_private.get(&*own.interface) == Some(&true))
+        .map(|own| own.network.trunc())
+        .collect();
     networks.into_iter().collect()
 }
 

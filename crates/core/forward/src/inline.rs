@@ -159,7 +159,8 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             return Err(item);
         };
         let upstream = inline_query.first.upstream();
-        let (id, edns) = (rand::random(), inline_query.first.edns);
+        let id = rand::random();
+        let edns = inline_query.first.edns;
         self.send_buffer.clear();
         question.write_query(
             &mut self.send_buffer,
@@ -194,8 +195,10 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             refusals,
         }));
         // Prefetches the next socket into the CPU cache.
-        let next = state.idle.next();
-        let next = next.and_then(|idle| self.sockets.get(idle.key));
+        let next = state
+            .idle
+            .next()
+            .and_then(|idle| self.sockets.get(idle.key));
         black_box(next.map(|socket| socket.number));
         Ok(())
     }
@@ -308,9 +311,12 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     /// Returns the key of an idle socket, unless it received data while idle. That data may be a
     /// spoofed response planted in advance, so the socket is closed.
     fn check_idle_socket(&mut self, idle: IdleSocketRef) -> Option<usize> {
-        let socket = self.sockets.get(idle.key);
-        let socket = socket.filter(|_| idle.is_open(&self.sockets))?;
-        let (io, room) = (&socket.connected.io, &mut self.receive_buffer[..]);
+        let socket = self
+            .sockets
+            .get(idle.key)
+            .filter(|_| idle.is_open(&self.sockets))?;
+        let io = &socket.connected.io;
+        let room = &mut self.receive_buffer[..];
         let received = rustix::net::recv(io, room, RecvFlags::empty());
         if matches!(received, Err(Errno::AGAIN)) {
             return Some(idle.key);
@@ -349,7 +355,8 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             self.sockets.remove(key);
             return true;
         };
-        let (io, room) = (&socket.connected.io, &mut self.receive_buffer[..]);
+        let io = &socket.connected.io;
+        let room = &mut self.receive_buffer[..];
         let received = rustix::net::recv(io, room, RecvFlags::empty());
         let arrived = match received.map_err(io::Error::from) {
             Ok((length, _)) => {
@@ -406,7 +413,8 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         let upstream = pending.inline_query.first.upstream();
         let index = self.index_of(upstream);
         if let Some(state) = self.upstreams.get_mut(index) {
-            let (metrics, rcode) = (upstream.transports.metrics(), message.rcode());
+            let metrics = upstream.transports.metrics();
+            let rcode = message.rcode();
             state.tally.answered(metrics, rcode, idle.uses > 1, elapsed);
             if let Some(idle) = state
                 .idle
@@ -462,8 +470,9 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         for state in &mut self.upstreams {
             state.unwatched.retain(|sent| sent.number != socket.number);
         }
-        let pending = socket.pending;
-        let pending = pending.and_then(|index| self.pending.try_remove(index));
+        let pending = socket
+            .pending
+            .and_then(|index| self.pending.try_remove(index));
         if let Some(pending) = pending
             && let Some(question) = pending.item.question()
         {

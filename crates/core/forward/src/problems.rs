@@ -141,10 +141,11 @@ pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
             .or_default()
             .push(outage);
     }
-    let (mut sentences, mut remedies) = (Vec::new(), Vec::new());
+    let mut sentences = Vec::new();
+    let mut remedies = Vec::new();
     for (common_remedy, alike) in by_cause {
         let first = alike[0];
-        let mut others = Vec::from_iter(alike.iter().map(|outage| &*outage.upstream));
+        let mut others: Vec<_> = alike.iter().map(|outage| &*outage.upstream).collect();
         others.retain(|upstream| *upstream != first.upstream);
         sentences.push(first.sentence());
         if others.is_empty() {

@@ -280,8 +280,9 @@ fn is_answered_by(question: &[u8], message: &[u8], id: u16) -> bool {
     let Some(body) = response_body(message, id) else {
         return false;
     };
-    let received = body.get(..question.len());
-    let received = received.and_then(<[u8]>::split_last_chunk::<4>);
+    let received = body
+        .get(..question.len())
+        .and_then(<[u8]>::split_last_chunk::<4>);
     let Some((sent, received)) = question.split_last_chunk::<4>().zip(received) else {
         return false;
     };

@@ -91,8 +91,10 @@ impl Resolver {
 
     /// Returns the first `forward` directive that matches an address query for `qname`.
     pub fn stanza_for(&self, qname: &Qname) -> Option<&Arc<ForwardStanza>> {
-        let found = self.fetcher.stanzas.find(qname, Rtype::A, 0);
-        found.map(|(_, stanza)| stanza)
+        self.fetcher
+            .stanzas
+            .find(qname, Rtype::A, 0)
+            .map(|(_, stanza)| stanza)
     }
 
     /// Returns whether any `forward` directive matches `qname`.

@@ -169,10 +169,8 @@ mod tests {
             max_open: 2,
             ..SocketBudget::default()
         };
-        let (one, other) = (
-            SocketRegistry::new(budget.clone()),
-            SocketRegistry::new(budget),
-        );
+        let one = SocketRegistry::new(budget.clone());
+        let other = SocketRegistry::new(budget);
         let registration: Vec<_> = (4000..4003)
             .map(|port| one.register(([192, 0, 2, 1], port).into()))
             .collect();

@@ -146,7 +146,8 @@ pub(crate) fn zone(qname: &Qname) -> Option<SpecialUseZone<'_>> {
 
 /// Returns the last label of a wire-form name, including its length and the root label.
 fn last_label(name: &[u8]) -> &[u8] {
-    let (mut last, mut rest) = (name, name);
+    let mut last = name;
+    let mut rest = name;
     while let Some((&length, tail)) = rest.split_first()
         && length > 0
     {

@@ -161,11 +161,12 @@ impl ForwardStanza {
             return Err(StanzaBuildError::TooManyUpstreams(count));
         }
         let zones = zones.into();
-        let scopes = config
+        let scope: Vec<Name> = config
             .zones()
             .take(MAX_SCOPE)
-            .flat_map(|from| scope(from, &zones));
-        let scope: Vec<Name> = scopes.take(MAX_SCOPE).collect();
+            .flat_map(|from| scope(from, &zones))
+            .take(MAX_SCOPE)
+            .collect();
         let token = context.token.child_token();
         let settings = Arc::new(UpstreamSettings::new(
             &config,
@@ -488,8 +489,9 @@ impl ForwardStanza {
 impl FirstUpstreamAttempt {
     /// Returns the upstream to query.
     pub(crate) fn upstream(&self) -> &Arc<Upstream> {
-        let upstream = self.upstreams.get(self.attempt.upstream);
-        upstream.expect("a plan is one of these upstreams")
+        self.upstreams
+            .get(self.attempt.upstream)
+            .expect("a plan is one of these upstreams")
     }
 
     /// Returns the time at which the response to a query sent at time `at` is overdue: at most
@@ -611,8 +613,12 @@ mod tests {
         let forward = ForwardStanza::build(config, &context).await.unwrap();
         let now = || -> Vec<String> {
             let upstreams = forward.upstreams.load();
-            let addrs = upstreams.all().iter().map(|it| it.target().addr);
-            addrs.map(|addr| addr.to_string()).collect()
+            upstreams
+                .all()
+                .iter()
+                .map(|it| it.target().addr)
+                .map(|addr| addr.to_string())
+                .collect()
         };
         assert_eq!(now(), ["192.0.2.1:53", "192.0.2.9:54"]);
         std::fs::write(&path, "nameserver 192.0.2.2\nnameserver 2001:db8::1\n").unwrap();

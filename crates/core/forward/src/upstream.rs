@@ -259,7 +259,8 @@ impl Upstream {
     /// Changes the upstream's health, and tells the tasks that test it and that report it.
     fn update<R>(self: &Arc<Self>, change: impl FnOnce(&mut UpstreamHealth, Instant) -> R) -> R {
         let (mut health, now) = (self.health.lock(), Instant::now());
-        let (condition, due) = (health.condition(now), health.due());
+        let condition = health.condition(now);
+        let due = health.due();
         let result = change(&mut health, now);
         self.is_settled
             .store(health.is_settled(), Ordering::Release);

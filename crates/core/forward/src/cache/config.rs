@@ -120,7 +120,8 @@ impl CacheConfig {
     pub(super) fn bounds(&self) -> (CacheStoreLimits, CacheStoreLimits) {
         let capacity =
             |store: &CacheStoreConfig| u64::try_from(store.capacity.max(1)).unwrap_or(u64::MAX);
-        let (success, denial) = (capacity(&self.success), capacity(&self.denial));
+        let success = capacity(&self.success);
+        let denial = capacity(&self.denial);
         let both = success.saturating_add(denial);
         let size = self
             .max_size

@@ -82,7 +82,8 @@ pub fn setup(
         &mut cache,
     );
     scope.sink.ok_or_record(arguments);
-    let (mut prefer_positive, mut immediate_addresses) = (None, None);
+    let mut prefer_positive = None;
+    let mut immediate_addresses = None;
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "serve_stale_policy" => {
@@ -143,8 +144,9 @@ fn read_arguments(
             scope.warn_at(token, message);
         }
     }
-    let zones = scope.valid_zones(words.rest());
-    cache.zones = zones.unwrap_or_else(|| scope.zones.to_vec());
+    cache.zones = scope
+        .valid_zones(words.rest())
+        .unwrap_or_else(|| scope.zones.to_vec());
     Ok(())
 }
 

@@ -70,8 +70,11 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     /// Returns how long `poll(2)` may block if no datagram arrives.
     fn timeout(&self) -> PollTimeout {
         let now = Instant::now();
-        let due = self.upstreams.iter().filter_map(|state| state.sent.front());
-        let least = due.map(|sent| sent.due.saturating_duration_since(now));
+        let least = self
+            .upstreams
+            .iter()
+            .filter_map(|state| state.sent.front())
+            .map(|sent| sent.due.saturating_duration_since(now));
         let least = least.min().map_or(MAX_WAIT, |least| least.min(MAX_WAIT));
         // Round up, so as not to wake before the response is late.
         u16::try_from(least.as_millis() + 1).map_or(PollTimeout::ZERO, PollTimeout::from)
@@ -95,8 +98,10 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         debug_assert!(!socket.is_watched);
         let data = u64::try_from(key).unwrap_or(u64::MAX);
         let event = EpollEvent::new(EpollFlags::EPOLLIN, data);
-        let epoll = self.epoll.as_ref();
-        socket.is_watched = epoll.is_some_and(|it| it.add(&socket.connected.io, event).is_ok());
+        socket.is_watched = self
+            .epoll
+            .as_ref()
+            .is_some_and(|it| it.add(&socket.connected.io, event).is_ok());
         if !socket.is_watched {
             self.hand_over(key, None, each);
         }
@@ -141,8 +146,11 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
 
     /// Returns whether a socket's query has been waiting for at least [`WATCH_DELAY`].
     fn is_slow(&self, key: usize, now: Instant) -> bool {
-        let pending = self.sockets.get(key).and_then(|socket| socket.pending);
-        let pending = pending.and_then(|index| self.pending.get(index));
+        let pending = self
+            .sockets
+            .get(key)
+            .and_then(|socket| socket.pending)
+            .and_then(|index| self.pending.get(index));
         pending.is_some_and(|pending| now.saturating_duration_since(pending.started) >= WATCH_DELAY)
     }
 
@@ -162,9 +170,12 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     /// Prefetches the sockets of the first `count` events and their queries into the CPU cache, so
     /// that the memory loads overlap.
     fn prefetch(&self, count: usize) {
-        let events = self.events.iter().take(count);
-        let sockets = events.filter_map(|event| self.sockets.get(socket_key(event)));
-        let pending = sockets.filter_map(|socket| self.pending.get(socket.pending?));
+        let pending = self
+            .events
+            .iter()
+            .take(count)
+            .filter_map(|event| self.sockets.get(socket_key(event)))
+            .filter_map(|socket| self.pending.get(socket.pending?));
         black_box(pending.fold(0, |folded, it| folded ^ it.item.octets().len()));
     }
 }

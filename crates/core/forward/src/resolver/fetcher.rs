@@ -66,18 +66,22 @@ impl UpstreamFetcher {
         &self,
         question: &Question,
     ) -> impl Iterator<Item = &Arc<ForwardStanza>> {
-        let (qname, qtype) = (&question.qname, question.qtype);
+        let qname = &question.qname;
+        let qtype = question.qtype;
         let limit = question.stanza_limit.map_or(usize::MAX, usize::from);
-        let allowed = self.stanzas.reachable(qname, qtype).take(limit);
-        allowed.filter(move |stanza| {
-            question.qclass != Class::IN || stanza.withholds(qname, qtype).is_none()
-        })
+        self.stanzas
+            .reachable(qname, qtype)
+            .take(limit)
+            .filter(move |stanza| {
+                question.qclass != Class::IN || stanza.withholds(qname, qtype).is_none()
+            })
     }
 
     /// Synthesizes the answer for a special-use name. Returns `None` for other names, and for those
     /// that are to be forwarded.
     pub(super) fn special_use_answer(&self, question: &Question) -> Option<ForwardAnswer> {
-        let (qname, qtype) = (&question.qname, question.qtype);
+        let qname = &question.qname;
+        let qtype = question.qtype;
         self.stanzas.withheld_zones.find(qname, qtype)?;
         let (_, first) = self.matching_stanza(question)?;
         if self.usable_stanzas(question).next().is_some() {
@@ -160,7 +164,8 @@ impl UpstreamFetcher {
         question: &Arc<Question>,
         origin: Option<QueryOrigin>,
     ) -> UpstreamFetchResult {
-        let (fetcher, shared_question) = (Arc::clone(self), Arc::clone(question));
+        let fetcher = Arc::clone(self);
+        let shared_question = Arc::clone(question);
         let start = |timer: Arc<LoopCheckTimer>| async move {
             let generation = fetcher.generation();
             let answered = pin!(fetcher.query_stanzas(&shared_question, generation));

@@ -156,7 +156,8 @@ impl InFlightQueries {
     ) -> Option<InFlightQueryGuard> {
         let key = key(question);
         let mut table = self.table.lock();
-        let (hash, number) = (table.hash(&key), table.next_number());
+        let hash = table.hash(&key);
+        let number = table.next_number();
         let driver = InFlightQueryDriver::Inline {
             since: now,
             followers: None,
@@ -177,7 +178,8 @@ impl InFlightQueries {
                     InFlightQueryDriver::Shared { future, .. } => future.upgrade(),
                 };
                 if future.is_none() {
-                    (entry.number, entry.driver) = (number, driver);
+                    entry.number = number;
+                    entry.driver = driver;
                 }
                 future
             }
@@ -267,8 +269,9 @@ impl InFlightQueryTable {
     /// Removes the entry with this serial number, if it still exists.
     fn remove(&mut self, hash: u64, number: u64) -> Option<InFlightQueryEntry> {
         let is_it = |&index: &usize| {
-            let entry = self.entries.get(index);
-            entry.is_some_and(|it| it.number == number)
+            self.entries
+                .get(index)
+                .is_some_and(|it| it.number == number)
         };
         let (index, _) = self.indexes.find_entry(hash, is_it).ok()?.remove();
         self.entries.try_remove(index)

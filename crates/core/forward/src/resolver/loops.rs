@@ -261,7 +261,8 @@ mod tests {
 
     #[test]
     fn a_marker_is_recognized_after_its_check_and_only_by_its_resolver() {
-        let (loops, now) = (LoopDetector::default(), Instant::now());
+        let loops = LoopDetector::default();
+        let now = Instant::now();
         let marker = loops.new_marker(&qname("app.example.org"), 7).unwrap();
         let marked = Question::new(&marker.name, Rtype::A, Class::IN);
         assert!(marker.name.to_string().ends_with(".app.example.org."));
@@ -275,7 +276,8 @@ mod tests {
 
     #[test]
     fn a_query_that_has_looped_is_held_for_a_while() {
-        let (loops, now) = (LoopDetector::default(), Instant::now());
+        let loops = LoopDetector::default();
+        let now = Instant::now();
         let name = "x.lan".parse().unwrap();
         let [looped, other] = [Rtype::AAAA, Rtype::A].map(|it| Question::new(&name, it, Class::IN));
         loops.hold(&looped, now);

@@ -59,8 +59,9 @@ impl Resolver {
         let mut matching = std::iter::successors(Some(first), following);
         // A special-use name skips the directives that do not forward it.
         let usable = self.fetcher.usable_stanzas(question);
-        let usable = usable.filter_map(|usable| matching.find(|(_, it)| Arc::ptr_eq(usable, it)));
-        let mut usable: Vec<_> = usable.collect();
+        let mut usable: Vec<_> = usable
+            .filter_map(|usable| matching.find(|(_, it)| Arc::ptr_eq(usable, it)))
+            .collect();
         if usable.is_empty() {
             usable.push(first);
         }

@@ -80,8 +80,10 @@ async fn query_upstream(
     let [v4, v6] = [Rtype::A, Rtype::AAAA].map(|qtype| Question::new(name, qtype, Class::IN));
     let (v4, v6) = tokio::join!(upstream.query(&v4, deadline), upstream.query(&v6, deadline));
     let answers = || {
-        let records = v4.iter().chain(&v6).flat_map(Message::records);
-        records.filter(|record| record.section == Section::Answer)
+        v4.iter()
+            .chain(&v6)
+            .flat_map(Message::records)
+            .filter(|record| record.section == Section::Answer)
     };
     let addresses = answers().filter_map(|record| Some((address(&record)?, port).into()));
     let found = HostAddresses {

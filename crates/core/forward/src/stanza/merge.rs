@@ -60,12 +60,16 @@ pub(super) fn merge_lines(lines: Vec<Located<ForwardConfig>>) -> Vec<Located<For
                 && group.is_shadowed == is_shadowed
                 && group.settings == line
         };
-        let later = groups.iter().enumerate().skip(overlapping.unwrap_or(0));
-        let found = later.rev().take(MAX_COMPARED_GROUPS).find(may_join);
-        let found = found
+        let position = groups
+            .iter()
+            .enumerate()
+            .skip(overlapping.unwrap_or(0))
+            .rev()
+            .take(MAX_COMPARED_GROUPS)
+            .find(may_join)
             .map(|(position, _)| position)
-            .filter(|_| !from.is_root());
-        let position = found.unwrap_or(groups.len());
+            .filter(|_| !from.is_root())
+            .unwrap_or(groups.len());
         let own = last.entry(from.clone()).or_default();
         own.exact = Some(position);
         own.takes_all_names |= takes_all_names(&line);
@@ -136,8 +140,9 @@ mod tests {
 
     /// Returns a list that alternates between two upstreams.
     fn list(length: u16) -> Vec<Located<ForwardConfig>> {
-        let lines = (0..length).map(|it| line(&format!("zone{it}.test"), 1 + it % 2));
-        lines.collect()
+        (0..length)
+            .map(|it| line(&format!("zone{it}.test"), 1 + it % 2))
+            .collect()
     }
 
     #[test]
@@ -169,9 +174,9 @@ mod tests {
     #[test]
     fn every_name_keeps_its_upstream() {
         let random_zone = |rng: &mut StdRng| {
-            let labels =
-                (0..rng.random_range(2..5)).map(|_| format!("l{}.", rng.random_range(0..7)));
-            labels.collect::<String>()
+            (0..rng.random_range(2..5))
+                .map(|_| format!("l{}.", rng.random_range(0..7)))
+                .collect::<String>()
         };
         for seed in 0..20 {
             let rng = &mut StdRng::seed_from_u64(seed);

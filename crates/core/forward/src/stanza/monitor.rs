@@ -78,13 +78,16 @@ impl UpstreamProblemMonitor {
     fn inspect(&mut self, stanza: &ForwardStanza) -> bool {
         let upstreams = &Arc::clone(stanza.upstreams.load().all());
         self.report_outages(stanza, upstreams);
-        let degraded = self.quality.inspect(upstreams).into_iter();
-        let degraded = degraded.map(|problem| self.scoped(problem));
+        let degraded = self
+            .quality
+            .inspect(upstreams)
+            .into_iter()
+            .map(|problem| self.scoped(problem));
         self.reporter.replace(problems::UPSTREAM_DEGRADED, degraded);
         let denying = upstreams
             .iter()
-            .filter(|it| it.condition() == UpstreamCondition::DeniesAll);
-        let denying = denying.map(|it| problems::upstream_denies_all(it.label()));
+            .filter(|it| it.condition() == UpstreamCondition::DeniesAll)
+            .map(|it| problems::upstream_denies_all(it.label()));
         self.reporter
             .replace(problems::UPSTREAM_DENIES_ALL, denying);
         self.report_loops(upstreams);
@@ -95,8 +98,10 @@ impl UpstreamProblemMonitor {
     }
 
     fn report_outages(&mut self, stanza: &ForwardStanza, upstreams: &[Arc<Upstream>]) {
-        let outages = upstreams.iter().filter_map(|upstream| upstream.outage());
-        let mut outages: Vec<UpstreamOutage> = outages.collect();
+        let mut outages: Vec<UpstreamOutage> = upstreams
+            .iter()
+            .filter_map(|upstream| upstream.outage())
+            .collect();
         let suspects = std::mem::replace(&mut self.suspects, names(&outages));
         outages.retain(|outage| suspects.contains(&outage.upstream));
         let is_rescued = self.has_next && stanza.passes_its_errors_on();
@@ -127,35 +132,40 @@ impl UpstreamProblemMonitor {
             self.reporter.supersede(problems::UPSTREAM_FAILS);
         }
         // Each upstream has its line above, whichever of the two problems it belongs to.
-        let partial = outages.iter().filter(|_| !is_total);
-        let partial = partial.map(|outage| self.scoped(problems::upstream_fails(outage)));
+        let partial = outages
+            .iter()
+            .filter(|_| !is_total)
+            .map(|outage| self.scoped(problems::upstream_fails(outage)));
         self.reporter
             .replace_with(problems::UPSTREAM_FAILS, partial, |_| {});
 
         outages.extend(stanza.unavailable.load().iter().cloned());
-        let zones = self.zones.iter().take(MAX_ZONES);
-        let zones = zones.filter(|_| is_total && !outages.is_empty());
-        let total = zones.map(|zone| problems::no_upstream(zone, &outages));
+        let total = self
+            .zones
+            .iter()
+            .take(MAX_ZONES)
+            .filter(|_| is_total && !outages.is_empty())
+            .map(|zone| problems::no_upstream(zone, &outages));
         self.reporter.replace(problems::NO_UPSTREAM, total);
     }
 
     fn report_tcp(&self, upstreams: &[Arc<Upstream>]) {
-        let working = upstreams
+        let failures = upstreams
             .iter()
-            .filter(|it| !self.down.contains(&**it.label()));
-        let failures = working.filter_map(|upstream| {
-            let cause = upstream.inspect(|health, now| health.transport.tcp_error(now))?;
-            Some(self.scoped(problems::upstream_tcp_fails(upstream.label(), &cause)))
-        });
+            .filter(|it| !self.down.contains(&**it.label()))
+            .filter_map(|upstream| {
+                let cause = upstream.inspect(|health, now| health.transport.tcp_error(now))?;
+                Some(self.scoped(problems::upstream_tcp_fails(upstream.label(), &cause)))
+            });
         self.reporter
             .replace(problems::UPSTREAM_TCP_FAILS, failures);
     }
 
     fn report_loops(&self, upstreams: &[Arc<Upstream>]) {
-        let looping = upstreams
+        let loops = upstreams
             .iter()
-            .filter(|it| it.inspect(UpstreamHealth::has_looped));
-        let loops = looping.map(|it| self.scoped(problems::forwarding_loop(it.label())));
+            .filter(|it| it.inspect(UpstreamHealth::has_looped))
+            .map(|it| self.scoped(problems::forwarding_loop(it.label())));
         self.reporter
             .replace_with(problems::LOOP, loops, |problem| {
                 tracing::warn!(

@@ -115,7 +115,8 @@ impl UpstreamAddressSource {
     pub(crate) fn outage(&self) -> Option<UpstreamOutage> {
         match self {
             Self::Host(host) if host.addrs.is_empty() => {
-                let (via, reason) = (host.protection.via(), host.error.as_ref()?);
+                let via = host.protection.via();
+                let reason = host.error.as_ref()?;
                 Some(UpstreamOutage::for_host(&host.name, host.port, via, reason))
             }
             Self::File(followed) if followed.addrs.is_empty() => followed.outage.clone(),
@@ -204,9 +205,11 @@ pub(crate) fn report(
     reporter: &ProblemReporter,
 ) {
     let scoped = |problem| problems::within(problem, zones);
-    let hosts = origins.iter().filter(|it| it.awaits_look_up());
-    let unresolved = hosts.filter_map(UpstreamAddressSource::outage);
-    let unresolved = unresolved.map(|outage| scoped(problems::upstream_unresolved(&outage)));
+    let unresolved = origins
+        .iter()
+        .filter(|it| it.awaits_look_up())
+        .filter_map(UpstreamAddressSource::outage)
+        .map(|outage| scoped(problems::upstream_unresolved(&outage)));
     reporter.replace(problems::UPSTREAM_UNRESOLVED, unresolved);
 
     let mut lines = Vec::new();
@@ -275,8 +278,10 @@ pub(crate) async fn origins(
                     Some(connectors) => connectors,
                     None => connectors.insert(TlsConnectors::read(&config.tls)?),
                 };
-                let own = server_name.as_ref().or(config.tls.server_name.as_ref());
-                let name = own.unwrap_or(host);
+                let name = server_name
+                    .as_ref()
+                    .or(config.tls.server_name.as_ref())
+                    .unwrap_or(host);
                 let proof = |connector: &TlsConnector| -> Result<TlsPeer, StanzaBuildError> {
                     Ok(TlsPeer {
                         server_name: ServerName::try_from(name.clone())
@@ -310,8 +315,10 @@ pub(crate) async fn origins(
 ///
 /// Fails if there is no interface of that name.
 pub fn interface_index(interface: &str) -> Result<u32, StanzaBuildError> {
-    let index = interface.parse().or_else(|_| if_nametoindex(interface));
-    index.map_err(|error| StanzaBuildError::NoInterface(interface.to_owned(), error))
+    interface
+        .parse()
+        .or_else(|_| if_nametoindex(interface))
+        .map_err(|error| StanzaBuildError::NoInterface(interface.to_owned(), error))
 }
 
 /// Returns the upstream addresses of all configured sources, with their encryption, in order.
@@ -363,7 +370,8 @@ mod tests {
                 ..BootstrapServers::default()
             };
             let mut origin = UpstreamAddressSource::host("dns.test", 53, UpstreamEncryption::None);
-            let (before, delay) = (Instant::now(), Duration::from_secs(seconds));
+            let before = Instant::now();
+            let delay = Duration::from_secs(seconds);
             while origin.awaits_look_up() {
                 origin.check(servers).await;
                 tokio::task::yield_now().await;

@@ -48,7 +48,8 @@ impl UpstreamQuality {
         self.0
             .retain(|label, _| working.iter().any(|it| it.label() == label));
         let problem_of = |upstream: &Arc<Upstream>| {
-            let (label, counts) = (upstream.label(), upstream.query_counts());
+            let label = upstream.label();
+            let counts = upstream.query_counts();
             let sample = self
                 .0
                 .entry(Arc::clone(label))

@@ -282,11 +282,9 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         if attempts.running.0.len() > 1 && self.context.sockets.are_scarce() {
             attempts.running.0.truncate(1);
         }
-        let (upstream, question, until) = (
-            Arc::clone(upstream),
-            Arc::clone(self.question),
-            self.until(at),
-        );
+        let upstream = Arc::clone(upstream);
+        let question = Arc::clone(self.question);
+        let until = self.until(at);
         attempts.running.0.push(Box::pin(async move {
             let exchange = upstream.attempt(&question, role, options, resumed, until);
             (number, index, exchange.await)
@@ -355,7 +353,8 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
             }
         }
         if is_exclusive {
-            (attempts.exclusive, attempts.newest) = (None, None);
+            attempts.exclusive = None;
+            attempts.newest = None;
         }
         None
     }
@@ -380,10 +379,11 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         newest.upstream.probe_soon();
         // Several silent upstreams in a row must not cost the time of a probe each.
         if let Some(exclusive) = attempts.exclusive {
-            let between = self
-                .upstreams
-                .get(exclusive.index + 1..self.upstreams.len() - 1);
-            between.into_iter().flatten().for_each(Upstream::probe_soon);
+            self.upstreams
+                .get(exclusive.index + 1..self.upstreams.len() - 1)
+                .into_iter()
+                .flatten()
+                .for_each(Upstream::probe_soon);
         }
     }
 
@@ -478,7 +478,8 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
             return;
         };
         let failover = self.config.failover.clone();
-        let (upstreams, question) = (self.upstreams.to_vec(), Arc::clone(self.question));
+        let upstreams = self.upstreams.to_vec();
+        let question = Arc::clone(self.question);
         let late = self.late.clone();
         self.context.spawn(async move {
             let _permit = permit;
@@ -523,10 +524,11 @@ impl RunningUpstreamAttempts {
     /// Waits for the next attempt to finish. Returns `None` if none is running. Cancel safe.
     async fn next(&mut self) -> Option<FinishedUpstreamAttempt> {
         poll_fn(|cx| {
-            let mut attempts = self.0.iter_mut().enumerate();
-            let found = attempts.find_map(|(index, attempt)| match attempt.poll_unpin(cx) {
-                Poll::Ready(ended) => Some((index, ended)),
-                Poll::Pending => None,
+            let found = self.0.iter_mut().enumerate().find_map(|(index, attempt)| {
+                match attempt.poll_unpin(cx) {
+                    Poll::Ready(ended) => Some((index, ended)),
+                    Poll::Pending => None,
+                }
             });
             match found {
                 Some((index, ended)) => {

@@ -37,7 +37,8 @@ impl RefusedClients {
     }
 
     pub(super) fn forwarded(&mut self, now: Instant) {
-        (self.count, self.are_several) = (0, false);
+        self.count = 0;
+        self.are_several = false;
         self.last_forwarded = Some(now);
     }
 
@@ -64,7 +65,8 @@ mod tests {
     #[test]
     fn a_stanza_that_has_not_forwarded_needs_a_few_refusals() {
         let client = IpAddr::from([192, 0, 2, 1]);
-        let (mut refusals, now) = (RefusedClients::default(), Instant::now());
+        let mut refusals = RefusedClients::default();
+        let now = Instant::now();
         for are_all in [false, false, true] {
             refusals.refused(client, now);
             assert_eq!(refusals.verdict(now), Some((client, are_all)));
@@ -74,7 +76,8 @@ mod tests {
     #[test]
     fn a_stanza_that_has_been_in_use_needs_more_than_one_stray_client() {
         let [first, second] = [1, 2].map(|host| IpAddr::from([192, 0, 2, host]));
-        let (mut refusals, start) = (RefusedClients::default(), Instant::now());
+        let mut refusals = RefusedClients::default();
+        let start = Instant::now();
         refusals.forwarded(start);
         let now = start + LOCKOUT_IDLE_TIME;
         refusals.refused(first, now);

@@ -69,8 +69,10 @@ fn setup_one(
     let position = &directive.name.position;
     let mut others = zones.get(1..)?.to_vec();
     others.sort();
-    let others = others.into_iter().map(|zone| Located::new(zone, position));
-    forward.merged = others.collect();
+    forward.merged = others
+        .into_iter()
+        .map(|zone| Located::new(zone, position))
+        .collect();
     Some(Located::new(forward, position))
 }
 

@@ -34,8 +34,10 @@ impl StanzaTable {
                     .push(position);
             }
         }
-        let upstreams = stanzas.iter().flat_map(|stanza| &stanza.config.upstreams);
-        let names = upstreams.filter_map(UpstreamConfig::host_name);
+        let names = stanzas
+            .iter()
+            .flat_map(|stanza| &stanza.config.upstreams)
+            .filter_map(UpstreamConfig::host_name);
         Self {
             upstream_names: names.map(|name| name.as_wire().into()).collect(),
             stanzas,

@@ -73,7 +73,8 @@ mod tests {
 
     #[test]
     fn private_names_go_only_to_private_upstreams() {
-        let (router, public) = ("192.168.1.1:53", "203.0.113.53:53");
+        let router = "192.168.1.1:53";
+        let public = "203.0.113.53:53";
         let both: &[&str] = &[router, public];
         for (upstreams, name, expected) in [
             (both, "nas.home.arpa", &[router][..]),

@@ -118,7 +118,8 @@ mod tests {
     #[test]
     #[expect(clippy::disallowed_methods, reason = "a test needs some instant")]
     fn edns_support_is_assumed_until_many_queries_go_unanswered() {
-        let (edns, now) = (EdnsSupport::default(), Instant::now());
+        let edns = EdnsSupport::default();
+        let now = Instant::now();
         let repeated = |edns: &EdnsSupport| edns.is_offered(false, 1, now);
         assert!(edns.is_offered(false, 0, now) && !repeated(&edns));
         let with_opt = b"\0\0\x81\x80\0\0\0\0\0\0\0\x01\0\0\x29\x04\xd0\0\0\0\0\0\0";

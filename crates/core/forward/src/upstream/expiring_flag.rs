@@ -46,7 +46,8 @@ mod tests {
     #[test]
     #[expect(clippy::disallowed_methods, reason = "a test needs some instant")]
     fn a_flag_expires_or_is_cleared() {
-        let (flag, now) = (ExpiringFlag::default(), Instant::now());
+        let flag = ExpiringFlag::default();
+        let now = Instant::now();
         assert!(!flag.is_set(now));
         for at in [now, now + 5 * LIFETIME] {
             flag.set(at);

@@ -204,7 +204,8 @@ impl UpstreamHealth {
             self.probes.query_failed(now);
         }
         if old.finding().is_some() {
-            (self.streak, self.test_at) = (old.streak.clone(), Some(now));
+            self.streak = old.streak.clone();
+            self.test_at = Some(now);
         }
     }
 
@@ -336,7 +337,8 @@ impl UpstreamHealth {
             }
         } else if first_answer(message).is_some() {
             // Only records end the denials, because a filter may give empty responses for other types.
-            (self.denials, self.denies_all) = (0, false);
+            self.denials = 0;
+            self.denies_all = false;
         }
     }
 
@@ -406,7 +408,8 @@ impl UpstreamHealth {
     }
 
     fn recover(&mut self, now: Instant) {
-        (self.streak, self.recovered) = (None, Some(now));
+        self.streak = None;
+        self.recovered = Some(now);
     }
 }
 

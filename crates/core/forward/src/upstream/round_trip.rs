@@ -43,7 +43,8 @@ impl RttEstimator {
         let (smoothed, variation) = match self.micros.load(Ordering::Relaxed) {
             0 => (sample, sample / 2),
             before => {
-                let (smoothed, variation) = (before >> 32, before & MASK);
+                let smoothed = before >> 32;
+                let variation = before & MASK;
                 let distance = smoothed.abs_diff(sample);
                 let variation = if distance > variation {
                     variation + (distance - variation) / 4

@@ -49,7 +49,8 @@ impl UpstreamStatus {
 impl Upstream {
     /// Returns the upstream's current status.
     pub(crate) fn state(&self) -> UpstreamStatus {
-        let (condition, (cause, failures)) = (self.condition(), self.failure());
+        let condition = self.condition();
+        let (cause, failures) = self.failure();
         let is_failing = condition.is_failing();
         UpstreamStatus {
             address: self.label().to_string(),

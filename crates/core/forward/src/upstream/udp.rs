@@ -98,7 +98,8 @@ pub(crate) async fn exchange(
         },
         None => socket.receive(deadline, read).await,
     };
-    let (local, reused) = (socket.local, socket.is_reused());
+    let local = socket.local;
+    let reused = socket.is_reused();
     let cause = match received {
         Ok(Ok(message)) if edns && is_refusal(&message) => ExchangeErrorKind::NoEdns,
         Ok(Ok(message)) => {
@@ -128,8 +129,10 @@ pub(crate) async fn probe(
         send(pool, &query)?
     };
     let read = |datagram: &[u8]| response_rcode(datagram, id);
-    let received = socket.receive(deadline, read).await;
-    received.map_err(|cause| failed(pool, UpstreamExchangeStep::Read, Some(socket.local), cause))
+    socket
+        .receive(deadline, read)
+        .await
+        .map_err(|cause| failed(pool, UpstreamExchangeStep::Read, Some(socket.local), cause))
 }
 
 impl StartedUdpExchange {
@@ -155,9 +158,9 @@ type ResumedUdpExchange = (AsyncUpstreamSocket, u16, Option<io::Result<Vec<u8>>>
 
 /// Sends a query from a new socket.
 fn send(pool: &UdpSocketPool, query: &[u8]) -> Result<AsyncUpstreamSocket, ExchangeError> {
-    let opened = pool.open();
-    let mut socket =
-        opened.map_err(|error| failed(pool, UpstreamExchangeStep::Dial, None, error.into()))?;
+    let mut socket = pool
+        .open()
+        .map_err(|error| failed(pool, UpstreamExchangeStep::Dial, None, error.into()))?;
     match socket.send(query) {
         Ok(()) => Ok(socket),
         Err(error) => Err(failed(

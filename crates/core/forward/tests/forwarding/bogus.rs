@@ -23,7 +23,8 @@ async fn only_a_verdict_keeps_servfail_from_the_next_upstream() {
     for change in changes {
         for code in [0, 5, 6, 7, 8, 9, 10, 11, 12, 13, 22] {
             let first = FakeUpstream::start(move |query| servfail(query, code));
-            let (first, lax) = (first.await.unwrap(), answering().await);
+            let first = first.await.unwrap();
+            let lax = answering().await;
             let setup = ResolverFixture::new(&[&first, &lax], |config| {
                 round_robin(config);
                 change(config);
@@ -43,7 +44,8 @@ async fn only_a_verdict_keeps_servfail_from_the_next_upstream() {
 async fn next_does_not_pass_a_verdict_on() {
     for (code, expected) in [(6, Rcode::SERVFAIL), (22, Rcode::NOERROR)] {
         let first = FakeUpstream::start(move |query| servfail(query, code));
-        let (first, lax) = (first.await.unwrap(), answering().await);
+        let first = first.await.unwrap();
+        let lax = answering().await;
         let passes_on = config(&[&first], |config| config.next = vec![Rcode::SERVFAIL]);
         let setup =
             ResolverFixture::with_stanzas(None, &[passes_on, config(&[&lax], |_| {})]).await;
@@ -53,7 +55,8 @@ async fn next_does_not_pass_a_verdict_on() {
 
 #[tokio::test(start_paused = true)]
 async fn a_verdict_wins_over_a_hedged_query_that_is_answered_later() {
-    let (validator, lax) = (slow(400, bogus).await, slow(600, address).await);
+    let validator = slow(400, bogus).await;
+    let lax = slow(600, address).await;
     let setup = ResolverFixture::with_stanzas(
         Some(CacheConfig::default()),
         &[config(&[&validator, &lax], round_robin)],
@@ -68,7 +71,8 @@ async fn a_verdict_wins_over_a_hedged_query_that_is_answered_later() {
 #[tokio::test(start_paused = true)]
 async fn a_late_verdict_replaces_the_answer_to_a_hedged_query() {
     for next in [vec![], vec![Rcode::NXDOMAIN]] {
-        let (validator, lax) = (slow(400, bogus).await, answering().await);
+        let validator = slow(400, bogus).await;
+        let lax = answering().await;
         let stanzas = [config(&[&validator, &lax], |config| {
             round_robin(config);
             config.next = next;
@@ -120,7 +124,8 @@ async fn a_verdict_replaces_a_stale_answer() {
 
 #[tokio::test(start_paused = true)]
 async fn a_verdict_on_a_prefetch_replaces_the_entry() {
-    let (validator, lax) = (turning_bogus(2).await, answering().await);
+    let validator = turning_bogus(2).await;
+    let lax = answering().await;
     let setup = with_cache(&[&validator, &lax], |cache| {
         cache.success.min_ttl = 1;
         cache.prefetch = Some(PrefetchConfig::new(1));
@@ -139,7 +144,8 @@ async fn verdicts_do_not_count_against_the_upstream() {
         true => ReplyBuilder::to(query).send(),
         false => bogus(query),
     });
-    let (validator, lax) = (validator.await.unwrap(), answering().await);
+    let validator = validator.await.unwrap();
+    let lax = answering().await;
     let strict = |config: &mut ForwardConfig| config.health_check.strict = true;
     let setup = ResolverFixture::new(&[&validator, &lax], strict).await;
     for number in 0..40 {
@@ -203,6 +209,10 @@ async fn with_cache(
 
 /// Returns the response code for `a.example`.
 async fn rcode(setup: &ResolverFixture) -> Rcode {
-    let answer = setup.query(&question("a.example")).await;
-    answer.unwrap().message.rcode()
+    setup
+        .query(&question("a.example"))
+        .await
+        .unwrap()
+        .message
+        .rcode()
 }

@@ -173,7 +173,8 @@ impl<'a> Site<'a> {
     async fn ask_many(&self, round: usize, count: u64) -> Vec<(String, Rcode, u128)> {
         let ask = async |number| {
             sleep_ms(100 * number).await;
-            let (name, started) = (format!("www.site{round}-{number}.example."), Instant::now());
+            let name = format!("www.site{round}-{number}.example.");
+            let started = Instant::now();
             let rcode = self.ask(&name).await.message.rcode();
             (name, rcode, started.elapsed().as_millis())
         };
@@ -183,7 +184,8 @@ impl<'a> Site<'a> {
 
 fn respond(fault: Fault, query: &ReceivedQuery) -> UpstreamAction {
     let name = query.qname.to_string();
-    let (is_clients, is_local) = (name.starts_with("www."), name == "local.example.");
+    let is_clients = name.starts_with("www.");
+    let is_local = name == "local.example.";
     let error = |rcode| ReplyBuilder::to(query).rcode(rcode);
     let fail =
         |rcode: Option<Rcode>| rcode.map_or(UpstreamAction::Drop, |rcode| error(rcode).send());

@@ -64,7 +64,8 @@ async fn incomplete_responses_of_the_only_upstream_fail_within_three_seconds() {
 
 #[tokio::test(start_paused = true)]
 async fn an_upstream_over_tls_that_falls_silent_costs_one_hedge_delay() {
-    let (trust, mute) = (TlsFixture::new(), Arc::new(AtomicBool::new(false)));
+    let trust = TlsFixture::new();
+    let mute = Arc::new(AtomicBool::new(false));
     let breaking = scripted(handler_with_mute(&mute)).await;
     let good = FakeUpstream::answering().await.unwrap();
     let fronts = [
@@ -81,7 +82,8 @@ async fn an_upstream_over_tls_that_falls_silent_costs_one_hedge_delay() {
 
 #[tokio::test(start_paused = true)]
 async fn queries_over_tcp_and_tls_outlive_a_reload() {
-    let (trust, upstream) = (TlsFixture::new(), FakeUpstream::answering().await.unwrap());
+    let trust = TlsFixture::new();
+    let upstream = FakeUpstream::answering().await.unwrap();
     let front = trust.front_of(upstream.addr()).await;
     assert_connections_drain(
         ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await,

@@ -34,8 +34,10 @@ async fn queries_share_one_handshake() {
     let front = trust.front(&backend).await;
     let setup = trust.setup(&[front.addr()], |_| {}).await;
     for index in 0..20 {
-        let answer = setup.query(&question(&format!("n{index}.example"))).await;
-        let answer = answer.unwrap();
+        let answer = setup
+            .query(&question(&format!("n{index}.example")))
+            .await
+            .unwrap();
         assert_eq!(answer.message.rcode(), Rcode::NOERROR);
         assert_from(&answer, front.addr());
     }

@@ -180,10 +180,8 @@ async fn connections_are_reused_and_expire() {
     sleep_ms(250).await;
     setup.ask("a.example").await;
     assert_eq!(upstream.connections(), 2);
-    let (hits, misses) = (
-        setup.counter("coredns_proxy_conn_cache_hits_total"),
-        setup.counter("coredns_proxy_conn_cache_misses_total"),
-    );
+    let hits = setup.counter("coredns_proxy_conn_cache_hits_total");
+    let misses = setup.counter("coredns_proxy_conn_cache_misses_total");
     assert_eq!((hits, misses), (4.0, 2.0));
 }
 

@@ -464,11 +464,9 @@ async fn unhealthy_upstreams_are_still_tried_without_failfast() {
 async fn queries_above_max_concurrent_are_refused() {
     let slow = scripted(|query| after(150, address(query))).await;
     let setup = ResolverFixture::new(&[&slow], |config| config.max_concurrent = 2).await;
-    let (a, b, c) = (
-        question("a.example"),
-        question("b.example"),
-        question("c.example"),
-    );
+    let a = question("a.example");
+    let b = question("b.example");
+    let c = question("c.example");
     let asked = tokio::join!(setup.query(&a), setup.query(&b), setup.query(&c));
     let asked = [asked.0, asked.1, asked.2];
     assert_eq!(asked.iter().filter(|result| result.is_ok()).count(), 2);

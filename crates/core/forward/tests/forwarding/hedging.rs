@@ -150,11 +150,11 @@ async fn at_most_one_query_in_twenty_is_hedged_with_healthy_upstreams() {
     for (every, millis) in [(5, 120), (10, 300), (3, 300)] {
         let varying = move |query: &ReceivedQuery| {
             let name = query.qname.as_wire();
-            let digits = name
+            let number = name
                 .iter()
                 .skip(2)
-                .take_while(|octet| octet.is_ascii_digit());
-            let number = digits.fold(0, |sum, octet| 10 * sum + usize::from(octet - b'0'));
+                .take_while(|octet| octet.is_ascii_digit())
+                .fold(0, |sum, octet| 10 * sum + usize::from(octet - b'0'));
             let reply = address(query);
             if number % every == every - 1 && !query.is_probe() {
                 return after(millis, reply);

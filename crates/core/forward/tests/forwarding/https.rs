@@ -169,7 +169,8 @@ async fn serve(
     stream.read_exact(&mut [0; 24]).await?;
     stream.write_all(&frame(SETTINGS, 0, 0, &[])).await?;
     let mut bodies: HashMap<u32, Vec<u8>> = HashMap::new();
-    let (mut number, mut last) = (0, None);
+    let mut number = 0;
+    let mut last = None;
     loop {
         let mut head = [0; 9];
         stream.read_exact(&mut head).await?;

@@ -84,8 +84,10 @@ async fn round_robin_is_even_on_both_paths() {
     type Change = fn(&mut portolan_forward::ForwardConfig);
     let changes: [Change; 2] = [|_| {}, |config| config.force_tcp = true];
     for change in changes {
-        let (one, other) = (FakeUpstream::answering(), FakeUpstream::answering());
-        let (one, other) = (one.await.unwrap(), other.await.unwrap());
+        let one = FakeUpstream::answering();
+        let other = FakeUpstream::answering();
+        let one = one.await.unwrap();
+        let other = other.await.unwrap();
         let setup = ResolverFixture::new(&[&one, &other], |config| {
             config.policy = UpstreamSelectionPolicy::RoundRobin;
             change(config);
@@ -345,7 +347,8 @@ async fn a_response_that_needs_a_retry_moves_to_the_general_path() {
             reply.rcode(Rcode::FORMERR).without_edns().send()
         }
     });
-    let (failing, old) = (failing.await.unwrap(), old.await.unwrap());
+    let failing = failing.await.unwrap();
+    let old = old.await.unwrap();
     let setup = ResolverFixture::new(&[&failing, &old], round_robin).await;
     let answer = setup.ask("a.example").await;
     assert_eq!(answer.message.rcode(), Rcode::NOERROR);
@@ -374,8 +377,11 @@ async fn collect_source_ports(
         }
     }
     let queries = upstream.queries();
-    let since = queries.iter().skip(before);
-    since.map(|query| query.source.port()).collect()
+    queries
+        .iter()
+        .skip(before)
+        .map(|query| query.source.port())
+        .collect()
 }
 
 /// Returns the inodes of the open sockets that are connected to `upstream` from one of `ports`.
@@ -386,8 +392,9 @@ async fn collect_source_ports(
 fn socket_inodes(upstream: &FakeUpstream, ports: &HashSet<u16>) -> HashSet<u64> {
     let port = |address: &str| u16::from_str_radix(address.split_once(':').unwrap().1, 16).unwrap();
     let table = std::fs::read_to_string("/proc/net/udp").unwrap();
-    let rows = table.lines().skip(1);
-    let inodes: HashSet<u64> = rows
+    let inodes: HashSet<u64> = table
+        .lines()
+        .skip(1)
         .map(|row| row.split_whitespace().collect::<Vec<_>>())
         .filter(|row| ports.contains(&port(row[1])) && port(row[2]) == upstream.addr().port())
         .map(|row| row[9].parse().unwrap())

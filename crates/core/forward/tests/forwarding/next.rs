@@ -16,10 +16,8 @@ const NEGATIVE_RCODES: [Rcode; 2] = [Rcode::NXDOMAIN, Rcode::NOERROR];
 async fn a_client_gets_no_answer_from_a_stanza_that_it_may_not_use() {
     let [outside, inside]: [IpAddr; 2] = ["192.168.1.30", "10.8.0.5"].map(|ip| ip.parse().unwrap());
     for rcode in NEGATIVE_RCODES {
-        let (first, office) = (
-            negative(rcode).await,
-            FakeUpstream::answering().await.unwrap(),
-        );
+        let first = negative(rcode).await;
+        let office = FakeUpstream::answering().await.unwrap();
         let restricted = config(&[&office], |config| {
             config.allow_from = Some(AllowFrom::Networks(vec!["10.8.0.0/16".parse().unwrap()]));
         });
@@ -47,10 +45,8 @@ async fn a_client_gets_no_answer_from_a_stanza_that_it_may_not_use() {
 #[tokio::test(start_paused = true)]
 async fn a_special_name_reaches_only_the_stanzas_that_forward_it() {
     for rcode in NEGATIVE_RCODES {
-        let (tor, other) = (
-            negative(rcode).await,
-            FakeUpstream::answering().await.unwrap(),
-        );
+        let tor = negative(rcode).await;
+        let other = FakeUpstream::answering().await.unwrap();
         let for_onion = config(&[&tor], |config| {
             config.from = "onion".parse().unwrap();
             pass_on(config);
@@ -65,10 +61,8 @@ async fn a_special_name_reaches_only_the_stanzas_that_forward_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_special_name_passes_a_stanza_that_does_not_forward_it() {
-    let (first, tor) = (
-        negative(Rcode::NXDOMAIN).await,
-        FakeUpstream::answering().await.unwrap(),
-    );
+    let first = negative(Rcode::NXDOMAIN).await;
+    let tor = FakeUpstream::answering().await.unwrap();
     let for_onion = config(&[&tor], |config| config.from = "onion".parse().unwrap());
     let setup = ResolverFixture::with_stanzas(None, &[config(&[&first], pass_on), for_onion]).await;
     let answer = setup.ask("x.onion").await;

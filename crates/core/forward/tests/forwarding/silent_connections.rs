@@ -17,7 +17,8 @@ use crate::support::sleep_ms;
 
 #[tokio::test(start_paused = true)]
 async fn a_forgotten_connection_is_replaced_after_a_few_round_trips() {
-    let (trust, upstream) = (TlsFixture::new(), FakeUpstream::answering().await.unwrap());
+    let trust = TlsFixture::new();
+    let upstream = FakeUpstream::answering().await.unwrap();
     let front = trust.front_of(upstream.addr()).await;
     let (line, addr) = FakeLine::start(front.addr()).await;
     let setup = trust.setup(&[addr], |_| {}).await;
@@ -30,7 +31,8 @@ async fn a_forgotten_connection_is_replaced_after_a_few_round_trips() {
 
 #[tokio::test(start_paused = true)]
 async fn a_handshake_counts_against_neither_the_read_timeout_nor_a_probe() {
-    let (trust, upstream) = (TlsFixture::new(), FakeUpstream::answering().await.unwrap());
+    let trust = TlsFixture::new();
+    let upstream = FakeUpstream::answering().await.unwrap();
     let backup = FakeUpstream::answering().await.unwrap();
     let fronts = [
         trust.front_of(upstream.addr()).await,
@@ -50,7 +52,8 @@ async fn a_handshake_counts_against_neither_the_read_timeout_nor_a_probe() {
 
 #[tokio::test(start_paused = true)]
 async fn a_connection_stays_in_use_when_the_line_becomes_slow() {
-    let (trust, upstream) = (TlsFixture::new(), FakeUpstream::answering().await.unwrap());
+    let trust = TlsFixture::new();
+    let upstream = FakeUpstream::answering().await.unwrap();
     let front = trust.front_of(upstream.addr()).await;
     let (line, addr) = FakeLine::start(front.addr()).await;
     let setup = trust.setup(&[addr], |_| {}).await;
@@ -93,8 +96,8 @@ impl FakeLine {
         let mut server = TcpStream::connect(server).await?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
-        let ((mut from_client, mut to_client), (mut from_server, mut to_server)) =
-            (client.split(), server.split());
+        let (mut from_client, mut to_client) = client.split();
+        let (mut from_server, mut to_server) = server.split();
         let outgoing = async {
             let mut buffer = [0; 4096];
             while from_client.peek(&mut buffer).await? > 0 {

@@ -78,10 +78,8 @@ async fn local_zones_reach_no_upstream_and_private_zones_reach_a_private_one() {
 
 #[tokio::test(start_paused = true)]
 async fn names_without_a_dot_have_an_upstream_of_their_own_except_for_validators() {
-    let (router, public) = (
-        FakeUpstream::answering().await.unwrap(),
-        FakeUpstream::answering().await.unwrap(),
-    );
+    let router = FakeUpstream::answering().await.unwrap();
+    let public = FakeUpstream::answering().await.unwrap();
     let short_names = config(&[&router], |config| {
         config.from = "single-label".parse().unwrap();
     });
@@ -248,8 +246,13 @@ async fn a_ttl_beyond_31_bits_is_0() {
         assert_eq!(ttls, [0, 60]);
         // The message ends with two records of 16 octets each. The TTL starts 10 octets before the
         // end of a record.
-        let sent = answer.message.wire().rchunks_exact(16).take(2);
-        let sent: Vec<&[u8]> = sent.map(|record| &record[6..10]).collect();
+        let sent: Vec<&[u8]> = answer
+            .message
+            .wire()
+            .rchunks_exact(16)
+            .take(2)
+            .map(|record| &record[6..10])
+            .collect();
         assert_eq!(sent, [&[0, 0, 0, 60][..], &[0; 4]], "as it is passed on");
     }
     assert_eq!(upstream.count(), 2, "TTL 0 is not kept");

@@ -91,11 +91,9 @@ impl InlineWorker {
         let answered = Arc::<AtomicUsize>::default();
         let is_stopping = Arc::<AtomicBool>::default();
         let is_busy = Arc::<AtomicBool>::default();
-        let (count, end, busy) = (
-            Arc::clone(&answered),
-            Arc::clone(&is_stopping),
-            Arc::clone(&is_busy),
-        );
+        let count = Arc::clone(&answered);
+        let end = Arc::clone(&is_stopping);
+        let busy = Arc::clone(&is_busy);
         TaskTracker::new().spawn(async move {
             let mut forwarder = InlineUdpForwarder::new();
             for round in (0..BUSY_ROUNDS).cycle() {
@@ -263,11 +261,12 @@ impl ResolverFixture {
     /// Returns the number of cache entries, as reported by the metrics.
     pub(crate) fn cached_entries(&self) -> f64 {
         let families = self.registry.gather();
-        let entries = families
+        families
             .iter()
-            .filter(|it| it.name() == "coredns_cache_entries");
-        let entries = entries.flat_map(|family| family.get_metric());
-        entries.map(|metric| metric.get_gauge().get_value()).sum()
+            .filter(|it| it.name() == "coredns_cache_entries")
+            .flat_map(|family| family.get_metric())
+            .map(|metric| metric.get_gauge().get_value())
+            .sum()
     }
 
     /// Returns the value of a counter, summed over all its labels.

@@ -226,8 +226,8 @@ fn read_resolver(words: &ArgumentCursor<'_>, token: &Token) -> Result<SocketAddr
         })
         .map_err(|_| {
             let remedy = foreign_syntax::translate_upstream(text)
-                .filter(|text| text.parse::<SocketAddr>().is_ok());
-            let remedy = remedy.map_or_else(String::new, |text| format!(" (write {text})"));
+                .filter(|text| text.parse::<SocketAddr>().is_ok())
+                .map_or_else(String::new, |text| format!(" (write {text})"));
             let message = format!("resolver: invalid IP address: {text:?}{remedy}");
             words.error_at(token, message)
         })

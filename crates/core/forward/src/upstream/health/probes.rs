@@ -105,8 +105,10 @@ impl ProbeSchedule {
 
     /// Records a response to a query.
     pub(super) fn answered(&mut self) {
-        (self.fails, self.has_responded) = (0, true);
-        (self.last_failure, self.next_probe) = (None, None);
+        self.fails = 0;
+        self.has_responded = true;
+        self.last_failure = None;
+        self.next_probe = None;
     }
 
     /// Returns whether to send a probe now. `jitter` is between 0 and 1.
@@ -114,7 +116,8 @@ impl ProbeSchedule {
         if self.next_probe.is_none_or(|due| now < due) {
             return false;
         }
-        (self.last_probe, self.has_responded) = (Some(now), false);
+        self.last_probe = Some(now);
+        self.has_responded = false;
         // Add up to 20 % of jitter, so that probes do not synchronize.
         self.next_probe = Some(
             now + self

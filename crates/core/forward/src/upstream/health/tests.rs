@@ -22,7 +22,8 @@ const REFUSED: Outcome = Some(Rcode::REFUSED);
 
 #[test]
 fn the_tests_decide_whether_the_upstream_or_the_names_are_at_fault() {
-    let (one, many) = ("n#.broken.example.", "d#.example.");
+    let one = "n#.broken.example.";
+    let many = "d#.example.";
     // The names that fail and how, the outcomes for the zone, a known name and a new one, and the result.
     for (names, outcome, tests, expected) in [
         (one, SERVFAIL, [ANSWER, ANSWER, SERVFAIL], Good),
@@ -79,7 +80,8 @@ fn without_tests_only_first_attempts_since_the_last_recovery_count() {
     assert_eq!(fixture.ask("a.example.", ANSWER), Good);
     fixture.now -= TEST_DELAY;
     assert_eq!(fixture.ask("d#.example.", None), Suspect);
-    (fixture.now, fixture.role) = (fixture.now + TEST_INTERVAL, AttemptRole::Later);
+    fixture.now += TEST_INTERVAL;
+    fixture.role = AttemptRole::Later;
     assert_eq!(fixture.ask("d#.example.", SERVFAIL), Good);
 }
 
@@ -104,11 +106,9 @@ struct HealthFixture {
 
 impl HealthFixture {
     fn new(rules: HealthRules) -> Self {
-        let (health, now, role) = (
-            UpstreamHealth::new(rules),
-            Instant::now(),
-            AttemptRole::First,
-        );
+        let health = UpstreamHealth::new(rules);
+        let now = Instant::now();
+        let role = AttemptRole::First;
         let mut fixture = Self { health, now, role };
         fixture.ask("known.example.", ANSWER);
         fixture

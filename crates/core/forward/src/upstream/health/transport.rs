@@ -65,7 +65,8 @@ impl TransportFaults {
     }
 
     pub(super) fn probe_failed(&mut self, now: Instant) {
-        (self.last_failed_probe, self.tcp) = (Some(now), None);
+        self.last_failed_probe = Some(now);
+        self.tcp = None;
     }
 
     pub(super) fn answered(&mut self, now: Instant) {
@@ -84,7 +85,8 @@ mod tests {
 
     #[test]
     fn tcp_failures_count_if_they_persist_outside_an_outage() {
-        let (mut faults, start) = (TransportFaults::default(), Instant::now());
+        let mut faults = TransportFaults::default();
+        let start = Instant::now();
         let now = start + TCP_PERSISTENCE;
         faults.tcp_failed(&ExchangeErrorKind::Timeout, start);
         assert!(faults.tcp_error(now).is_none());

@@ -98,7 +98,8 @@ impl ConnectionActivity {
     /// Records a query, which is pending until the guard is dropped.
     pub(super) fn on_query(self: &Arc<Self>, now: Instant) -> PendingQueryGuard {
         let mut traffic = self.traffic.lock();
-        (traffic.waiting, traffic.used) = (traffic.waiting + 1, now);
+        traffic.waiting += 1;
+        traffic.used = now;
         traffic.silent_since.get_or_insert(now);
         PendingQueryGuard(Arc::clone(self))
     }
@@ -106,7 +107,8 @@ impl ConnectionActivity {
     /// Records a response. `sent` is the time of its query, if that is still pending.
     pub(super) fn on_response(&self, sent: Option<Instant>, now: Instant) {
         let mut traffic = self.traffic.lock();
-        (traffic.used, traffic.last_response) = (now, Some(now));
+        traffic.used = now;
+        traffic.last_response = Some(now);
         traffic.silent_since = (traffic.waiting > usize::from(sent.is_some())).then_some(now);
         traffic.last_round_trip = sent.map(|sent| now - sent).or(traffic.last_round_trip);
     }
@@ -142,10 +144,11 @@ impl ConnectionActivity {
         loop {
             let due = {
                 let (traffic, now) = (self.traffic.lock(), Instant::now());
-                let theirs = traffic
+                let expire = traffic
                     .keepalive
-                    .map(|theirs| theirs - KEEPALIVE_MARGIN.min(theirs / 2));
-                let expire = theirs.unwrap_or(Duration::MAX).min(self.limits.expire);
+                    .map(|theirs| theirs - KEEPALIVE_MARGIN.min(theirs / 2))
+                    .unwrap_or(Duration::MAX)
+                    .min(self.limits.expire);
                 match traffic.waiting {
                     0 if now >= traffic.used + expire => return,
                     0 => traffic.used + expire,

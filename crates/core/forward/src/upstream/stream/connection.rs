@@ -427,10 +427,8 @@ mod tests {
     #[tokio::test]
     async fn responses_come_in_any_order() {
         let (connection, mut peer) = open(Duration::from_secs(10)).await;
-        let (a, b) = (
-            connection.query(|id| frame(id, b'a')),
-            connection.query(|id| frame(id, b'b')),
-        );
+        let a = connection.query(|id| frame(id, b'a'));
+        let b = connection.query(|id| frame(id, b'b'));
         let serve = async {
             let first = next(&mut peer).await;
             let second = next(&mut peer).await;
@@ -474,10 +472,10 @@ mod tests {
             .collect();
         let held_up = |queries: &[PipelinedQuery]| {
             let now = Instant::now();
-            let held_up = queries
+            queries
                 .iter()
-                .map(|queries| queries.is_held_up(stall_timeout, now));
-            held_up.collect::<Vec<_>>()
+                .map(|queries| queries.is_held_up(stall_timeout, now))
+                .collect::<Vec<_>>()
         };
         assert_eq!(held_up(&queries), [false; 3], "not yet");
         tokio::time::advance(stall_timeout).await;

@@ -83,11 +83,11 @@ impl ConnectionPool {
             return None;
         }
         connections.retain(|connection| connection.status(now).usable);
-        let statuses = connections
+        let idle = connections
             .iter()
             .rev()
-            .map(|connection| (connection, connection.status(now)));
-        let idle = statuses.filter(|(_, status)| status.waiting == 0);
+            .map(|connection| (connection, connection.status(now)))
+            .filter(|(_, status)| status.waiting == 0);
         if let Some((connection, status)) = idle.max_by_key(|(_, status)| status.open) {
             return Some(ChosenConnection::known(connection, status));
         }

@@ -130,13 +130,16 @@ impl HttpsTransport {
         loop {
             let (connection, reused) = self.choose(Instant::now());
             let pending = pin!(self.query_or_replace(&connection, question, edns, round_trip));
-            let result = connection.activity.run_until(deadline, pending).await;
-            let result = result.and_then(|DohResponse { octets, age }| {
-                let mut message = read(octets, question, ID, edns)?;
-                // RFC 8484 §5.1: subtract the time spent in HTTP caches.
-                message.map_ttls(|ttl| ttl.saturating_sub(age));
-                Ok(message)
-            });
+            let result = connection
+                .activity
+                .run_until(deadline, pending)
+                .await
+                .and_then(|DohResponse { octets, age }| {
+                    let mut message = read(octets, question, ID, edns)?;
+                    // RFC 8484 §5.1: subtract the time spent in HTTP caches.
+                    message.map_ttls(|ttl| ttl.saturating_sub(age));
+                    Ok(message)
+                });
             match result {
                 Ok(message) => return Ok(ExchangeResponse { message, reused }),
                 Err(error)
@@ -226,7 +229,8 @@ impl HttpsTransport {
     fn open(&self, step_timeout: Duration) -> HttpConnection {
         let (sender, phase) = watch::channel(HttpConnectionPhase::Dialing);
         let activity = ConnectionActivity::new(self.limits, Instant::now());
-        let (dialer, spawner) = (self.dialer.clone(), self.spawner.clone());
+        let dialer = self.dialer.clone();
+        let spawner = self.spawner.clone();
         self.spawner.run(drive(
             dialer,
             step_timeout,

@@ -55,8 +55,8 @@ impl TcpTransport {
             let activity = Arc::clone(&chosen.connection.activity);
             let result = activity
                 .run_until(deadline, pin!(self.query(&mut chosen, frame, round_trip)))
-                .await;
-            let result = result.and_then(|(id, octets)| read(octets, question, id, edns));
+                .await
+                .and_then(|(id, octets)| read(octets, question, id, edns));
             let ChosenConnection { connection, reused } = chosen;
             match result {
                 Ok(message) => {
@@ -152,8 +152,11 @@ impl TcpTransport {
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open(step_timeout);
         let pending = pin!(connection.query(|id| self.frame(question, id, false)));
-        let result = connection.activity.run_until(deadline, pending).await;
-        let result = result.and_then(|(id, octets)| read_rcode(&octets, id));
+        let result = connection
+            .activity
+            .run_until(deadline, pending)
+            .await
+            .and_then(|(id, octets)| read_rcode(&octets, id));
         match result {
             Ok(rcode) => {
                 self.connections.add(connection.clone());
