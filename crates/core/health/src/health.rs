@@ -38,7 +38,8 @@ impl AddressHealth {
             self.successes = self.successes.saturating_add(1).min(timing.rise);
             self.is_up.get_or_insert(true);
             if self.successes == timing.rise {
-                (self.is_up, self.failures) = (Some(true), 0);
+                self.is_up = Some(true);
+                self.failures = 0;
             }
         } else {
             self.successes = 0;

@@ -102,7 +102,8 @@ impl HealthProber {
     async fn run(self) {
         let families = ProbeMetrics::register(&self.0.registry).expect("a process has one prober");
         let mut busy = FuturesUnordered::new();
-        let (mut next_round, mut next_batch) = (Instant::now(), Instant::now());
+        let mut next_round = Instant::now();
+        let mut next_batch = Instant::now();
         let mut has_changes = false;
         loop {
             let due = self.0.schedule.lock().due().map(|due| due.max(next_round));

@@ -80,8 +80,9 @@ impl ProbeSchedule {
 
     /// Returns the earliest due time of any probe.
     pub(crate) fn due(&self) -> Option<Instant> {
-        let firsts = self.queues.iter().filter_map(BTreeMap::first_key_value);
-        firsts
+        self.queues
+            .iter()
+            .filter_map(BTreeMap::first_key_value)
             .map(|((due, _), _)| *due)
             .chain(self.next_fresh)
             .min()
@@ -109,7 +110,8 @@ mod tests {
 
     #[test]
     fn unresponsive_targets_do_not_delay_the_others() {
-        let (mut schedule, start) = (ProbeSchedule::default(), Instant::now());
+        let mut schedule = ProbeSchedule::default();
+        let start = Instant::now();
         let probes: Vec<_> = (0..5_000)
             .map(|number| schedule.add(key(number), start))
             .collect();
@@ -143,8 +145,10 @@ mod tests {
 
     #[test]
     fn a_probe_is_shared_and_stops_with_its_last_handle() {
-        let (mut schedule, start) = (ProbeSchedule::default(), Instant::now());
-        let (one, other) = (schedule.add(key(1), start), schedule.add(key(1), start));
+        let mut schedule = ProbeSchedule::default();
+        let start = Instant::now();
+        let one = schedule.add(key(1), start);
+        let other = schedule.add(key(1), start);
         let now = start + Duration::from_secs(1);
 
         drop(one);

@@ -56,10 +56,8 @@ impl From<Elapsed> for ProbeError {
 }
 
 pub(crate) async fn send(key: &ProbeKey) -> Result<(), ProbeError> {
-    let (server, time_limit) = (
-        SocketAddr::new(key.address, key.check.port()),
-        key.timing.timeout,
-    );
+    let server = SocketAddr::new(key.address, key.check.port());
+    let time_limit = key.timing.timeout;
     match &*key.check {
         HealthCheck::Tcp(_) => {
             let stream = timeout(time_limit, TcpStream::connect(server)).await??;
