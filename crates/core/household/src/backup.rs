@@ -81,13 +81,19 @@ pub fn check(settings: &[SavedSetting<'_>], now: Instant) -> Result<CheckedBacku
     }
     let current = settings.filter(|setting| setting.expires.is_none_or(|end| now < end));
     let household = Household::read(current, BTreeMap::new());
-    let mut notes = Vec::from_iter(household.conflicts.iter().map(ToString::to_string));
+    let mut notes: Vec<_> = household
+        .conflicts
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     for usage in household
         .usage()
         .into_iter()
         .filter(|usage| usage.count > usage.limit)
     {
-        let (count, limit, plural) = (usage.count, usage.limit, usage.plural);
+        let count = usage.count;
+        let limit = usage.limit;
+        let plural = usage.plural;
         if count > LIMIT_FACTOR * limit {
             return Err(RestoreError::TooMany {
                 count,
@@ -127,11 +133,10 @@ impl Household {
             .implied_groups
             .iter()
             .map(|group| SettingKind::Group.key(group));
-        let keys = BTreeSet::from_iter(
-            losers
-                .chain(implied)
-                .chain(self.stray_annotations.iter().cloned()),
-        );
+        let keys: BTreeSet<_> = losers
+            .chain(implied)
+            .chain(self.stray_annotations.iter().cloned())
+            .collect();
         keys.iter().map(|key| self.correction(key, now)).collect()
     }
 }

@@ -77,7 +77,10 @@ impl Draft {
 
     /// Deletes what has lost in the first conflicts, up to `limit` of them, and returns those.
     pub fn dismiss_conflicts(&mut self, limit: usize) -> Vec<Conflict> {
-        let dismissed = Vec::from_iter(self.conflicts.drain(..limit.min(self.conflicts.len())));
+        let dismissed: Vec<_> = self
+            .conflicts
+            .drain(..limit.min(self.conflicts.len()))
+            .collect();
         self.settled.extend(
             dismissed
                 .iter()
@@ -114,7 +117,7 @@ impl Draft {
     /// Deletes what has lost in the conflicts whose settings are changed, so that it does not apply
     /// again when its winner goes. Each of them leaves its description, which nobody may have seen yet.
     fn settle_touched_conflicts(&mut self) {
-        let mut changed = HashSet::from_iter(self.edits.iter().map(|edit| edit.key.clone()));
+        let mut changed: HashSet<_> = self.edits.iter().map(|edit| edit.key.clone()).collect();
         let described = self
             .conflicts
             .iter()

@@ -98,7 +98,8 @@ impl Household {
             .iter()
             .map(|rule| &**rule)
             .filter(|rule| rule.names.expression().is_some() && rule.time == RuleTime::Lasting);
-        let (mut winners, mut lost) = (HashMap::default(), HashSet::default());
+        let mut winners = HashMap::default();
+        let mut lost = HashSet::default();
         for rule in latest_first(regexes) {
             let winner = *winners.entry((&rule.names, &rule.audience)).or_insert(rule);
             if winner.action != rule.action {
@@ -127,7 +128,7 @@ impl Household {
         for (name, uses) in missing {
             let last_use = uses.iter().map(|(version, _)| *version).max();
             let removal = self.removed_groups.get(&name).copied();
-            let keys = Vec::from_iter(uses.into_iter().map(|(_, key)| key));
+            let keys: Vec<_> = uses.into_iter().map(|(_, key)| key).collect();
             if removal >= last_use {
                 self.take_out_uses(name, keys);
                 continue;
@@ -181,7 +182,8 @@ impl Household {
 
     /// Lets the removal of a group win against the settings with `keys`, which are for that group.
     fn take_out_uses(&mut self, group: ClientName, mut keys: Vec<String>) {
-        let (mut clients, mut lists) = (Vec::new(), Vec::new());
+        let mut clients = Vec::new();
+        let mut lists = Vec::new();
         for client in self
             .clients
             .iter_mut()
@@ -197,7 +199,8 @@ impl Household {
         {
             list.groups.set(group, false);
             if list.groups.names().is_empty() {
-                (list.groups, list.is_disabled) = (GroupSelection::default(), true);
+                list.groups = GroupSelection::default();
+                list.is_disabled = true;
             }
             lists.push(list.name.clone());
         }
@@ -231,7 +234,8 @@ impl Household {
     }
 
     fn check_ids(&mut self) {
-        let (mut owners, mut gone) = (HashMap::default(), HashSet::default());
+        let mut owners = HashMap::default();
+        let mut gone = HashSet::default();
         let mut clients = Vec::from_iter(&mut self.clients);
         clients.sort_by_key(|client| Reverse(client.version));
         for Stored { value: client, .. } in clients {
@@ -258,12 +262,14 @@ impl Household {
     }
 
     fn check_records(&mut self) {
-        let (mut owners, mut lost) = (RecordOwners::default(), HashSet::default());
+        let mut owners = RecordOwners::default();
+        let mut lost = HashSet::default();
         for records in latest_first(self.records.iter()) {
             let Err(error) = owners.admit(records) else {
                 continue;
             };
-            let (name, rtype) = (&records.name, records.rtype);
+            let name = &records.name;
+            let rtype = records.rtype;
             let beside = CustomRrset::TYPES.map(|rtype| (name, rtype));
             let in_loop = owners
                 .chain(records.target())

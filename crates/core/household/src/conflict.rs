@@ -138,8 +138,9 @@ impl fmt::Display for Conflict {
                 )
             }
             ConflictKind::OppositeRule(rule) => {
-                let (names, audience, effect) =
-                    (&rule.names, &rule.audience, rule.action.opposite().effect());
+                let names = &rule.names;
+                let audience = &rule.audience;
+                let effect = rule.action.opposite().effect();
                 write!(
                     f,
                     "{names} was both allowed and denied for {audience}. It is {effect}."
@@ -176,11 +177,9 @@ impl fmt::Display for Conflict {
                 "The group {group} was removed, but a later change uses it. It is back, without its earlier offline times, safe search and rules."
             ),
             ConflictKind::Records(records, error) => {
-                let (name, rtype, values) = (
-                    dotted(&records.name),
-                    records.rtype,
-                    records.value_texts().join(", "),
-                );
+                let name = dotted(&records.name);
+                let rtype = records.rtype;
+                let values = records.value_texts().join(", ");
                 let cause = match error {
                     CustomRecordError::AliasLoop => "would lead back to itself",
                     _ => "was given both an alias and an address",
@@ -196,8 +195,12 @@ impl fmt::Display for Conflict {
 }
 
 fn listed(names: &[impl ToString]) -> String {
-    let shown =
-        Vec::from_iter(names.iter().take(MAX_LISTED_NAMES).map(ToString::to_string)).join(", ");
+    let shown = names
+        .iter()
+        .take(MAX_LISTED_NAMES)
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(", ");
     match names.len().saturating_sub(MAX_LISTED_NAMES) {
         0 => shown,
         more => format!("{shown} and {more} more"),

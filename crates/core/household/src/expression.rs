@@ -167,7 +167,8 @@ pub fn compile(
 /// as in `[\w-.]`. The result is shown and stored as the key of a rule, so the translator for
 /// Corefiles, which rewrites much more, cannot take its place.
 fn from_go_syntax(text: &str) -> String {
-    let (mut translated, mut rest) = (String::new(), text);
+    let mut translated = String::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once('\\') {
         let mut characters = after.chars();
         let escaped = characters.next();
@@ -194,10 +195,8 @@ mod tests {
 
     #[test]
     fn two_spellings_are_equal_and_each_keeps_its_text() {
-        let (stored, typed) = (
-            Expression::unchecked(r"^[\w-]+$"),
-            Expression::parse(r"^[\w-]+$").unwrap(),
-        );
+        let stored = Expression::unchecked(r"^[\w-]+$");
+        let typed = Expression::parse(r"^[\w-]+$").unwrap();
         assert_eq!(stored, typed);
         assert_eq!(
             [stored.as_str(), typed.as_str()],

@@ -109,11 +109,11 @@ impl Group {
 impl GroupOverride {
     pub(crate) fn parse(name: &str, value: &str) -> Result<Self, String> {
         let group = parse_name(name)?;
-        let mut states = [true, false]
+        [true, false]
             .map(|is_offline| Self { group, is_offline })
-            .into_iter();
-        let state = states.find(|state| state.encode() == value);
-        state.ok_or_else(|| "the value must be offline or online".to_owned())
+            .into_iter()
+            .find(|state| state.encode() == value)
+            .ok_or_else(|| "the value must be offline or online".to_owned())
     }
 
     pub(crate) fn encode(self) -> &'static str {

@@ -49,9 +49,9 @@ impl Household {
     pub fn of(settings: &SettingsSnapshot, now: Instant) -> Arc<Self> {
         let is_current = |household: &Self| household.next_end.is_none_or(|end| now < end);
         settings.derived(is_current, || {
-            let removed = settings.deleted_below(SettingKind::Group.prefix());
-            let removed =
-                removed.filter_map(|(name, version)| Some((ClientName::parse(name)?, version)));
+            let removed = settings
+                .deleted_below(SettingKind::Group.prefix())
+                .filter_map(|(name, version)| Some((ClientName::parse(name)?, version)));
             Self::read(settings.active(now), removed.collect())
         })
     }
@@ -95,7 +95,8 @@ impl Household {
             next_end: None,
         };
         // The keys of comments and marks sort before those of rules.
-        let (mut comments, mut marks) = (BTreeMap::new(), BTreeMap::new());
+        let mut comments = BTreeMap::new();
+        let mut marks = BTreeMap::new();
         for stored in settings {
             household.next_end = household.next_end.into_iter().chain(stored.expires).min();
             match Setting::parse(&stored, &mut SkippedPart::default()) {
@@ -262,8 +263,11 @@ impl Household {
 
     /// Iterates over the patterns with which rules, pauses and exceptions select clients.
     pub fn client_patterns(&self) -> impl Iterator<Item = &ClientPattern> {
-        let audiences = self.rules.iter().map(|rule| &rule.audience);
-        let audiences = audiences.chain(self.pauses.iter().map(|pause| &pause.audience));
+        let audiences = self
+            .rules
+            .iter()
+            .map(|rule| &rule.audience)
+            .chain(self.pauses.iter().map(|pause| &pause.audience));
         let exceptions = self
             .exceptions
             .iter()
@@ -281,13 +285,12 @@ impl Household {
 
     /// Returns the time at which the last temporary rule, pause or offline time ends.
     pub fn last_end(&self) -> Option<Instant> {
-        let ends = self
-            .rules
+        self.rules
             .iter()
             .map(|rule| rule.ends)
-            .chain(self.pauses.iter().map(|pause| pause.ends));
-        let ends = ends.chain(self.overrides.iter().map(|state| state.ends));
-        ends.chain(self.exceptions.iter().map(|exception| exception.ends))
+            .chain(self.pauses.iter().map(|pause| pause.ends))
+            .chain(self.overrides.iter().map(|state| state.ends))
+            .chain(self.exceptions.iter().map(|exception| exception.ends))
             .max()?
     }
 

@@ -97,7 +97,8 @@ impl List {
                 .map(|text| parse_name(text))
                 .collect::<Result<BTreeSet<_>, _>>()
         };
-        let (named, exceptions) = (names(&value.groups)?, names(&value.except_groups)?);
+        let named = names(&value.groups)?;
+        let exceptions = names(&value.except_groups)?;
         let (groups, remaining_groups) = match exceptions.is_empty() && !named.is_empty() {
             true => (GroupSelection::Only(named), BTreeSet::new()),
             false => (GroupSelection::AllExcept(exceptions), named),
@@ -242,7 +243,12 @@ impl Default for GroupSelection {
 /// Writes the groups as a part of a sentence, such as `all groups except adults`.
 impl fmt::Display for GroupSelection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = Vec::from_iter(self.names().iter().map(ClientName::as_str)).join(", ");
+        let names = self
+            .names()
+            .iter()
+            .map(ClientName::as_str)
+            .collect::<Vec<_>>()
+            .join(", ");
         match self {
             Self::AllExcept(_) if names.is_empty() => f.write_str("all groups"),
             Self::AllExcept(_) => write!(f, "all groups except {names}"),

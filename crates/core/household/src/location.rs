@@ -69,8 +69,10 @@ impl ListLocation {
             Self::File(path) => path.to_string_lossy().into_owned(),
             Self::Url(url) => format!("{}{}", url.host(), url.0.path()),
         };
-        let parts = text.split('/').filter(|part| !matches!(*part, "" | "."));
-        parts.map(str::to_owned).collect()
+        text.split('/')
+            .filter(|part| !matches!(*part, "" | "."))
+            .map(str::to_owned)
+            .collect()
     }
 }
 
@@ -152,9 +154,12 @@ impl ListUrl {
     /// Returns `length` hexadecimal digits that identify the whole URL.
     fn digest(&self, length: usize) -> String {
         let digest = Sha256::digest(self.as_str());
-        let digits = digest.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
-        let digits = digits.filter_map(|digit| char::from_digit(digit.into(), 16));
-        digits.take(length).collect()
+        digest
+            .iter()
+            .flat_map(|byte| [byte >> 4, byte & 0xf])
+            .filter_map(|digit| char::from_digit(digit.into(), 16))
+            .take(length)
+            .collect()
     }
 }
 
@@ -194,8 +199,9 @@ mod tests {
                 "the server redirects to an invalid URL",
             ),
         ] {
-            let found = url.redirected(location);
-            let found = found.map_or_else(str::to_owned, |url| url.as_str().to_owned());
+            let found = url
+                .redirected(location)
+                .map_or_else(str::to_owned, |url| url.as_str().to_owned());
             assert_eq!(found, expected);
         }
     }

@@ -108,7 +108,10 @@ fn with_groups_of_both(lost: &LostChange, kept: &str, merge: &MergeOutcome<'_>) 
         after.removed_groups.contains_key(group) && after.group(*group).is_none()
     };
     let further = loser.groups.names() - winner.groups.names();
-    let further = Vec::from_iter(further.into_iter().filter(|group| !is_removed(group)));
+    let further: Vec<_> = further
+        .into_iter()
+        .filter(|group| !is_removed(group))
+        .collect();
     further
         .iter()
         .for_each(|group| winner.groups.set(*group, true));
@@ -122,8 +125,9 @@ fn restore_if_used(
     edits: &mut SettingEdits,
 ) -> Option<Edit> {
     let after = Household::of(merge.after, merge.now);
-    let mut conflicts = after.conflicts.iter();
-    conflicts
+    after
+        .conflicts
+        .iter()
         .find(|conflict| matches!(conflict.kind, ConflictKind::GroupKept(name) if name == group))?;
     restore(group, merge, edits);
     let text = format!(
@@ -139,13 +143,13 @@ fn restore(group: ClientName, merge: &MergeOutcome<'_>, edits: &mut SettingEdits
     let rules = before
         .rules
         .iter()
-        .filter(|rule| rule.audience.group() == Some(group));
-    let rules = rules.flat_map(|rule| rule.keys());
+        .filter(|rule| rule.audience.group() == Some(group))
+        .flat_map(|rule| rule.keys());
     let lists = before
         .lists
         .iter()
-        .filter(|list| list.groups.names().contains(&group) && !list.groups.includes(group));
-    let lists = lists.map(|list| SettingKind::List.key(&list.name));
+        .filter(|list| list.groups.names().contains(&group) && !list.groups.includes(group))
+        .map(|list| SettingKind::List.key(&list.name));
     let own = [
         SettingKind::Group.key(group),
         SettingKind::GroupOverride.key(group),
@@ -207,7 +211,8 @@ fn describe(
             (format!("value {}", content(&loser)), loser)
         }
     };
-    let (subject, member) = (subject(&setting), loser.member);
+    let subject = subject(&setting);
+    let member = loser.member;
     Some(format!(
         "Two members changed {subject}. The earlier {change} from {member} is discarded."
     ))
@@ -278,7 +283,9 @@ fn content(setting: &Setting) -> String {
         Setting::List(list) => format!("{} for {}", list.location(), list.groups),
         Setting::Client(client) => {
             let ids = client.ids.iter().map(ToString::to_string);
-            Vec::from_iter(ids.chain([format!("group {}", client.group)])).join(", ")
+            ids.chain([format!("group {}", client.group)])
+                .collect::<Vec<_>>()
+                .join(", ")
         }
         Setting::Group(group) => {
             let options = [
@@ -289,13 +296,12 @@ fn content(setting: &Setting) -> String {
                 .offline
                 .iter()
                 .map(|schedule| format!("offline {schedule}"));
-            Vec::from_iter(
-                options
-                    .into_iter()
-                    .chain(schedules)
-                    .chain(group.time_zone.clone()),
-            )
-            .join(", ")
+            options
+                .into_iter()
+                .chain(schedules)
+                .chain(group.time_zone.clone())
+                .collect::<Vec<_>>()
+                .join(", ")
         }
         Setting::Records(records) => {
             format!("{}, TTL {}", records.value_texts().join(", "), records.ttl)

@@ -198,7 +198,9 @@ pub(crate) fn state_with<'a>(
     periods: &OfflinePeriods,
     now: Instant,
 ) -> OfflineState {
-    let (mut extra, mut offline_until, mut is_endless) = (None::<ExtraTime>, now, false);
+    let mut extra = None::<ExtraTime>;
+    let mut offline_until = now;
+    let mut is_endless = false;
     for exception in exceptions {
         match exception {
             OfflineException::ExtraTime(_, time) => {

@@ -40,28 +40,28 @@ impl Household {
         let lists = self
             .lists
             .iter()
-            .filter(|list| group.filtering && list.applies_to(name));
-        let lists = lists.map(|list| match list.is_allowlist {
-            true => GroupSetting::Allowlist(list.name.clone()),
-            false => GroupSetting::Blocklist(list.name.clone()),
-        });
+            .filter(|list| group.filtering && list.applies_to(name))
+            .map(|list| match list.is_allowlist {
+                true => GroupSetting::Allowlist(list.name.clone()),
+                false => GroupSetting::Blocklist(list.name.clone()),
+            });
         let rules = self
             .rules
             .iter()
-            .filter(|rule| rule.audience == Audience::Group(name));
-        let rules = rules.map(|rule| {
-            let subject = match &rule.time {
-                RuleTime::Lasting => rule.names.to_string(),
-                RuleTime::Weekly(schedules) => {
-                    format!("{} during {}", rule.names, Schedule::join(schedules))
+            .filter(|rule| rule.audience == Audience::Group(name))
+            .map(|rule| {
+                let subject = match &rule.time {
+                    RuleTime::Lasting => rule.names.to_string(),
+                    RuleTime::Weekly(schedules) => {
+                        format!("{} during {}", rule.names, Schedule::join(schedules))
+                    }
+                    RuleTime::Until(_) => format!("{} for a while", rule.names),
+                };
+                match rule.action {
+                    RuleAction::Allow => GroupSetting::AllowRule(subject),
+                    RuleAction::Deny => GroupSetting::DenyRule(subject),
                 }
-                RuleTime::Until(_) => format!("{} for a while", rule.names),
-            };
-            match rule.action {
-                RuleAction::Allow => GroupSetting::AllowRule(subject),
-                RuleAction::Deny => GroupSetting::DenyRule(subject),
-            }
-        });
+            });
         let times = group
             .offline
             .iter()

@@ -98,8 +98,9 @@ impl CustomRrset {
         };
         let expected =
             r#"expected an A, AAAA or CNAME record such as {"ttl":300,"values":["192.0.2.9"]}"#;
-        let records = parse().filter(|records| !records.values.is_empty());
-        records.ok_or_else(|| expected.to_owned())
+        parse()
+            .filter(|records| !records.values.is_empty())
+            .ok_or_else(|| expected.to_owned())
     }
 
     pub(crate) fn key(&self) -> String {
@@ -176,7 +177,8 @@ impl RecordOwners {
     /// Fails if it does not fit beside the earlier ones, because one of two records of a name would be
     /// an alias, or because aliases would form a loop.
     pub fn admit(&mut self, records: &CustomRrset) -> Result<(), CustomRecordError> {
-        let (name, target) = (&records.name, records.target());
+        let name = &records.name;
+        let target = records.target();
         if self
             .0
             .get(name)

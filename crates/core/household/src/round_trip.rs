@@ -113,11 +113,9 @@ impl Dice {
     }
 
     fn request(&mut self, draft: &mut Draft) -> Result<(), ChangeError> {
-        let (group, flag, hour) = (
-            self.name(&GROUPS),
-            self.0.random::<bool>(),
-            Duration::from_hours(1),
-        );
+        let group = self.name(&GROUPS);
+        let flag = self.0.random::<bool>();
+        let hour = Duration::from_hours(1);
         match self.0.random_range(0..20) {
             0 | 1 => {
                 let rule = self.rule(draft.end_after(hour, "a rule", "for")?);
@@ -137,10 +135,8 @@ impl Dice {
             }
             6 => _ = draft.remove_client(self.name(&CLIENTS), false),
             7 => {
-                let (add_offline, time_zone) = (
-                    "9pm-7am".parse().ok().filter(|_| flag),
-                    Some("UTC".to_owned()),
-                );
+                let add_offline = "9pm-7am".parse().ok().filter(|_| flag);
+                let time_zone = Some("UTC".to_owned());
                 draft.set_group(
                     group,
                     GroupChange {
@@ -177,7 +173,8 @@ impl Dice {
                     true => Rdata::Cname(self.site()),
                     false => Rdata::A([192, 0, 2, self.0.random()].into()),
                 };
-                let (name, rtype) = (self.site(), value.rtype());
+                let name = self.site();
+                let rtype = value.rtype();
                 let values = Vec::from_iter(self.0.random_ratio(3, 4).then_some(value));
                 draft.set_records(CustomRrset {
                     name,

@@ -126,10 +126,10 @@ impl Rule {
     fn parse_lasting(kind: SettingKind, rest: &str, value: &str) -> Result<Self, String> {
         let (names, audience) = rest.split_once(' ').unwrap_or((rest, ""));
         let name = || {
-            let name = Name::from_host(names)
+            Name::from_host(names)
                 .ok()
-                .filter(|name| !name.is_wildcard());
-            name.ok_or_else(|| format!("{names:?} is not a domain name"))
+                .filter(|name| !name.is_wildcard())
+                .ok_or_else(|| format!("{names:?} is not a domain name"))
         };
         let action = value.parse::<RuleAction>()?;
         let names = match kind {
@@ -216,8 +216,8 @@ impl FromStr for RuleAction {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mut actions = [Self::Allow, Self::Deny].into_iter();
-        actions
+        [Self::Allow, Self::Deny]
+            .into_iter()
             .find(|action| action.as_str() == text)
             .ok_or("the value must be allow or deny")
     }

@@ -43,7 +43,11 @@ const MAX_SCHEDULES: usize = 14;
 impl Schedule {
     /// Joins several schedules as they are stored and shown.
     pub fn join(schedules: &[Self]) -> String {
-        Vec::from_iter(schedules.iter().map(Self::to_string)).join("; ")
+        schedules
+            .iter()
+            .map(Self::to_string)
+            .collect::<Vec<_>>()
+            .join("; ")
     }
 
     /// Returns a schedule that adds no minute to the others.
@@ -71,12 +75,11 @@ impl Schedule {
 
     /// Iterates over its minutes, counted from the start of Monday.
     fn minutes(self) -> impl Iterator<Item = usize> {
-        let midnights = (0..7)
+        (0..7)
             .zip(self.days)
-            .filter_map(|(day, is_included)| is_included.then_some(day * MINUTES_PER_DAY));
-        let minutes = midnights
-            .flat_map(move |midnight| midnight + self.start..midnight + self.end_after_start());
-        minutes.map(|minute| usize::from(minute) % MINUTES_PER_WEEK)
+            .filter_map(|(day, is_included)| is_included.then_some(day * MINUTES_PER_DAY))
+            .flat_map(move |midnight| midnight + self.start..midnight + self.end_after_start())
+            .map(|minute| usize::from(minute) % MINUTES_PER_WEEK)
     }
 
     /// Returns the end in minutes since the midnight before the start.
@@ -153,15 +156,17 @@ impl FromStr for Schedule {
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_included = |day: usize| self.days[day % 7];
-        let firsts = (0..7).filter(|&day| is_included(day) && !is_included(day + 6));
-        let ranges = firsts.map(|first| {
-            let last = (first..).find(|day| !is_included(day + 1)).unwrap_or(first);
-            match last == first {
-                true => format!("{:.3}", DAYS[first]),
-                false => format!("{:.3}-{:.3}", DAYS[first], DAYS[last % 7]),
-            }
-        });
-        let (days, Self { start, end, .. }) = (Vec::from_iter(ranges).join(","), self);
+        let ranges = (0..7)
+            .filter(|&day| is_included(day) && !is_included(day + 6))
+            .map(|first| {
+                let last = (first..).find(|day| !is_included(day + 1)).unwrap_or(first);
+                match last == first {
+                    true => format!("{:.3}", DAYS[first]),
+                    false => format!("{:.3}-{:.3}", DAYS[first], DAYS[last % 7]),
+                }
+            });
+        let days = Vec::from_iter(ranges).join(",");
+        let Self { start, end, .. } = self;
         let space = if days.is_empty() { "" } else { " " };
         write!(
             f,
@@ -200,7 +205,8 @@ fn read_days(text: &str) -> Option<[bool; 7]> {
             "weekend" | "weekends" => ("sat", "sun"),
             range => range.split_once('-').unwrap_or((range, range)),
         };
-        let (first, last) = (day(first)?, day(last)?);
+        let first = day(first)?;
+        let last = day(last)?;
         for offset in 0..=(last + 7 - first) % 7 {
             days[(first + offset) % 7] = true;
         }
@@ -211,9 +217,9 @@ fn read_days(text: &str) -> Option<[bool; 7]> {
 /// Parses `HH:MM` up to `24:00`, or a time such as `9pm` or `9:30 pm`, as minutes since midnight.
 fn read_time(text: &str) -> Option<u16> {
     let text = text.trim();
-    let mut halves = [("am", 0), ("pm", 12)].into_iter();
-    let half =
-        halves.find_map(|(suffix, start)| Some((text.strip_suffix(suffix)?.trim_end(), start)));
+    let half = [("am", 0), ("pm", 12)]
+        .into_iter()
+        .find_map(|(suffix, start)| Some((text.strip_suffix(suffix)?.trim_end(), start)));
     let (hours, minutes) = match half {
         Some((time, _)) => time.split_once(':').unwrap_or((time, "00")),
         None => text.split_once(':')?,

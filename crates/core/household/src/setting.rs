@@ -206,8 +206,9 @@ impl SettingKind {
 
     /// Returns the kind of a key and the rest of it, or `None` if it is no setting of a household.
     pub fn of(key: &str) -> Option<(Self, &str)> {
-        let mut kinds = Self::ALL.into_iter();
-        kinds.find_map(|kind| Some((kind, key.strip_prefix(kind.prefix())?)))
+        Self::ALL
+            .into_iter()
+            .find_map(|kind| Some((kind, key.strip_prefix(kind.prefix())?)))
     }
 
     /// Returns the start of the keys.

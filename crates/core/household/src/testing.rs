@@ -112,19 +112,20 @@ impl Member {
     }
 
     pub(crate) fn back_up(&self) -> TestBackup {
-        let (snapshot, now) = (self.0.snapshot(), now());
+        let snapshot = self.0.snapshot();
+        let now = now();
         let saved = snapshot
             .active(now)
-            .filter(|setting| SettingKind::of(setting.key).is_some());
-        let saved = saved.map(|setting| {
-            (
-                setting.key.to_owned(),
+            .filter(|setting| SettingKind::of(setting.key).is_some())
+            .map(|setting| {
                 (
-                    setting.value.to_owned(),
-                    setting.expires.map(|end| end - now),
-                ),
-            )
-        });
+                    setting.key.to_owned(),
+                    (
+                        setting.value.to_owned(),
+                        setting.expires.map(|end| end - now),
+                    ),
+                )
+            });
         corrected(saved.collect(), self.household().corrections(now))
     }
 
@@ -140,7 +141,8 @@ impl Member {
             ends: lifetime.map(|time| now + time),
         });
         let checked = backup::check(&Vec::from_iter(saved), now)?;
-        let (file, snapshot) = (corrected(file, checked.corrections), self.0.snapshot());
+        let file = corrected(file, checked.corrections);
+        let snapshot = self.0.snapshot();
         let extra = snapshot
             .active(now)
             .filter(|old| SettingKind::of(old.key).is_some() && !file.contains_key(old.key));

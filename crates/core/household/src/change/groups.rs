@@ -43,8 +43,12 @@ impl Draft {
             time_zone: default.and_then(|default| default.time_zone.clone()),
             ..Group::new(name)
         });
-        let zone = change.time_zone.as_deref().map(time_zone).transpose();
-        let zone = zone.map_err(|cause| ChangeError::invalid("time_zone", cause))?;
+        let zone = change
+            .time_zone
+            .as_deref()
+            .map(time_zone)
+            .transpose()
+            .map_err(|cause| ChangeError::invalid("time_zone", cause))?;
         let zone = zone.and_then(|zone| zone.iana_name().map(str::to_owned));
         let mut offline = change.offline.unwrap_or_else(|| old.offline.clone());
         offline.retain(|schedule| {

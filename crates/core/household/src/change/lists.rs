@@ -47,7 +47,7 @@ impl NewList {
             .find(|entry| entry.name.eq_ignore_ascii_case(source));
         let url = ListUrl::parse(entry.map_or(source, |entry| entry.url)).map_err(|error| match error {
             ListUrlError::NotHttp => {
-                let names = Vec::from_iter(CATALOG.iter().map(|entry| entry.name)).join(", ");
+                let names = CATALOG.iter().map(|entry| entry.name).collect::<Vec<_>>().join(", ");
                 invalid(format!("write a URL that starts with https://, or one of {names}; only the Corefile can name a file"))
             }
             error => invalid(error.to_string()),
@@ -111,10 +111,11 @@ impl Draft {
             }
             same => same.map(|list| list.name.clone()),
         };
-        let others = others
+        let (taken, locations): (Vec<_>, Vec<_>) = others
             .iter()
-            .map(|list| (list.name.clone(), list.location()));
-        let (taken, locations): (Vec<_>, Vec<_>) = others.chain(new.configured).unzip();
+            .map(|list| (list.name.clone(), list.location()))
+            .chain(new.configured)
+            .unzip();
         let name = new.name.or_else(|| former.clone()).unwrap_or_else(|| {
             ListLocation::Url(new.url.clone()).distinct_name(&Vec::from_iter(&locations))
         });
@@ -133,7 +134,9 @@ impl Draft {
             self.remove_list(&former);
         }
         let mut list = List::new(name.clone(), new.url);
-        (list.is_allowlist, list.groups, list.always) = (new.is_allowlist, new.groups, always);
+        list.is_allowlist = new.is_allowlist;
+        list.groups = new.groups;
+        list.always = always;
         self.set_list(list, "groups")?;
         Ok(name)
     }
@@ -191,13 +194,13 @@ impl Draft {
         let Some(mut list) = self.household.list(name).cloned() else {
             return Ok(false);
         };
-        let others = Vec::from_iter(
-            self.household
-                .groups
-                .keys()
-                .copied()
-                .filter(|other| *other != group),
-        );
+        let others: Vec<_> = self
+            .household
+            .groups
+            .keys()
+            .copied()
+            .filter(|other| *other != group)
+            .collect();
         if !applies && !others.iter().any(|other| list.applies_to(*other)) {
             list.is_disabled = true;
         } else {
@@ -217,8 +220,12 @@ impl Draft {
         from: ClientName,
         to: ClientName,
     ) -> Result<(), ChangeError> {
-        let lists = self.household.lists.iter().map(|list| &list.value);
-        let missing = lists.filter(|list| list.groups.includes(from) && !list.groups.includes(to));
+        let missing = self
+            .household
+            .lists
+            .iter()
+            .map(|list| &list.value)
+            .filter(|list| list.groups.includes(from) && !list.groups.includes(to));
         for mut list in Vec::from_iter(missing.cloned()) {
             list.groups.set(to, true);
             self.set_list(list, "name")?;
@@ -228,8 +235,11 @@ impl Draft {
 
     /// Takes a group out of the lists that it shares with other groups.
     pub(super) fn leave_shared_lists(&mut self, group: ClientName) -> Result<(), ChangeError> {
-        let lists = self.household.lists.iter().map(|list| &list.value);
-        let shared = lists
+        let shared = self
+            .household
+            .lists
+            .iter()
+            .map(|list| &list.value)
             .filter(|list| list.groups.names_explicitly(group) && list.groups.names().len() > 1);
         for mut list in Vec::from_iter(shared.cloned()) {
             list.groups.set(group, false);

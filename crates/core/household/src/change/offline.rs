@@ -139,12 +139,12 @@ impl Draft {
             Audience::Clients(client.pattern.clone()),
             duration,
             |draft| {
-                let exceptions = draft
+                let own = draft
                     .household
                     .exceptions
                     .iter()
-                    .map(|exception| &exception.value);
-                let own = exceptions.filter(|exception| client.has(exception));
+                    .map(|exception| &exception.value)
+                    .filter(|exception| client.has(exception));
                 Ok(state_with(
                     own,
                     &draft.periods_of(client.group)?,
@@ -246,7 +246,8 @@ impl Draft {
     }
 
     fn add_exception(&mut self, exception: OfflineException) {
-        let (key, ends) = (exception.key(), exception.end());
+        let key = exception.key();
+        let ends = exception.end();
         self.store(&Setting::Exception(exception.clone()), ends);
         self.household.exceptions.retain(|other| other.key() != key);
         self.household

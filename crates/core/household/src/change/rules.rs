@@ -71,7 +71,7 @@ impl Draft {
             .pauses
             .iter()
             .map(|pause| pause.audience.clone());
-        self.end_pauses(&Vec::from_iter(paused.chain([Audience::All])))
+        self.end_pauses(&paused.chain([Audience::All]).collect::<Vec<_>>())
     }
 
     /// Ends the pauses for exactly these `audiences`. Returns whether there was one.
@@ -104,7 +104,7 @@ impl Draft {
         let Some(new_audience) = new_audience else {
             return;
         };
-        let names = foldhash::HashSet::from_iter(rules.iter().map(|rule| &rule.names));
+        let names: foldhash::HashSet<_> = rules.iter().map(|rule| &rule.names).collect();
         for replaced in
             self.take_rules(|rule| rule.audience == *new_audience && names.contains(&rule.names))
         {
@@ -205,9 +205,10 @@ impl Draft {
     }
 
     fn check_audience(&self, audience: &Audience) -> Result<(), ChangeError> {
-        let group = audience
+        audience
             .group()
-            .map(|name| self.existing_group(name, "group"));
-        group.transpose().map(drop)
+            .map(|name| self.existing_group(name, "group"))
+            .transpose()
+            .map(drop)
     }
 }

@@ -375,7 +375,8 @@ async fn the_rest_of_a_value_from_a_later_release_applies_but_is_not_restored() 
 
 #[tokio::test(start_paused = true)]
 async fn extra_time_puts_off_bedtime_but_no_offline_time_that_is_added_before_it() {
-    let (member, kids) = (Member::new("a").await, name("kids"));
+    let member = Member::new("a").await;
+    let kids = name("kids");
     let add = |text: &str| GroupChange {
         add_offline: text.parse().ok(),
         time_zone: Some("utc".to_owned()),
@@ -388,10 +389,8 @@ async fn extra_time_puts_off_bedtime_but_no_offline_time_that_is_added_before_it
     };
     // The states of the group and of the tablet some minutes after noon, with the minutes until they change.
     let states = |minutes| {
-        let (household, now) = (
-            member.household(),
-            moment().instant + Duration::from_mins(minutes),
-        );
+        let household = member.household();
+        let now = moment().instant + Duration::from_mins(minutes);
         let periods = household.offline_periods(household.group(kids).unwrap(), moment());
         let client = portolan_clients::ClientIdentity::unnamed([192, 0, 2, 7].into());
         [
@@ -424,7 +423,8 @@ async fn extra_time_puts_off_bedtime_but_no_offline_time_that_is_added_before_it
 
 #[tokio::test]
 async fn more_time_is_not_added_to_extra_time_that_lifts_nothing() {
-    let (member, kids) = (Member::new("a").await, name("kids"));
+    let member = Member::new("a").await;
+    let kids = name("kids");
     let bedtime = GroupChange {
         add_offline: "21:00-07:00".parse().ok(),
         time_zone: Some("utc".to_owned()),
@@ -438,7 +438,8 @@ async fn more_time_is_not_added_to_extra_time_that_lifts_nothing() {
         draft.give_group_time(kids, Duration::from_mins(30))
     });
     assert!(given.await.unwrap());
-    let (household, now) = (member.household(), moment());
+    let household = member.household();
+    let now = moment();
     let state = household
         .offline_periods(household.group(kids).unwrap(), now)
         .state(now.instant);

@@ -166,7 +166,8 @@ async fn a_later_client_brings_a_removed_group_back_with_its_settings() {
 
 #[tokio::test]
 async fn a_group_that_no_member_could_bring_back_is_reported_as_empty() {
-    let (a, b) = (Member::new("a").await, Member::without_review("b").await);
+    let a = Member::new("a").await;
+    let b = Member::without_review("b").await;
     add_kids(&a, &b).await;
     a.change(|draft| draft.remove_group(name("kids")))
         .await
@@ -308,7 +309,8 @@ async fn of_a_change_and_a_removal_of_one_group_the_later_applies_in_full() {
             changed.await.unwrap();
         }
         a.sync(&b).await;
-        let (household, conflicts) = (a.household(), a.conflicts());
+        let household = a.household();
+        let conflicts = a.conflicts();
         let expected = usize::from(!removal_is_later);
         assert_eq!(
             (household.groups().count() - 1, household.rules().len()),
@@ -382,7 +384,8 @@ async fn a_group_that_comes_back_is_an_exception_again() {
 
 #[tokio::test]
 async fn what_follows_from_a_merge_does_not_overtake_a_third_member() {
-    let ((a, b), c) = (pair().await, Member::new("c").await);
+    let (a, b) = pair().await;
+    let c = Member::new("c").await;
     let rule = deny("a.test", Audience::All);
     a.change(|draft| {
         draft.set_rule(Rule::new(
@@ -443,10 +446,8 @@ async fn a_pause_that_has_ended_anyway_is_not_reported() {
 
 #[tokio::test]
 async fn a_list_of_an_earlier_release_with_an_invalid_host_is_reported_and_prevents_no_restore() {
-    let (member, entry) = (
-        Member::new("a").await,
-        ("block/list/typo", r#"{"url":"http://192.0.2.256/ads"}"#),
-    );
+    let member = Member::new("a").await;
+    let entry = ("block/list/typo", r#"{"url":"http://192.0.2.256/ads"}"#);
     let expected = ["The list typo has an invalid URL, so it is left out."];
     member.set(&[entry]).await;
     assert_eq!(member.conflicts(), expected);

@@ -86,11 +86,10 @@ impl ExpressionSyntax {
     pub fn example(&self, compiled: &RegexSet) -> Option<Name> {
         let core = String::from_utf8(short_match(&self.0)?).ok()?;
         let ends = [".any-site.example", "any-site.example", ""];
-        let candidates = ends
-            .into_iter()
-            .flat_map(|end| ["", "a"].map(|start| format!("{start}{core}{end}")));
-        let mut names = candidates.filter_map(|text| Name::from_host(&text).ok());
-        names.find(|name| compiled.is_match(dotted(name).as_bytes()))
+        ends.into_iter()
+            .flat_map(|end| ["", "a"].map(|start| format!("{start}{core}{end}")))
+            .filter_map(|text| Name::from_host(&text).ok())
+            .find(|name| compiled.is_match(dotted(name).as_bytes()))
     }
 }
 

@@ -102,8 +102,8 @@ impl FromStr for RuleSlot {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mut slots = [Self::Lasting, Self::Weekly, Self::Temporary].into_iter();
-        slots
+        [Self::Lasting, Self::Weekly, Self::Temporary]
+            .into_iter()
             .find(|slot| slot.as_str() == text)
             .ok_or("write lasting, weekly or temporary")
     }
@@ -129,7 +129,8 @@ impl Household {
     /// clock or for lack of a time zone, a deny rule applies and an allow rule does not.
     pub fn rules_in_effect(&self, now: Moment) -> RulesInEffect {
         let mut result = RulesInEffect::default();
-        let (mut timed, mut zones) = (HashMap::default(), HashMap::default());
+        let mut timed = HashMap::default();
+        let mut zones = HashMap::default();
         for rule in &self.rules {
             let denies = rule.action == RuleAction::Deny;
             let (applies, change) = match &rule.time {

@@ -42,7 +42,8 @@ async fn member_with(rules: Vec<Rule>) -> Member {
 
 /// Returns the slots of the rules in effect some hours after noon, and the hours until the next change.
 fn after(member: &Member, hours: u64) -> (Vec<RuleSlot>, Option<u64>) {
-    let (noon, time) = (moment(), Duration::from_hours(hours));
+    let noon = moment();
+    let time = Duration::from_hours(hours);
     let now = Moment {
         instant: noon.instant + time,
         time: (noon.time.clock + time).into(),
