@@ -111,8 +111,7 @@ fn parse_reverse_name(name: &Name) -> Option<IpAddr> {
             Some(Ipv4Addr::new(a?, b?, c?, d?).into())
         }
         [digits @ .., b"ip6", b"arpa"] if digits.len() == 32 => {
-            let mut digits = digits.iter().rev();
-            let bits = digits.try_fold(0_u128, |bits, label| {
+            let bits = digits.iter().rev().try_fold(0_u128, |bits, label| {
                 Some(bits << 4 | u128::from(number(label, 16)?))
             });
             bits.map(|bits| Ipv6Addr::from_bits(bits).into())

@@ -119,8 +119,10 @@ impl ReplicationState {
         self.expire_sets_of_absent_members(now);
         // A publisher that starts during a hold does not know what that member wanted.
         let missing = missing.or_else(|| {
-            let held = self.members.iter().find(|(_, it)| it.should_hold(now));
-            held.map(|(id, _)| id.clone())
+            self.members
+                .iter()
+                .find(|(_, it)| it.should_hold(now))
+                .map(|(id, _)| id.clone())
         });
         let all = &mut self.desired_sets;
         all.received.retain(|id, _| self.members.contains_key(id));
@@ -188,8 +190,7 @@ impl ReplicationState {
             .map(|id| format!("the member {} is missing (for up to an hour)", id.name()));
         let incomplete = live
             .clone()
-            .find(|(id, _)| received.get(id).is_none_or(|it| !it.is_complete));
-        let incomplete = incomplete
+            .find(|(id, _)| received.get(id).is_none_or(|it| !it.is_complete))
             .map(|(id, _)| format!("the member {} has not sent all its names", id.name()));
         let served = |is_held: bool| {
             self.members

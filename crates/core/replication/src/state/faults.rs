@@ -13,8 +13,9 @@ impl ReplicationState {
     /// Returns the pairs of online members that have the same name.
     pub fn clashes(&self) -> impl Iterator<Item = &(MemberId, MemberId)> {
         let is_online = move |id: &MemberId| *id == self.me || self.online(id).is_some();
-        let clashes = self.clashes.iter();
-        clashes.filter(move |(one, other)| is_online(one) && is_online(other))
+        self.clashes
+            .iter()
+            .filter(move |(one, other)| is_online(one) && is_online(other))
     }
 
     /// Returns whether the last record set that an online member sent exceeded the limits.
@@ -49,36 +50,45 @@ impl ReplicationState {
 
     /// Returns the online members that may claim any name, because no allowed zones are set.
     pub fn unrestricted(&self) -> impl Iterator<Item = &MemberId> {
-        let ids = self.members.keys();
-        ids.filter(|id| self.rules.allowed_zones.is_empty() && self.online(id).is_some())
+        self.members
+            .keys()
+            .filter(|id| self.rules.allowed_zones.is_empty() && self.online(id).is_some())
     }
 
     /// Returns the first sensitive name, such as a public suffix, that an online member claims with
     /// a valid record.
     pub fn sensitive_name(&self, id: &MemberId) -> Option<Name> {
-        let sources = self.online(id)?.set.sources().values();
-        let row = sources.flat_map(|it| &it.rows).find(|row| {
-            SensitiveNameKind::classify(&row.owner).is_some() && validate::check(row, &[]).is_ok()
-        });
+        let row = self
+            .online(id)?
+            .set
+            .sources()
+            .values()
+            .flat_map(|it| &it.rows)
+            .find(|row| {
+                SensitiveNameKind::classify(&row.owner).is_some()
+                    && validate::check(row, &[]).is_ok()
+            });
         Some(row?.owner.clone())
     }
 
     /// Returns the active records of this member and of all online members.
     pub fn active_records(&self) -> impl Iterator<Item = ActiveRecord<'_>> + Clone {
-        let others = self.members.iter();
-        let others = others.filter(|(_, member)| member.is_online() && member.served);
-        let others = others.map(|(id, member)| (id, member.set.sources()));
-        let sets = others.chain([(&self.me, self.own.sources())]);
-        let records = sets.flat_map(|(member, sources)| {
-            sources.iter().flat_map(move |(key, source)| {
-                source.rows.iter().map(move |row| ActiveRecord {
-                    member,
-                    key: *key,
-                    origin: &source.origin,
-                    row,
+        let records = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.is_online() && member.served)
+            .map(|(id, member)| (id, member.set.sources()))
+            .chain([(&self.me, self.own.sources())])
+            .flat_map(|(member, sources)| {
+                sources.iter().flat_map(move |(key, source)| {
+                    source.rows.iter().map(move |row| ActiveRecord {
+                        member,
+                        key: *key,
+                        origin: &source.origin,
+                        row,
+                    })
                 })
-            })
-        });
+            });
         records.filter(|record| {
             let is_accepted = || validate::check(record.row, &self.rules.allowed_zones).is_ok();
             !record.row.is_standby() && (*record.member == self.me || is_accepted())

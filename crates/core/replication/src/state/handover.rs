@@ -21,9 +21,12 @@ const SYNC_TIME: Duration = Duration::from_secs(5);
 impl ReplicationState {
     /// Sends each held record set, once, to each member that may lack it.
     pub(super) fn hand_over(&mut self, now: Instant, actions: &mut ReplicationActions) {
-        let held = self.members.iter();
-        let held = held.filter(|(_, member)| member.is_held && !self.has_left);
-        let held: Vec<_> = held.map(|(id, _)| id.clone()).collect();
+        let held: Vec<_> = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.is_held && !self.has_left)
+            .map(|(id, _)| id.clone())
+            .collect();
         for id in held {
             let recipients = self.take_recipients(&id);
             let owner = self.members.get(&id).filter(|_| !recipients.is_empty());
@@ -109,9 +112,12 @@ impl ReplicationState {
             MemberPresence::Online(since) => since + SYNC_TIME > last_seen,
             _ => false,
         };
-        let late = self.members.iter();
-        let late = late.filter(|(_, member)| member.features.held_sets && is_late(member));
-        let mut late: Vec<_> = late.map(|(id, _)| id.clone()).collect();
+        let mut late: Vec<_> = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.features.held_sets && is_late(member))
+            .map(|(id, _)| id.clone())
+            .collect();
         let hold = self.members.get_mut(id).and_then(|it| it.hold.as_mut());
         let Some(hold) = hold.filter(|hold| hold.is_confirmed()) else {
             return Vec::new();

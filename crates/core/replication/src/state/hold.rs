@@ -91,10 +91,14 @@ impl ReplicationState {
 
     /// Ends the holds of the members whose successor has sent all its records.
     pub(super) fn end_replaced_holds(&mut self, actions: &mut ReplicationActions) {
-        let replaced = self.members.iter().filter(|(id, member)| {
-            member.hold.is_some() && self.has_successor(id, member.address, member.last_seen)
-        });
-        let replaced: Vec<_> = replaced.map(|(id, _)| id.clone()).collect();
+        let replaced: Vec<_> = self
+            .members
+            .iter()
+            .filter(|(id, member)| {
+                member.hold.is_some() && self.has_successor(id, member.address, member.last_seen)
+            })
+            .map(|(id, _)| id.clone())
+            .collect();
         for id in replaced {
             // No tombstone is added, because a member that was wrongly declared dead must be able
             // to return.
@@ -168,7 +172,8 @@ impl RecordHold {
 
     /// Records that the member's process has ended on a host that was up.
     pub(super) fn note_ended(&mut self) {
-        (self.has_ended, self.has_responded) = (true, true);
+        self.has_ended = true;
+        self.has_responded = true;
     }
 
     /// Returns whether the host is known to be up, and the member's process to have ended.

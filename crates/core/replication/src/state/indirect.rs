@@ -40,9 +40,11 @@ impl ReplicationState {
         {
             member.unheard_beats += 1;
         }
-        let online = self.members.iter().filter(|(_, member)| member.is_online());
-        let (unheard, heard): (Vec<_>, Vec<_>) =
-            online.partition(|(_, member)| member.unheard_beats > self.max_unheard_beats());
+        let (unheard, heard): (Vec<_>, Vec<_>) = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.is_online())
+            .partition(|(_, member)| member.unheard_beats > self.max_unheard_beats());
         let mut request = |(to, member): (&MemberId, &RemoteMember), owners: &[(&MemberId, _)]| {
             // Every release replies with its own entry to one whose version is outdated.
             let outdated = owners.iter().map(|&(owner, _)| AntiEntropyDigestEntry {
@@ -50,7 +52,7 @@ impl ReplicationState {
                 stamp: RecordSetVersion::default(),
                 beat: 0,
             });
-            let entries = Vec::from_iter([self.own_entry()].into_iter().chain(outdated));
+            let entries: Vec<_> = [self.own_entry()].into_iter().chain(outdated).collect();
             self.send_entries(to.clone(), member.address, false, &entries, actions);
         };
         for &owner in &unheard {

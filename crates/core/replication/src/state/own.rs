@@ -101,8 +101,10 @@ impl LocalRecordSet {
 
     /// Returns the description of one source that does not fit within the limits.
     pub(super) fn first_waiting(&self) -> Option<Arc<str>> {
-        let first = self.waiting.values().next();
-        first.map(|source| source.origin.as_str().into())
+        self.waiting
+            .values()
+            .next()
+            .map(|source| source.origin.as_str().into())
     }
 
     /// Returns the limit on shared records.
@@ -148,10 +150,12 @@ impl LocalRecordSet {
     pub(super) fn set_rules(&mut self, rules: &ReplicationRules, now: Instant) {
         self.max_records = rules.max_records.min(MAX_ROWS);
         self.max_weight = rules.max_octets;
-        let (mut records, mut weight) = (0, 0);
+        let mut records = 0;
+        let mut weight = 0;
         let mut beyond = Vec::new();
         for (key, source) in &self.shared {
-            let (more, heavier) = (source.rows.len(), source.encoded_size());
+            let more = source.rows.len();
+            let heavier = source.encoded_size();
             if records + more <= self.max_records && weight + heavier <= self.max_weight {
                 records += more;
                 weight += heavier;
@@ -214,8 +218,10 @@ impl LocalRecordSet {
         now: Instant,
     ) -> Vec<Bytes> {
         let needed = std::mem::take(&mut self.needed);
-        let ops = self.pending.replace(Vec::new());
-        let ops = ops.filter(|_| all.contains(needed));
+        let ops = self
+            .pending
+            .replace(Vec::new())
+            .filter(|_| all.contains(needed));
         self.flush_at = None;
         self.flushed = Some(now);
         let RecordSetVersion { epoch, version } = self.stamp;

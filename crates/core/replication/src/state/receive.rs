@@ -214,7 +214,8 @@ impl ReplicationState {
             }
             member.on_heartbeat(entry.beat, now);
             if entry.owner == from {
-                (member.heard_at, member.unheard_beats) = (Some(now), 0);
+                member.heard_at = Some(now);
+                member.unheard_beats = 0;
                 // The owner's own version overrides one that a third member has reported.
                 member
                     .behind_since

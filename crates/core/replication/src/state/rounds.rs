@@ -318,8 +318,9 @@ impl ReplicationState {
         } else {
             let member = self.members.get_mut(&pull.owner);
             let member = member.filter(|member| member.is_online());
-            let newer = member.filter(|member| member.set.stamp() > pull.have);
-            newer.map(|member| member.set.snapshot(&pull.owner, features))
+            member
+                .filter(|member| member.set.stamp() > pull.have)
+                .map(|member| member.set.snapshot(&pull.owner, features))
         };
         let (Some(octets), Some(requester)) = (octets, self.members.get_mut(&pull.from)) else {
             return;

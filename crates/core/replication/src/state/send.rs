@@ -46,10 +46,12 @@ impl ReplicationState {
 
     /// Returns the features that all online members have.
     fn common_features(&self) -> ProtocolFeatures {
-        let online = self.members.values().filter(|member| member.is_online());
-        online.fold(ProtocolFeatures::OURS, |all, member| {
-            all.intersection(member.features)
-        })
+        self.members
+            .values()
+            .filter(|member| member.is_online())
+            .fold(ProtocolFeatures::OURS, |all, member| {
+                all.intersection(member.features)
+            })
     }
 
     /// Sends our zone versions to members that support them. Loss is repaired by later
@@ -183,8 +185,12 @@ impl ReplicationState {
 
     /// Returns up to `count` online members in random order.
     pub(super) fn random_members(&mut self, count: usize) -> Vec<(MemberId, SocketAddr)> {
-        let online = self.members.iter().filter(|(_, member)| member.is_online());
-        let mut all: Vec<_> = online.map(|(id, member)| (id, member.address)).collect();
+        let mut all: Vec<_> = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.is_online())
+            .map(|(id, member)| (id, member.address))
+            .collect();
         let count = count.min(all.len());
         for at in 0..count {
             let other = self.rng.random_range(at..all.len());

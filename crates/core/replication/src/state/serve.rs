@@ -101,12 +101,14 @@ pub(super) fn reconcile(
     now: Instant,
     actions: &mut ReplicationActions,
 ) {
-    let (should_serve, should_hold) = (member.should_serve(now), member.should_hold(now));
+    let should_serve = member.should_serve(now);
+    let should_hold = member.should_hold(now);
     if (member.served, member.is_held) == (should_serve, should_hold) {
         return;
     }
     if should_serve {
-        (member.served, member.is_held) = (true, should_hold);
+        member.served = true;
+        member.is_held = should_hold;
         for (key, source) in member.set.sources() {
             let rows = as_served(member, valid_rows(source, &rules.allowed_zones));
             if !rows.is_empty() {
@@ -136,7 +138,8 @@ pub(super) fn withdraw(
     why: RecordWithdrawalReason,
     actions: &mut ReplicationActions,
 ) {
-    (member.hold, member.is_held) = (None, false);
+    member.hold = None;
+    member.is_held = false;
     if !std::mem::take(&mut member.served) {
         return;
     }

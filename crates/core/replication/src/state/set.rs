@@ -91,8 +91,9 @@ impl RemoteRecordSet {
             return self.hold(delta);
         }
         let mut changed = BTreeSet::new();
-        let refused = self.apply_ops(delta.first, delta.ops, rules, &mut changed);
-        let refused = refused.and_then(|()| self.apply_held(rules, &mut changed));
+        let refused = self
+            .apply_ops(delta.first, delta.ops, rules, &mut changed)
+            .and_then(|()| self.apply_held(rules, &mut changed));
         match refused {
             Ok(()) => RecordSetUpdateOutcome::Applied(changed),
             Err(records) => RecordSetUpdateOutcome::Refused(changed, records),

@@ -73,8 +73,11 @@ impl ReplicationFixture {
                 self.table.insert(key, change.rows.clone());
             }
         }
-        let remote = self.replication.remote().into_iter();
-        let remote = remote.map(|change| ((change.member, change.key), change.rows));
+        let remote = self
+            .replication
+            .remote()
+            .into_iter()
+            .map(|change| ((change.member, change.key), change.rows));
         assert_eq!(remote.collect::<BTreeMap<_, _>>(), self.table);
         actions
     }
@@ -138,18 +141,18 @@ impl ReplicationFixture {
     /// Returns the held sources as `member/key`.
     fn held(&self) -> Vec<String> {
         let is_held = |row: &RecordRow| *row == row.clone().unmarked().held(HoldReason::MemberDown);
-        let held = self
-            .table
+        self.table
             .iter()
-            .filter(|(_, rows)| rows.iter().all(is_held));
-        held.map(|((member, key), _)| format!("{}/{key}", member.name()))
+            .filter(|(_, rows)| rows.iter().all(is_held))
+            .map(|((member, key), _)| format!("{}/{key}", member.name()))
             .collect()
     }
 
     /// Returns the served sources as `member/key`.
     fn served(&self) -> Vec<String> {
-        let keys = self.table.keys();
-        keys.map(|(member, key)| format!("{}/{key}", member.name()))
+        self.table
+            .keys()
+            .map(|(member, key)| format!("{}/{key}", member.name()))
             .collect()
     }
 }
@@ -257,8 +260,9 @@ fn bye(owner: &MemberId, hold_ms: u64) -> ClusterMessage {
 
 /// Decodes the direct messages, each with its recipient's name.
 fn sent(actions: &ReplicationActions) -> Vec<(String, ClusterMessage)> {
-    let sends = actions.sends.iter();
-    sends
+    actions
+        .sends
+        .iter()
         .map(|send| {
             (
                 send.to.name().into(),

@@ -383,7 +383,8 @@ impl<'a> WireReader<'a> {
         let sources = self.list(|it| Ok((it.text(MAX_ORIGIN)?, it.list(read_record)?)))?;
         let mut wanted = DesiredRecordsBySource::new();
         for (key, (origin, records)) in (0..).zip(sources) {
-            let (member, caption) = (from.shared(), RemoteSourceDescription(origin.into()));
+            let member = from.shared();
+            let caption = RemoteSourceDescription(origin.into());
             wanted.insert(
                 RecordSource::Remote {
                     member,
@@ -467,10 +468,12 @@ impl<'a> WireReader<'a> {
 
     fn votes(&mut self) -> Result<HealthBallotMessage, WireError> {
         self.length()?;
-        let (from, version) = (self.member()?, self.bounded_number(MAX_VERSION)?);
+        let from = self.member()?;
+        let version = self.bounded_number(MAX_VERSION)?;
         let mut ballot = HealthBallot::new();
         for _ in 0..self.count(HealthBallotMessage::VOTE_SIZE, MAX_VOTES)? {
-            let (target, vote) = (u64::from_be_bytes(self.array()?), self.bounded_number(2)?);
+            let target = u64::from_be_bytes(self.array()?);
+            let vote = self.bounded_number(2)?;
             if ballot
                 .last_key_value()
                 .is_some_and(|(last, _)| *last >= target)

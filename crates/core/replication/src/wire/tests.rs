@@ -186,11 +186,14 @@ pub(crate) fn messages() -> impl Strategy<Value = ClusterMessage> {
     let digest = (member(), any::<[bool; 2]>(), vec(entry, 0..5));
     let digest = digest.prop_map(|(from, [reply, is_short], entries)| {
         if is_short {
-            let entries = Vec::from_iter(entries.iter().map(|entry| AntiEntropyDigestEntry {
-                owner: entry.owner.short(),
-                stamp: entry.stamp,
-                beat: entry.beat,
-            }));
+            let entries: Vec<_> = entries
+                .iter()
+                .map(|entry| AntiEntropyDigestEntry {
+                    owner: entry.owner.short(),
+                    stamp: entry.stamp,
+                    beat: entry.beat,
+                })
+                .collect();
             return ClusterMessage::ShortDigest(Digest {
                 from,
                 reply,

@@ -87,7 +87,8 @@ impl ClusterSimulation<'_> {
 
     /// Links a started process to the killed one that it may replace.
     pub(super) fn link_quick_restart(&mut self, new: usize) {
-        let (now, host) = (self.now, self.processes[new].host);
+        let now = self.now;
+        let host = self.processes[new].host;
         let hosts: Vec<usize> = self.processes.iter().map(|process| process.host).collect();
         self.quick_restarts.retain_mut(|restart| {
             if restart.new == restart.old && hosts[restart.old] == host {
@@ -146,8 +147,10 @@ impl ClusterSimulation<'_> {
                 ));
                 return;
             }
-            let remote = process.replication.remote().into_iter();
-            let remote = remote
+            let remote = process
+                .replication
+                .remote()
+                .into_iter()
                 .map(|change| ((change.member, change.key), change.rows))
                 .collect();
             if process.table != remote {
@@ -165,7 +168,8 @@ impl ClusterSimulation<'_> {
     fn check_quick_restarts(&mut self) {
         let mut missed = None;
         for restart in &self.quick_restarts {
-            let (old, new) = (&self.processes[restart.old], &self.processes[restart.new]);
+            let old = &self.processes[restart.old];
+            let new = &self.processes[restart.new];
             if restart.old == restart.new || !new.is_running() || restart.booted == self.now {
                 continue;
             }
@@ -182,7 +186,8 @@ impl ClusterSimulation<'_> {
                     let still = new.local_rows.get(key) == Some(rows);
                     let served = [serves(&old.id, *key), serves(&new.id, *key)];
                     if still && !served.into_iter().flatten().any(|it| is_same(it, rows)) {
-                        let (viewer, old) = (&process.id, &old.id);
+                        let viewer = &process.id;
+                        let old = &old.id;
                         missed = Some(format!("{viewer} misses {key} of {old}, restarted"));
                     }
                 }
@@ -221,8 +226,10 @@ impl ClusterSimulation<'_> {
     fn check_versions(&mut self, viewer: usize) {
         let clock = self.processes[viewer].clock(self.now);
         let process = &mut self.processes[viewer];
-        let views = process.replication.views(clock).into_iter();
-        let stamps = views
+        let stamps = process
+            .replication
+            .views(clock)
+            .into_iter()
             .map(|view| (view.id, (view.epoch, view.version)))
             .collect();
         let before = std::mem::replace(&mut process.stamps, stamps);
@@ -239,7 +246,8 @@ impl ClusterSimulation<'_> {
     /// connected for long enough.
     fn check_records(&mut self, viewer: usize, owner: usize) {
         let long_ago = |since: u64| since + PROPAGATION < self.now;
-        let (here, there) = (&self.processes[viewer], &self.processes[owner]);
+        let here = &self.processes[viewer];
+        let there = &self.processes[owner];
         let stable = [
             self.is_connected(viewer, owner),
             here.online.get(&owner).copied(),
@@ -252,7 +260,8 @@ impl ClusterSimulation<'_> {
             let served = here.table.get(&(there.id.clone(), *key));
             let expected = there.local_rows.get(key);
             if long_ago(*changed) && served != expected {
-                let (here, there) = (&here.id, &there.id);
+                let here = &here.id;
+                let there = &there.id;
                 self.fail(format!(
                     "{here} serves {served:?} as {key} of {there}, not {expected:?}"
                 ));

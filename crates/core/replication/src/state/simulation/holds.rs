@@ -30,8 +30,11 @@ pub(super) struct ServerOutage {
 impl ClusterSimulation<'_> {
     /// Reports to `viewer` how the host of `subject` responds to a connection.
     pub(super) fn probe(&mut self, viewer: usize, subject: &MemberId) {
-        let owner = self.processes.iter().position(|it| it.id == *subject);
-        let owner = owner.unwrap();
+        let owner = self
+            .processes
+            .iter()
+            .position(|it| it.id == *subject)
+            .unwrap();
         let host = self.processes[owner].host;
         let is_up = self.is_direct(viewer, owner) && !self.switched_off.contains_key(&host);
         let response = match self.hosts[host] {
@@ -47,8 +50,10 @@ impl ClusterSimulation<'_> {
 
     /// Switches off the hosts on which no process runs.
     pub(super) fn switch_off_idle_hosts(&mut self) {
-        let idle = (0..self.hosts.len()).filter(|host| self.hosts[*host].is_none());
-        self.switched_off = idle.map(|host| (host, self.now)).collect();
+        self.switched_off = (0..self.hosts.len())
+            .filter(|host| self.hosts[*host].is_none())
+            .map(|host| (host, self.now))
+            .collect();
         self.outages.clear();
     }
 
@@ -116,16 +121,20 @@ impl ClusterSimulation<'_> {
             let rows = outage.rows.iter();
             let rows = rows
                 .filter(|(key, rows)| next.is_none_or(|it| it.local_rows.get(key) == Some(rows)));
-            let mut viewers = outage.viewers.iter().map(|viewer| &self.processes[*viewer]);
-            viewers.find_map(|viewer| {
-                let (key, _) = rows.clone().find(|(key, rows)| {
-                    let owners = [Some(old), next].into_iter().flatten();
-                    let mut served =
-                        owners.filter_map(|it| viewer.table.get(&(it.id.clone(), **key)));
-                    !served.any(|served| is_same(served, rows))
-                })?;
-                Some(format!("{} does not hold {key} of {}", viewer.id, old.id))
-            })
+            outage
+                .viewers
+                .iter()
+                .map(|viewer| &self.processes[*viewer])
+                .find_map(|viewer| {
+                    let (key, _) = rows.clone().find(|(key, rows)| {
+                        let mut served = [Some(old), next]
+                            .into_iter()
+                            .flatten()
+                            .filter_map(|it| viewer.table.get(&(it.id.clone(), **key)));
+                        !served.any(|served| is_same(served, rows))
+                    })?;
+                    Some(format!("{} does not hold {key} of {}", viewer.id, old.id))
+                })
         });
         if let Some(text) = missed {
             self.fail(text);

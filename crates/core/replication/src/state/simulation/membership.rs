@@ -139,10 +139,8 @@ impl ClusterSimulation<'_> {
         }
         let now = self.now;
         let features = self.features(self.processes[subject].host);
-        let (id, address) = (
-            self.processes[subject].id.clone(),
-            self.processes[subject].address(),
-        );
+        let id = self.processes[subject].id.clone();
+        let address = self.processes[subject].address();
         let process = &mut self.processes[viewer];
         process.online.insert(subject, now);
         process.offline.remove(&subject);
@@ -164,10 +162,11 @@ impl ClusterSimulation<'_> {
     /// Joins a started process to the cluster through a random reachable seed.
     pub(super) fn join(&mut self, joiner: usize) {
         let others: Vec<usize> = self.running().filter(|other| *other != joiner).collect();
-        let near = others
+        let near: Vec<usize> = others
             .iter()
-            .filter(|other| self.is_connected(joiner, **other).is_some());
-        let near: Vec<usize> = near.copied().collect();
+            .filter(|other| self.is_connected(joiner, **other).is_some())
+            .copied()
+            .collect();
         if near.is_empty() {
             return;
         }
@@ -193,15 +192,18 @@ impl ClusterSimulation<'_> {
     /// Runs a push/pull with a random member, which also exchanges membership.
     pub(super) fn push_pull(&mut self, process: usize) {
         self.schedule(15_000, SimulationEvent::PushPull(process));
-        let online = self.processes[process].online.keys().copied();
-        let alive: Vec<usize> = online
+        let alive: Vec<usize> = self.processes[process]
+            .online
+            .keys()
+            .copied()
             .filter(|other| self.processes[*other].is_running())
             .collect();
         if alive.is_empty() {
             return;
         }
         let other = alive[self.rng.random_range(0..alive.len())];
-        let (here, there) = (self.processes[process].host, self.processes[other].host);
+        let here = self.processes[process].host;
+        let there = self.processes[other].host;
         if !self.links.is_up(here, there) || !self.links.is_up(there, here) {
             return;
         }
@@ -261,14 +263,19 @@ impl ClusterSimulation<'_> {
 
     /// Returns the indexes of the running processes.
     pub(super) fn running(&self) -> impl Iterator<Item = usize> + use<> {
-        let all = self.processes.iter().enumerate();
-        let running = all.filter(|(_, process)| process.state == SimulatedProcessState::Running);
-        running.map(|(at, _)| at).collect::<Vec<_>>().into_iter()
+        self.processes
+            .iter()
+            .enumerate()
+            .filter(|(_, process)| process.state == SimulatedProcessState::Running)
+            .map(|(at, _)| at)
+            .collect::<Vec<_>>()
+            .into_iter()
     }
 
     /// Returns whether two processes reach each other directly.
     pub(super) fn is_direct(&self, one: usize, other: usize) -> bool {
-        let (here, there) = (self.processes[one].host, self.processes[other].host);
+        let here = self.processes[one].host;
+        let there = self.processes[other].host;
         self.links.is_up(here, there) && self.links.is_up(there, here)
     }
 

@@ -46,8 +46,12 @@ impl ClusterSimulation<'_> {
     /// Carries out the actions of a process's state machine.
     pub(super) fn act(&mut self, process: usize, actions: ReplicationActions) {
         let owner = &mut self.processes[process];
-        let served = actions.changes.iter().filter(|it| !it.rows.is_empty());
-        let mut served: BTreeSet<_> = served.map(|change| change.member.clone()).collect();
+        let mut served: BTreeSet<_> = actions
+            .changes
+            .iter()
+            .filter(|it| !it.rows.is_empty())
+            .map(|change| change.member.clone())
+            .collect();
         for change in actions.changes {
             let is_handed_over = !owner.served.contains(&change.member)
                 && change.rows.iter().all(RecordRow::is_standby);
@@ -123,7 +127,8 @@ impl ClusterSimulation<'_> {
                 }
             }
             owner.rumors.retain(|(times, _)| *times < most);
-            let (from, to) = (owner.host, self.processes[target].host);
+            let from = owner.host;
+            let to = self.processes[target].host;
             if !datagram.is_empty() {
                 self.transmit(from, to, datagram, false);
             }
@@ -137,7 +142,8 @@ impl ClusterSimulation<'_> {
 
     /// Simulates a push/pull exchange over TCP between two members.
     pub(super) fn exchange(&mut self, one: usize, other: usize) {
-        let (here, there) = (self.processes[one].host, self.processes[other].host);
+        let here = self.processes[one].host;
+        let there = self.processes[other].host;
         let (push, pull) = {
             let octets = |process: usize| self.processes[process].replication.exchange();
             (octets(one), octets(other))

@@ -186,10 +186,8 @@ fn oversized_desired_set_is_reported_at_both_ends() {
     let mut fixture = ReplicationFixture::new();
     let from = fixture.with_a();
     others(&mut fixture);
-    (
-        fixture.replication.rules.max_records,
-        fixture.replication.rules.max_octets,
-    ) = (0, 0);
+    fixture.replication.rules.max_records = 0;
+    fixture.replication.rules.max_octets = 0;
     for message in [
         desired_set(&from, 1, true),
         ClusterMessage::DesiredSetRequest(DesiredRecordsRequest { from, have: 0 }),

@@ -6,7 +6,8 @@ use super::*;
 #[test]
 fn a_member_that_joins_during_a_hold_holds_the_records_for_the_remaining_time() {
     for ending in ENDINGS {
-        let (message, mut late) = (handed_over(ending), newcomer());
+        let message = handed_over(ending);
+        let mut late = newcomer();
         late.receive(&message);
         late.advance(LIMIT_MS - 10_001);
         assert_eq!(late.held(), ["a/7"]);
@@ -52,7 +53,8 @@ fn a_recipient_that_has_only_heard_the_bye_accepts_the_records_and_probes_the_ho
 #[test]
 fn a_member_that_had_the_records_from_their_owner_ignores_a_copy() {
     for epoch in [0, 1] {
-        let (a, mut fixture) = (id("a", 1), newcomer());
+        let a = id("a", 1);
+        let mut fixture = newcomer();
         fixture.joined(&a, 2);
         let ClusterMessage::HeldSet(mut held) = handed_over(Ending::Stop) else {
             panic!("no held set");
@@ -111,7 +113,8 @@ fn a_recipient_applies_its_own_rules() {
 
 #[test]
 fn a_failed_member_that_was_handed_over_can_return() {
-    let (mut late, a) = (newcomer(), id("a", 1));
+    let mut late = newcomer();
+    let a = id("a", 1);
     late.receive(&handed_over(Ending::Crash));
     late.joined(&a, 2);
     assert_eq!(late.replication.features_of(&a), ProtocolFeatures::OURS);

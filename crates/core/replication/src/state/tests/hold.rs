@@ -94,7 +94,8 @@ fn a_new_process_replaces_the_held_records_once_it_has_listed_its_containers() {
 #[test]
 fn a_restart_before_the_failure_is_detected_holds_the_records_without_a_probe() {
     let mut fixture = ReplicationFixture::new();
-    let (a, new) = (fixture.with_a(), id("a", 2));
+    let a = fixture.with_a();
+    let new = id("a", 2);
     fixture.joined(&new, 2);
     fixture.receive(&incomplete_snapshot(&new));
     fixture.act(|replication, now| replication.left(a, now));
@@ -106,7 +107,8 @@ fn a_restart_before_the_failure_is_detected_holds_the_records_without_a_probe() 
 fn another_host_with_the_same_name_does_not_end_a_hold() {
     let mut fixture = ReplicationFixture::new();
     fixture.hosts = HostResponse::Refused;
-    let (a, namesake) = (fixture.with_a(), id("a", 2));
+    let a = fixture.with_a();
+    let namesake = id("a", 2);
     fixture.joined(&namesake, 3);
     fixture.receive(&snapshot(&namesake, 1, 1, &[8]));
     fixture.advance(1_000);
@@ -140,8 +142,8 @@ fn a_bye_that_arrives_after_the_failure_decides_about_the_hold() {
 #[test]
 fn only_a_stop_without_a_configured_time_asks_for_a_hold() {
     type Leave = fn(&mut ReplicationState, Instant) -> ReplicationActions;
-    let (stop, for_good): (Leave, Leave) =
-        (ReplicationState::leave, ReplicationState::leave_permanently);
+    let stop: Leave = ReplicationState::leave;
+    let for_good: Leave = ReplicationState::leave_permanently;
     for (configured, leave, expected) in [
         (None, stop, DEFAULT_HOLD_MS),
         (None, for_good, DEFAULT_HOLD_MS + 1),

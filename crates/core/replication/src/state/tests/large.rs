@@ -69,12 +69,12 @@ impl LargeCluster {
 
     /// Returns the age of the oldest heartbeat that any member has of another.
     fn oldest_beat(&self) -> Duration {
-        let members = self
-            .replicas
+        self.replicas
             .iter()
-            .flat_map(|replication| replication.members.values());
-        let ages = members.map(|member| self.now.saturating_duration_since(member.last_seen));
-        ages.max().unwrap()
+            .flat_map(|replication| replication.members.values())
+            .map(|member| self.now.saturating_duration_since(member.last_seen))
+            .max()
+            .unwrap()
     }
 }
 

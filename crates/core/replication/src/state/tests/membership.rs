@@ -122,7 +122,8 @@ fn departed_member_is_served_for_its_hold_and_never_again() {
 #[test]
 fn bye_applies_before_a_join_and_after_a_failure() {
     let mut fixture = ReplicationFixture::without_dead_hold();
-    let (a, b) = (fixture.with_a(), id("b", 1));
+    let a = fixture.with_a();
+    let b = id("b", 1);
     fixture.receive(&bye(&b, 60_000));
     fixture.joined(&b, 3);
     fixture.receive(&snapshot(&b, 1, 1, &[1]));
@@ -163,7 +164,8 @@ fn a_hold_is_no_longer_than_a_minute() {
 #[test]
 fn roster_corrects_for_lost_events() {
     let mut fixture = ReplicationFixture::without_dead_hold();
-    let (a, b) = (fixture.with_a(), id("b", 1));
+    let a = fixture.with_a();
+    let b = id("b", 1);
     for _ in 0..5 {
         fixture.act(|replication, now| {
             replication.roster(&[(b.clone(), at(3), ProtocolFeatures::OURS)], now)
@@ -188,7 +190,8 @@ fn roster_corrects_for_lost_events() {
 #[test]
 fn member_with_a_stalled_heartbeat_is_not_served_until_it_advances() {
     let mut fixture = ReplicationFixture::new();
-    let (a, b) = (fixture.with_a(), id("b", 1));
+    let a = fixture.with_a();
+    let b = id("b", 1);
     fixture.joined(&b, 3);
     fixture.receive(&digest(&b, &a, 1, 10));
     fixture.advance(20_000);
@@ -207,10 +210,12 @@ fn member_with_a_stalled_heartbeat_is_not_served_until_it_advances() {
 #[test]
 fn a_member_that_is_heard_only_through_a_hub_fails_when_its_heartbeats_end() {
     let mut fixture = ReplicationFixture::without_dead_hold();
-    let (spoke, hub) = (fixture.with_a(), id("hub", 1));
+    let spoke = fixture.with_a();
+    let hub = id("hub", 1);
     let online = [(hub.clone(), at(3), ProtocolFeatures::OURS)];
     fixture.joined(&hub, 3);
-    let (declared_dead, last_heartbeat) = (25, 60);
+    let declared_dead = 25;
+    let last_heartbeat = 60;
     for second in 1..70 {
         fixture.receive(&digest(&hub, &hub, 0, second));
         fixture.receive(&digest(&hub, &spoke, 1, second.min(last_heartbeat)));
@@ -241,7 +246,8 @@ fn suspended_process_does_not_consider_others_silent() {
 #[test]
 fn previous_instance_is_replaced_once_the_new_one_is_complete_and_announces_it() {
     let mut fixture = ReplicationFixture::new();
-    let (a, b) = (fixture.with_a(), id("a", 2));
+    let a = fixture.with_a();
+    let b = id("a", 2);
     fixture.joined(&b, 2);
     let restarted = |owner: &MemberId, former: &MemberId| {
         ClusterMessage::Restarted(RestartNotice {
@@ -271,7 +277,8 @@ fn previous_instance_is_replaced_once_the_new_one_is_complete_and_announces_it()
     fixture.receive(&snapshot(&a, 1, 9, &[7]));
     assert_eq!(fixture.table.keys().collect::<Vec<_>>(), [&(b.clone(), 7)]);
     // A member with another name or address cannot replace it.
-    let (c, d) = (id("c", 1), id("a", 3));
+    let c = id("c", 1);
+    let d = id("a", 3);
     for (other, address) in [(&c, 2), (&d, 4)] {
         fixture.joined(other, address);
         fixture.receive(&snapshot(other, 1, 1, &[1]));
@@ -310,7 +317,8 @@ fn name_collision_is_reported_once_it_persists() {
     assert!(!fixture.advance(9_000).notices.iter().any(clash));
     let notices = fixture.advance(20_000).notices;
     let clashes: Vec<_> = notices.into_iter().filter(clash).collect();
-    let (a, me) = ("a", "me");
+    let a = "a";
+    let me = "me";
     let pair = |name: &str| ReplicationNotice::NameClash(id(name, 1), id(name, 2));
     assert_eq!(clashes, [pair(a), pair(me)]);
 }

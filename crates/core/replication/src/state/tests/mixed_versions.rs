@@ -6,8 +6,10 @@ use crate::features::DERIVED_KEY_BIT;
 #[test]
 fn member_without_standby_support_gets_all_other_records() {
     let mut fixture = ReplicationFixture::new();
-    let (a, me) = (fixture.with_a(), id("me", 1));
-    let (b, old) = (id("b", 1), id("old", 1));
+    let a = fixture.with_a();
+    let me = id("me", 1);
+    let b = id("b", 1);
+    let old = id("old", 1);
     fixture.joined(&b, 3);
     fixture.joined_with(&old, 4, ProtocolFeatures::NONE);
     fixture.local(vec![local(1), standby(2), mixed(3)]);
@@ -66,7 +68,8 @@ fn change_that_some_members_do_not_support_is_pulled() {
 fn derived_names_go_only_to_members_that_support_them() {
     let mut fixture = ReplicationFixture::new();
     let a = fixture.with_a();
-    let (old, standby_only) = (id("old", 1), id("mid", 1));
+    let old = id("old", 1);
+    let standby_only = id("mid", 1);
     fixture.joined_with(&old, 4, ProtocolFeatures::NONE);
     let some = ProtocolFeatures {
         standby: true,
@@ -92,15 +95,19 @@ fn derived_names_go_only_to_members_that_support_them() {
 #[test]
 fn member_with_an_incomplete_copy_is_not_pulled_from() {
     let mut fixture = ReplicationFixture::new();
-    let (a, old, older) = (fixture.with_a(), id("old", 1), id("older", 1));
+    let a = fixture.with_a();
+    let old = id("old", 1);
+    let older = id("older", 1);
     for (member, address) in [(&old, 3), (&older, 4)] {
         fixture.joined_with(member, address, ProtocolFeatures::NONE);
         fixture.receive(&snapshot(member, 1, 0, &[]));
     }
     let mut pulled_from = |owner: &MemberId| {
         fixture.receive(&digest(&old, owner, 5, 1));
-        let pulled_from = pulls(&fixture.advance(2_000)).into_iter();
-        pulled_from.map(|(to, _)| to).collect::<BTreeSet<_>>()
+        pulls(&fixture.advance(2_000))
+            .into_iter()
+            .map(|(to, _)| to)
+            .collect::<BTreeSet<_>>()
     };
     assert_eq!(pulled_from(&a), ["a".to_owned()].into());
     // All copies of this set are complete.
@@ -144,7 +151,8 @@ fn mixed(key: u64) -> LocalRecordChange {
 
 fn entries(changes: &[LocalRecordChange]) -> Vec<(u64, SourceRecords)> {
     let entry = |change: &LocalRecordChange| {
-        let (origin, rows) = (change.origin.clone(), change.rows.clone());
+        let origin = change.origin.clone();
+        let rows = change.rows.clone();
         (change.key, SourceRecords { origin, rows })
     };
     changes.iter().map(entry).collect()

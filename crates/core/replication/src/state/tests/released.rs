@@ -58,7 +58,8 @@ fn recorded_messages_of_the_first_release_are_accepted() {
 /// Returns one named message of each kind, produced over a member's lifetime.
 fn frames() -> Vec<(&'static str, Bytes)> {
     let mut fixture = ReplicationFixture::new();
-    let (old, a) = (id("old", 1), id("a", 1));
+    let old = id("old", 1);
+    let a = id("a", 1);
     fixture.replication =
         ReplicationState::new(old.clone(), ReplicationRules::default(), 1, fixture.now);
     meet(&mut fixture, &old, 5);
@@ -100,9 +101,14 @@ fn frames() -> Vec<(&'static str, Bytes)> {
 
 /// Returns the first message of a kind.
 fn first(actions: &ReplicationActions, kind: u8) -> Bytes {
-    let sends = actions.sends.iter().map(|send| &send.octets);
-    let mut all = sends.chain(&actions.gossip);
-    all.find(|octets| octets[1] == kind).unwrap().clone()
+    actions
+        .sends
+        .iter()
+        .map(|send| &send.octets)
+        .chain(&actions.gossip)
+        .find(|octets| octets[1] == kind)
+        .unwrap()
+        .clone()
 }
 
 /// Returns a source with a record of each type.

@@ -109,7 +109,8 @@ fn announcement_is_relayed_once_and_triggers_an_immediate_pull() {
 #[test]
 fn newer_digest_triggers_pulls_from_the_owner_and_the_reporter_in_turn() {
     let mut fixture = ReplicationFixture::new();
-    let (a, b) = (fixture.with_a(), id("b", 1));
+    let a = fixture.with_a();
+    let b = id("b", 1);
     fixture.joined(&b, 3);
     fixture.receive(&snapshot(&b, 1, 0, &[]));
     fixture.receive(&digest(&b, &a, 5, 1));
@@ -149,14 +150,16 @@ fn pull_is_answered_by_any_member_with_a_newer_copy() {
     let a = fixture.with_a();
     fixture.local(vec![local(1)]);
     let pull = |from: &MemberId, owner: &MemberId, version: u64| {
-        let (from, owner) = (from.clone(), owner.clone());
+        let from = from.clone();
+        let owner = owner.clone();
         ClusterMessage::Pull(RecordSetRequest {
             from,
             owner,
             have: RecordSetVersion { epoch: 1, version },
         })
     };
-    let (b, me) = (id("b", 1), id("me", 1));
+    let b = id("b", 1);
+    let me = id("me", 1);
     fixture.joined(&b, 3);
     let actions = fixture.receive(&pull(&b, &a, 0));
     assert_eq!(sent(&actions), [("b".into(), snapshot(&a, 1, 1, &[7]))]);
@@ -176,7 +179,8 @@ fn pull_is_answered_by_any_member_with_a_newer_copy() {
 #[test]
 fn messages_about_offline_members_are_ignored() {
     let mut fixture = ReplicationFixture::new();
-    let (a, b) = (fixture.with_a(), id("b", 1));
+    let a = fixture.with_a();
+    let b = id("b", 1);
     for message in [
         snapshot(&b, 1, 1, &[1]),
         delta(&b, 1, vec![put(1)]),
@@ -199,7 +203,8 @@ fn messages_about_offline_members_are_ignored() {
 #[test]
 fn a_later_version_of_ours_that_we_never_wrote_begins_a_new_epoch() {
     let mut fixture = ReplicationFixture::new();
-    let (a, me) = (fixture.with_a(), id("me", 1));
+    let a = fixture.with_a();
+    let me = id("me", 1);
     fixture.local(vec![local(1)]);
     fixture.advance(100);
     let actions = fixture.receive(&digest(&a, &me, 7, 100));
@@ -296,7 +301,8 @@ fn pull_responses_are_rate_limited_per_member() {
         },
     });
     let request = |fixture: &mut ReplicationFixture, times: usize| {
-        let (mut octets, mut refused) = (0, 0);
+        let mut octets = 0;
+        let mut refused = 0;
         for _ in 0..times {
             let actions = fixture.receive(&pull);
             octets += actions
