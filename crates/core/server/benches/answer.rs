@@ -79,8 +79,11 @@ fn answer(responder: &mut QueryBatchResponder, queries: &[Vec<u8>], count: usize
     let mut octets = 0;
     for _ in 0..count.div_ceil(BATCH_SIZE) {
         let mut messages = [&[][..]; BATCH_SIZE];
-        let arrived = messages.iter_mut().zip(&mut rest);
-        let arrived = arrived.map(|(slot, message)| *slot = message).count();
+        let arrived = messages
+            .iter_mut()
+            .zip(&mut rest)
+            .map(|(slot, message)| *slot = message)
+            .count();
         let messages = messages.get(..arrived).unwrap_or_default();
         responder.respond(messages, client, |response| {
             // Expect either one answer record or the SOA of a negative response.

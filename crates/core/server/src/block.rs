@@ -184,8 +184,10 @@ impl RuntimeServerBlock {
     /// Returns the networks used to select answers by client address, if any of the block's record
     /// table layers has them.
     pub(crate) fn networks(&self) -> Option<&ClientNetworks> {
-        let mut layers = self.parts.local.iter();
-        layers.find_map(|layer| layer.networks.as_ref())
+        self.parts
+            .local
+            .iter()
+            .find_map(|layer| layer.networks.as_ref())
     }
 
     /// Returns the query handlers that serve authoritative zones, which run after `hosts`.
@@ -227,8 +229,10 @@ impl RuntimeServerBlock {
     /// transfers.
     pub(crate) fn transfer_handler_for(&self, query: &Query<'_>) -> Option<&Arc<TransferHandler>> {
         let is_transfer = matches!(query.qtype, Rtype::AXFR | Rtype::IXFR);
-        let transfers = self.parts.transfers.as_ref();
-        transfers.filter(|_| is_transfer && query.qclass == Class::IN)
+        self.parts
+            .transfers
+            .as_ref()
+            .filter(|_| is_transfer && query.qclass == Class::IN)
     }
 
     pub(crate) fn query_timeout(&self) -> Option<Duration> {
@@ -282,8 +286,9 @@ impl RuntimeServerBlock {
 
     /// Returns whether a response filter may change the response to `request`.
     pub(crate) fn filters_response(&self, request: &DnsRequest<'_>) -> bool {
-        let mut filters = self.response_filters().iter();
-        filters.any(|filter| filter.may_apply(request))
+        self.response_filters()
+            .iter()
+            .any(|filter| filter.may_apply(request))
     }
 
     pub(crate) fn rotates_addresses(&self) -> bool {
@@ -292,8 +297,10 @@ impl RuntimeServerBlock {
 
     /// Returns the server identifier for clients that send the NSID option, if one is configured.
     pub(crate) fn nsid(&self) -> Option<&[u8]> {
-        let mut response_filters = self.parts.response_filters.iter();
-        response_filters.find_map(|filter| filter.nsid())
+        self.parts
+            .response_filters
+            .iter()
+            .find_map(|filter| filter.nsid())
     }
 
     /// Returns the maximum size of a UDP response to `client`, in octets. Public clients get at

@@ -300,7 +300,8 @@ impl<'a> FastPathContext<'a> {
         block: &RuntimeServerBlock,
         out: &mut Vec<u8>,
     ) -> Option<TableLookupResult> {
-        let (ParsedQuery { query, qname, .. }, start) = (read, out.len());
+        let ParsedQuery { query, qname, .. } = read;
+        let start = out.len();
         if self.ttl_limit(read, block, AnswerKind::Zone) < u32::MAX {
             return Some(TableLookupResult::Fallback);
         }
@@ -311,20 +312,22 @@ impl<'a> FastPathContext<'a> {
             rotation: block.rotates_addresses().then_some(&self.shared.rotation),
             selects_addresses: block.networks().is_some(),
         };
-        let mut stages = block.zones().iter();
-        stages.find_map(|stage| match stage.answer_simple(&simple, out) {
-            SimpleStageResult::Next => None,
-            SimpleStageResult::Response(Rcode::NXDOMAIN)
-                if self.ttl_limit(read, block, AnswerKind::Denial) < u32::MAX =>
-            {
-                out.truncate(start);
-                Some(TableLookupResult::Fallback)
-            }
-            SimpleStageResult::Response(rcode) => {
-                Some(TableLookupResult::Response(stage.plugin(), rcode))
-            }
-            SimpleStageResult::Fallback => Some(TableLookupResult::Fallback),
-        })
+        block
+            .zones()
+            .iter()
+            .find_map(|stage| match stage.answer_simple(&simple, out) {
+                SimpleStageResult::Next => None,
+                SimpleStageResult::Response(Rcode::NXDOMAIN)
+                    if self.ttl_limit(read, block, AnswerKind::Denial) < u32::MAX =>
+                {
+                    out.truncate(start);
+                    Some(TableLookupResult::Fallback)
+                }
+                SimpleStageResult::Response(rcode) => {
+                    Some(TableLookupResult::Response(stage.plugin(), rcode))
+                }
+                SimpleStageResult::Fallback => Some(TableLookupResult::Fallback),
+            })
     }
 
     /// Returns the [`ttl_limit`] of an answer. The fast path is off while sources are loading.
@@ -401,14 +404,17 @@ impl<'m, 's> ParsedQueryBatch<'m, 's> {
         &'r self,
         qnames: &'r [Qname; MAX_PARSED_BATCH],
     ) -> impl Iterator<Item = Option<ParsedQuery<'r, 'm, 's>>> {
-        let queries = self.queries.iter().zip(qnames).zip(&self.entries);
-        queries.map(|((query, qname), entries)| {
-            query.as_ref().map(|query| ParsedQuery {
-                query,
-                qname,
-                entries: *entries,
+        self.queries
+            .iter()
+            .zip(qnames)
+            .zip(&self.entries)
+            .map(|((query, qname), entries)| {
+                query.as_ref().map(|query| ParsedQuery {
+                    query,
+                    qname,
+                    entries: *entries,
+                })
             })
-        })
     }
 }
 

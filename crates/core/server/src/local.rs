@@ -158,12 +158,14 @@ impl LocalRecordLayer {
         if self.custom.is_some() {
             return !entries.has(self.layer) && layers.iter().any(|other| entries.has(other.layer));
         }
-        let derived = layers.last().filter(|last| last.is_derived);
-        derived.is_some_and(|last| {
-            last.layer != self.layer
-                && entries.has(last.layer)
-                && (!entries.has(self.layer) || entries.is_superseded(self.layer, last.layer))
-        })
+        layers
+            .last()
+            .filter(|last| last.is_derived)
+            .is_some_and(|last| {
+                last.layer != self.layer
+                    && entries.has(last.layer)
+                    && (!entries.has(self.layer) || entries.is_superseded(self.layer, last.layer))
+            })
     }
 
     /// Returns whether every client gets all records of the RRset `set`, so that no selection by

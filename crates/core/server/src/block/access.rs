@@ -84,7 +84,8 @@ impl AccessRules {
             return Some(response);
         }
         reply.flags.0 &= !Flags::AUTHENTIC_DATA;
-        let (qtype, qclass) = (qtype.0.to_be_bytes(), qclass.0.to_be_bytes());
+        let qtype = qtype.0.to_be_bytes();
+        let qclass = qclass.0.to_be_bytes();
         let question = [qname.as_wire(), &qtype, &qclass].concat();
         reply.to_message(&question)
     }
@@ -143,11 +144,11 @@ fn cut_chain(reply: &mut DecodedReply, qname: &Name, permits: impl Fn(&Name) -> 
 }
 
 fn cname_target(reply: &DecodedReply, owner: &Name) -> Option<Name> {
-    let mut answers = reply
+    let alias = reply
         .records
         .iter()
-        .filter(|it| it.section == Section::Answer);
-    let alias = answers.find(|it| it.rtype == Rtype::CNAME && it.owner == *owner)?;
+        .filter(|it| it.section == Section::Answer)
+        .find(|it| it.rtype == Rtype::CNAME && it.owner == *owner)?;
     Name::from_wire(&alias.rdata).ok()
 }
 

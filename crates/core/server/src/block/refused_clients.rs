@@ -106,8 +106,10 @@ mod tests {
             let client = client.parse().unwrap();
             assert_eq!(logged.add(client, start), is_new, "{client}");
         }
-        let others = (0..=u8::MAX).map(|last| IpAddr::from([192, 0, 2, last]));
-        let count = others.filter(|client| logged.add(*client, start)).count();
+        let count = (0..=u8::MAX)
+            .map(|last| IpAddr::from([192, 0, 2, last]))
+            .filter(|client| logged.add(*client, start))
+            .count();
         assert_eq!(count, MAX_LOGGED - 4);
         let client = [203, 0, 113, 7].into();
         assert!(!logged.add(client, start + PERIOD / 2));

@@ -37,7 +37,8 @@ impl ZoneRoutes {
 
     /// Returns the zone and the block that handle `request`, if any.
     pub(crate) fn find(&self, request: &DnsRequest<'_>) -> Option<Route<'_>> {
-        let (query, client) = (request.query, request.client.ip());
+        let query = request.query;
+        let client = request.client.ip();
         self.closest(&query.qname, query.qtype, Some(client), |block| {
             block.matches_view(request)
         })

@@ -216,8 +216,9 @@ mod tests {
             (".", &["true"]),
         ];
         let blocks = blocks.map(|(zone, conditions)| {
-            let conditions = conditions.iter();
-            let conditions = conditions.map(|text| Expression::parse(text).unwrap());
+            let conditions = conditions
+                .iter()
+                .map(|text| Expression::parse(text).unwrap());
             let view = ViewConditions(conditions.collect());
             let parts = ServerBlockComponents {
                 view,

@@ -53,8 +53,10 @@ impl ListenerUpdateState {
     /// Returns the state for a listener, or `None` if none of its blocks accepts updates.
     pub(crate) fn from_routes(routes: &ZoneRoutes) -> Option<Self> {
         let blocks = || routes.iter().map(|(_, block)| block);
-        let handlers = blocks().filter_map(|block| block.update_handler());
-        let zones: BTreeSet<Name> = handlers.flat_map(UpdateHandler::zones).collect();
+        let zones: BTreeSet<Name> = blocks()
+            .filter_map(|block| block.update_handler())
+            .flat_map(UpdateHandler::zones)
+            .collect();
         if zones.is_empty() {
             return None;
         }
@@ -79,8 +81,12 @@ impl ListenerUpdateState {
                  check the zones and views of the server blocks"
             );
         }
-        let listed = self.zones.iter().take(MAX_LISTED_ZONES);
-        let mut listed: Vec<String> = listed.map(Name::to_string).collect();
+        let mut listed: Vec<String> = self
+            .zones
+            .iter()
+            .take(MAX_LISTED_ZONES)
+            .map(Name::to_string)
+            .collect();
         if self.zones.len() > listed.len() {
             listed.push(format!("{} more", self.zones.len() - listed.len()));
         }
@@ -109,7 +115,8 @@ impl ListenerUpdateState {
         received: &ReceivedMessage<'_>,
         refusal: &RejectedTsigRequest,
     ) {
-        let (zone, key) = (Some(&query.qname), refusal.key());
+        let zone = Some(&query.qname);
+        let key = refusal.key();
         let reason = if refusal.uses_md5() {
             MD5_REASON
         } else {
@@ -135,7 +142,9 @@ impl ListenerUpdateState {
         zone: &Qname,
         received: &ReceivedMessage<'_>,
     ) {
-        let (client, zone, now) = (received.client.ip(), zone.to_name(), received.now);
+        let client = received.client.ip();
+        let zone = zone.to_name();
+        let now = received.now;
         if let Some(key) = key {
             self.rejections.on_success(key, now);
             self.rejections.on_success(client, now);
@@ -179,7 +188,8 @@ impl LogQuota {
     fn take(&mut self, now: Instant) -> Option<u64> {
         let since = *self.since.get_or_insert(now);
         if now.saturating_duration_since(since) >= LOG_PERIOD {
-            (self.since, self.logged) = (Some(now), 0);
+            self.since = Some(now);
+            self.logged = 0;
         }
         if self.logged >= MAX_LOGGED_REJECTIONS {
             self.suppressed += 1;
@@ -197,7 +207,8 @@ mod tests {
 
     #[test]
     fn lines_beyond_the_quota_are_counted_in_the_next_line() {
-        let (start, mut quota) = (crate::clock::now(), LogQuota::default());
+        let start = crate::clock::now();
+        let mut quota = LogQuota::default();
         for _ in 0..MAX_LOGGED_REJECTIONS {
             assert_eq!(quota.take(start), Some(0));
         }

@@ -24,8 +24,10 @@ impl ViewConditions {
 
     /// Returns networks outside of which no client matches. The list is empty if any client may.
     pub(crate) fn client_networks(&self) -> Vec<IpNet> {
-        let networks = self.0.iter().find_map(Expression::client_networks);
-        networks.unwrap_or_default()
+        self.0
+            .iter()
+            .find_map(Expression::client_networks)
+            .unwrap_or_default()
     }
 
     /// Returns whether `request` meets all conditions.

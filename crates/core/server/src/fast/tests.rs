@@ -27,9 +27,11 @@ proptest! {
     fn both_paths_give_the_same_responses_and_metrics(messages in vec(message(), 1..24), parts in parts()) {
         let table = test_table();
         let responder = |is_fast| PathFixture::with_parts(&table, is_fast, &parts);
-        let (mut fast, mut general) = (responder(true), responder(false));
+        let mut fast = responder(true);
+        let mut general = responder(false);
         let messages: Vec<&[u8]> = messages.iter().map(Vec::as_slice).collect();
-        let (fast_responses, general_responses) = (fast.query_batch(&messages), general.query_batch(&messages));
+        let fast_responses = fast.query_batch(&messages);
+        let general_responses = general.query_batch(&messages);
         for ((message, fast), general) in messages.iter().zip(fast_responses).zip(general_responses) {
             prop_assert_eq!(fast.0, general.0, "{:?}", message);
         }
@@ -281,7 +283,9 @@ impl PathFixture {
                 continue;
             }
             assert_eq!(out, b"before");
-            let (shared, routing, tallies) = (&self.shared, &self.routing, Some(&mut *tallies));
+            let shared = &self.shared;
+            let routing = &self.routing;
+            let tallies = Some(&mut *tallies);
             match handle::handle(
                 shared, routing, &snapshot, &received, response, &mut None, tallies,
             ) {

@@ -78,11 +78,10 @@ impl ClientConnection {
         client: SocketAddr,
         local: SocketAddr,
     ) -> Self {
-        let (client, local) = (canonical(client), canonical(local));
-        let (close, buffered) = (
-            listener.stop.child_token(),
-            Arc::<BufferedByteCounters>::default(),
-        );
+        let client = canonical(client);
+        let local = canonical(local);
+        let close = listener.stop.child_token();
+        let buffered = Arc::<BufferedByteCounters>::default();
         let settings = listener.routing.load().settings().clone();
         let transport = listener.addr.transport();
         let connections = &listener.connections;
@@ -120,9 +119,13 @@ impl ClientConnection {
         handshake: impl Future<Output = io::Result<T>>,
     ) -> Option<T> {
         let result = timeout(handshakes::HANDSHAKE_TIMEOUT, handshake);
-        let result = self.close.run_until_cancelled(result).await?;
-        let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
-        let (client, failures) = (self.client.ip(), &self.listener.shared.client_failures);
+        let result = self
+            .close
+            .run_until_cancelled(result)
+            .await?
+            .unwrap_or_else(|elapsed| Err(elapsed.into()));
+        let client = self.client.ip();
+        let failures = &self.listener.shared.client_failures;
         match &result {
             Ok(_) => failures.on_success(client, now()),
             Err(error) => {
@@ -151,15 +154,14 @@ impl ClientConnection {
     /// Returns the zones of the server block, and the apex of the zone that `message` asks
     /// to transfer. Returns `None` unless it is a transfer request for a served zone.
     fn requested_zone(&self, message: &[u8]) -> Option<(ServedZones, Name)> {
-        let query = Query::read(message).ok();
-        let query = query.filter(|it| matches!(it.qtype, Rtype::AXFR | Rtype::IXFR))?;
+        let query = Query::read(message)
+            .ok()
+            .filter(|it| matches!(it.qtype, Rtype::AXFR | Rtype::IXFR))?;
         let routing = self.listener.routing.load();
         let received = self.received(message, self.client);
         let (_, block) = routing.find(&received.request(&query))?;
-        let (zones, apex) = (
-            &block.transfer_handler_for(&query)?.zones,
-            query.qname.to_name(),
-        );
+        let zones = &block.transfer_handler_for(&query)?.zones;
+        let apex = query.qname.to_name();
         let is_served = zones.current().zone(&apex).is_some();
         is_served.then(|| (zones.clone(), apex))
     }

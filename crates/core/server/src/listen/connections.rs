@@ -257,10 +257,8 @@ impl BufferReservation {
     /// Resizes the reservation to `octets`. Closes connections if the total then exceeds the limit.
     pub(crate) fn set(&mut self, octets: usize) {
         let before = std::mem::replace(&mut self.octets, octets);
-        let (own, all) = (
-            self.buffered.counter(self.kind),
-            self.connections.buffered.counter(self.kind),
-        );
+        let own = self.buffered.counter(self.kind);
+        let all = self.connections.buffered.counter(self.kind);
         if let Some(fewer) = before.checked_sub(octets) {
             own.fetch_sub(fewer, Ordering::Relaxed);
             all.fetch_sub(fewer, Ordering::Relaxed);

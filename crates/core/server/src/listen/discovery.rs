@@ -78,7 +78,8 @@ impl ResolverDiscoveryStage {
     /// name `known`. If that is `None`, they describe those that the client can verify by
     /// `queried_ip`, the address that it queried.
     fn records(&self, owner: &Name, known: Option<&Name>, queried_ip: IpAddr) -> Vec<ReplyRecord> {
-        let (mut services, mut records) = (Vec::new(), Vec::new());
+        let mut services = Vec::new();
+        let mut records = Vec::new();
         for listener in &self.listeners {
             let addresses = listener.addresses(queried_ip);
             let Some(target) = listener.target(&addresses, known) else {

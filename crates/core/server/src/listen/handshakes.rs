@@ -115,13 +115,14 @@ mod tests {
             stalled.spawn(async move { handshakes.run(in_network(last), pending::<()>()).await });
         }
         yield_now().await;
-        let mut others = (0..=255).map(|last| IpAddr::from([192, 0, 2, last]));
-        let other = others.find(|it| {
-            !std::ptr::eq(
-                handshakes.client_semaphore(*it),
-                handshakes.client_semaphore(in_network(0)),
-            )
-        });
+        let other = (0..=255)
+            .map(|last| IpAddr::from([192, 0, 2, last]))
+            .find(|it| {
+                !std::ptr::eq(
+                    handshakes.client_semaphore(*it),
+                    handshakes.client_semaphore(in_network(0)),
+                )
+            });
 
         let start = Instant::now();
         handshakes.run(other.unwrap(), ready(())).await;

@@ -90,8 +90,9 @@ impl InheritedSockets {
         match (sockets.udp.is_empty(), sockets.tcp.is_empty()) {
             (true, true) => return Ok(None),
             (true, false) => {
-                let open = (0..workers).map(|worker| addr.open_udp(options, worker > 0));
-                sockets.udp = open.collect::<Result<_, _>>()?;
+                sockets.udp = (0..workers)
+                    .map(|worker| addr.open_udp(options, worker > 0))
+                    .collect::<Result<_, _>>()?;
                 sockets.is_udp_inherited = false;
             }
             (false, true) if addr.scheme == ServerBlockScheme::Dns => {
@@ -104,8 +105,10 @@ impl InheritedSockets {
 
     /// Iterates over the addresses of all sockets.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
-        let udp = self.udp.iter().map(|(bound, _)| *bound);
-        udp.chain(self.tcp.iter().map(|(bound, _)| *bound))
+        self.udp
+            .iter()
+            .map(|(bound, _)| *bound)
+            .chain(self.tcp.iter().map(|(bound, _)| *bound))
     }
 
     /// Iterates over the sockets that none of `listeners` serves.
@@ -130,8 +133,10 @@ fn owner(listeners: &[ListenAddr], transport: Transport, bound: SocketAddr) -> O
         ServerBlockScheme::Https | ServerBlockScheme::Tls => transport == Transport::Tcp,
     };
     let with_ip = |ip| {
-        let mut listeners = listeners.iter().copied();
-        listeners.find(|it| it.port == bound.port() && it.ip == ip && has_transport(it.scheme))
+        listeners
+            .iter()
+            .copied()
+            .find(|it| it.port == bound.port() && it.ip == ip && has_transport(it.scheme))
     };
     with_ip(Some(bound.ip())).or_else(|| with_ip(None))
 }

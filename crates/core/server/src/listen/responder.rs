@@ -55,8 +55,10 @@ impl QueryBatchResponder {
     ) {
         let snapshot: SnapshotGuard = self.shared.table.load();
         let now = now();
-        let (scratch, out) = (&mut self.scratch, &mut self.out);
-        let (shared, routing) = (&self.shared, &self.routing);
+        let scratch = &mut self.scratch;
+        let out = &mut self.out;
+        let shared = &self.shared;
+        let routing = &self.routing;
         let batch = FastPathContext {
             shared,
             routing,

@@ -105,8 +105,10 @@ impl RateLimiter {
                 zones.extend(others.map(|zone| (zone.clone(), Arc::clone(&default))));
             }
         }
-        let table_size = directives().map(|directive| directive.table_size).max();
-        let table_size = table_size.unwrap_or(default.table_size);
+        let table_size = directives()
+            .map(|directive| directive.table_size)
+            .max()
+            .unwrap_or(default.table_size);
         zones.sort_by_key(|(zone, _)| std::cmp::Reverse(zone.label_count()));
         Self {
             local,
@@ -142,7 +144,8 @@ impl RateLimiter {
         let cookie = edns
             .and_then(|edns| edns.options.find(cookie::OPTION))
             .map(|option| SECRET.respond(option, client, unix_time().as_secs()));
-        let (is_malformed, cookie) = (matches!(cookie, Some(None)), cookie.flatten());
+        let is_malformed = matches!(cookie, Some(None));
+        let cookie = cookie.flatten();
         let prefix = match client {
             IpAddr::V4(_) => limits.ipv4_prefix,
             IpAddr::V6(_) => limits.ipv6_prefix,
@@ -231,7 +234,8 @@ impl RateLimitTicket {
     }
 
     fn is_within_limits(&self, response: Option<&Message>, now: Instant) -> bool {
-        let (limiter, limits) = (&self.limiter, &self.limits);
+        let limiter = &self.limiter;
+        let limits = &self.limits;
         let category = response.map_or(
             RrlResponseCategory::Error,
             RrlResponseCategory::from_response,

@@ -81,12 +81,14 @@ fn read_queries(words: &mut ArgumentCursor<'_>) -> Result<Option<NonZeroU32>, Co
     if number == -1 {
         return Ok(None);
     }
-    let queries = u32::try_from(number).ok().and_then(NonZeroU32::new);
-    let queries = queries.ok_or_else(|| {
-        words.error(format!(
-            "maxtcpqueries needs a number above zero, or -1 for no limit: {number}"
-        ))
-    })?;
+    let queries = u32::try_from(number)
+        .ok()
+        .and_then(NonZeroU32::new)
+        .ok_or_else(|| {
+            words.error(format!(
+                "maxtcpqueries needs a number above zero, or -1 for no limit: {number}"
+            ))
+        })?;
     Ok(Some(queries))
 }
 

@@ -239,9 +239,11 @@ fn read_designated(words: &mut ArgumentCursor<'_>) -> Result<DdrSettings, Config
         let is_fit = |name: &Name| {
             !name.is_root() && !name.is_wildcard() && name.to_string() != "resolver.arpa."
         };
-        let name = Name::from_ascii_or_idn(&token.text).ok().filter(is_fit);
-        let name = name.filter(|_| token.text.parse::<IpAddr>().is_err());
-        name.ok_or_else(|| wrong(token, "server name"))
+        Name::from_ascii_or_idn(&token.text)
+            .ok()
+            .filter(is_fit)
+            .filter(|_| token.text.parse::<IpAddr>().is_err())
+            .ok_or_else(|| wrong(token, "server name"))
     });
     let address = |token: &Token| token.text.parse().map_err(|_| wrong(token, "address"));
     Ok(DdrSettings {

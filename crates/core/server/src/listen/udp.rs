@@ -211,7 +211,8 @@ impl UdpWorker {
             } = scratch;
             let read = parsed.queries(qnames);
             for_each_catching_panics(queries.iter().zip(read), |(query, read)| {
-                let (client, message) = (query.peer.ip(), inbox.octets(query));
+                let client = query.peer.ip();
+                let message = inbox.octets(query);
                 if let Some(limiter) = limiter.filter(|it| it.is_remote(client)) {
                     let query = RemoteClientQuery {
                         datagram: query,

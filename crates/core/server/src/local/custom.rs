@@ -37,8 +37,11 @@ impl CustomRecordScope {
                 .except
                 .iter()
                 .map(|zone| (zone, ZoneRoute::Excepted));
-            let withheld = directive.local_zones.iter().chain(&directive.private_zones);
-            let withheld = withheld.map(|zone| (zone, ZoneRoute::Withheld));
+            let withheld = directive
+                .local_zones
+                .iter()
+                .chain(&directive.private_zones)
+                .map(|zone| (zone, ZoneRoute::Withheld));
             for (zone, route) in own
                 .chain(withheld)
                 .chain(excepted)

@@ -170,9 +170,13 @@ mod tests {
             .map(|a| rdata(&a.parse().unwrap()))
             .collect();
         let set = Rrset::encode(&records, 60).unwrap();
-        let own = networks.select_for_client(client.parse().unwrap(), set.borrowed());
-        let own = own.unwrap_or(set);
-        let found = own.borrowed().rdata().filter_map(address_from_rdata);
-        found.map(|address| address.to_string()).collect()
+        let own = networks
+            .select_for_client(client.parse().unwrap(), set.borrowed())
+            .unwrap_or(set);
+        own.borrowed()
+            .rdata()
+            .filter_map(address_from_rdata)
+            .map(|address| address.to_string())
+            .collect()
     }
 }

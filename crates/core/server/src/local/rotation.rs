@@ -36,11 +36,14 @@ impl Default for RoundRobinCounters {
 /// Hashes a name and type with FNV-1a, plus a final mix so that the last octet affects the result.
 /// Deliberate collisions are harmless: those names only rotate together.
 fn hash(qname: &Qname, qtype: Rtype) -> usize {
-    let octets = qname.as_wire().iter().copied();
-    let octets = octets.chain(qtype.0.to_be_bytes());
-    let hash = octets.fold(0xcbf2_9ce4_8422_2325_u64, |hash, octet| {
-        (hash ^ u64::from(octet)).wrapping_mul(0x0100_0000_01b3)
-    });
+    let hash = qname
+        .as_wire()
+        .iter()
+        .copied()
+        .chain(qtype.0.to_be_bytes())
+        .fold(0xcbf2_9ce4_8422_2325_u64, |hash, octet| {
+            (hash ^ u64::from(octet)).wrapping_mul(0x0100_0000_01b3)
+        });
     let mixed = (hash ^ hash >> 33).wrapping_mul(0xff51_afd7_ed55_8ccd);
     usize::try_from(mixed >> 32).unwrap_or_default()
 }

@@ -125,10 +125,8 @@ mod tests {
 
     #[test]
     fn ttls_are_capped_until_startup_is_over() {
-        let (table, qname) = (
-            RecordTable::default(),
-            Qname::from(&"a.test".parse::<Name>().unwrap()),
-        );
+        let table = RecordTable::default();
+        let qname = Qname::from(&"a.test".parse::<Name>().unwrap());
         let kind = AnswerKind::Forwarded { is_denial: false };
         for (is_starting, ttls) in [(true, [5, 3, 300]), (false, [60, 3, 300])] {
             let mut response = response();

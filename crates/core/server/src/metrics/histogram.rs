@@ -104,8 +104,7 @@ impl Metric for IntHistogram {
             so_far += counter.load(Ordering::Relaxed);
             so_far
         };
-        let bounded = scale.bounds.iter().zip(counts);
-        let buckets = bounded.map(|(bound, counter)| {
+        let buckets = scale.bounds.iter().zip(counts).map(|(bound, counter)| {
             let mut bucket = proto::Bucket::default();
             bucket.set_upper_bound(scale.exposed(*bound));
             bucket.set_cumulative_count(below(counter));
@@ -138,13 +137,16 @@ impl MetricVecBuilder for IntHistogramBuilder {
 
     fn build<V: AsRef<str>>(&self, opts: &Opts, values: &[V]) -> prometheus::Result<IntHistogram> {
         let names = opts.describe()?.variable_labels;
-        let labels = names.into_iter().zip(values).map(|(name, value)| {
-            let mut label = proto::LabelPair::default();
-            label.set_name(name);
-            label.set_value(value.as_ref().to_owned());
-            label
-        });
-        let mut labels: Vec<_> = labels.collect();
+        let mut labels: Vec<_> = names
+            .into_iter()
+            .zip(values)
+            .map(|(name, value)| {
+                let mut label = proto::LabelPair::default();
+                label.set_name(name);
+                label.set_value(value.as_ref().to_owned());
+                label
+            })
+            .collect();
         labels.sort_by(|left, right| left.name().cmp(right.name()));
         Ok(IntHistogram(Arc::new(HistogramCounters {
             scale: self.0,
@@ -238,8 +240,11 @@ mod tests {
         let exposed = metric.get_histogram();
         assert_eq!(exposed.get_sample_count(), 7);
         assert!((exposed.get_sample_sum() - 2.9).abs() < 1e-9);
-        let counts = exposed.get_bucket().iter();
-        let counts: Vec<u64> = counts.map(proto::Bucket::cumulative_count).collect();
+        let counts: Vec<u64> = exposed
+            .get_bucket()
+            .iter()
+            .map(proto::Bucket::cumulative_count)
+            .collect();
         assert_eq!(counts, [0, 4, 7]);
     }
 

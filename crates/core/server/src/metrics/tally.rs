@@ -183,7 +183,8 @@ impl WorkerBlockMetrics {
         while self.requested != 0 {
             let index = self.requested.trailing_zeros() as usize;
             self.requested &= !(1 << index);
-            let (v6, rtype) = (index >= TYPE_COUNT, index % TYPE_COUNT);
+            let v6 = index >= TYPE_COUNT;
+            let rtype = index % TYPE_COUNT;
             let counter = self.metrics.request_counter(Transport::Udp, v6, rtype);
             counter.inc_by(std::mem::take(&mut self.requests[index]));
         }

@@ -125,8 +125,7 @@ proptest! {
         let routing = ListenerRouting::new(std::iter::once(root).chain(own), None);
         let owners = |at: usize| -> Vec<Name> {
             let response = run_query(&shared, &routing, order[at], Rtype::A);
-            let records = response.iter().flat_map(Message::records);
-            records.filter_map(|record| record.owner()).collect()
+            response.iter().flat_map(Message::records).filter_map(|record| record.owner()).collect()
         };
         for start in 0..order.len() {
             let expected: Vec<Name> = std::iter::successors(Some(start), |at| next(*at))

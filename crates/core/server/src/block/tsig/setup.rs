@@ -121,7 +121,8 @@ pub fn setup(
     let tokens = words.rest();
     let zones = scope.zones_or_own(words, tokens);
     let mut tsig = TsigDirective::optional(scope.sink.ok_or_record(zones).unwrap_or_default());
-    let (mut last_require, mut last_require_opcode) = (None, None);
+    let mut last_require = None;
+    let mut last_require_opcode = None;
     scope.properties(directive, |words, scope| {
         let property = words.current();
         match words.current().text.as_str() {
@@ -129,10 +130,10 @@ pub fn setup(
             "secrets" => {
                 let file = words.expect()?;
                 words.end()?;
-                let keys = key_file::read(&scope.path(&file.text));
-                let keys = keys.map_err(|error| words.error_at(file, error))?;
-                let keys = keys.into_iter();
-                let keys = keys.map(|key| Located::new(key, &file.position));
+                let keys = key_file::read(&scope.path(&file.text))
+                    .map_err(|error| words.error_at(file, error))?
+                    .into_iter()
+                    .map(|key| Located::new(key, &file.position));
                 tsig.keys.extend(keys);
             }
             "require" => {
@@ -170,11 +171,15 @@ fn read_secret(words: &mut ArgumentCursor<'_>) -> Result<Located<TsigKey>, Confi
             return Err(words.error_at(property, message));
         }
     };
-    let algorithm = algorithm.map(|token| {
-        let parsed = token.text.parse::<TsigAlgorithm>();
-        parsed.map_err(|error| words.error_at(token, format!("the algorithm is {error}")))
-    });
-    let algorithm = algorithm.transpose()?.unwrap_or_default();
+    let algorithm = algorithm
+        .map(|token| {
+            token
+                .text
+                .parse::<TsigAlgorithm>()
+                .map_err(|error| words.error_at(token, format!("the algorithm is {error}")))
+        })
+        .transpose()?
+        .unwrap_or_default();
     let key = parse_key_name(&name.text).zip(decode_secret(&secret.text));
     let Some((name, octets)) = key else {
         let message = "the key name is not a valid domain name, or its secret is not valid \

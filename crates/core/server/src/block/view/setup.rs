@@ -53,7 +53,8 @@ pub fn setup(
 ) -> Option<Located<ViewDirective>> {
     let directive = scope.once(written)?;
     let name = read_name(&mut ArgumentCursor::arguments(scope.plugin, directive));
-    let (mut conditions, mut compiled) = (Vec::new(), ViewConditions::default());
+    let mut conditions = Vec::new();
+    let mut compiled = ViewConditions::default();
     scope.properties(directive, |words, scope| {
         let condition = match words.current().text.as_str() {
             "expr" => read_condition(words, scope),
@@ -123,8 +124,10 @@ fn read_condition(
 
 /// Combines conditions into one with `&&`.
 pub fn join_conditions<'c>(conditions: impl IntoIterator<Item = &'c str>) -> String {
-    let conditions = conditions.into_iter();
-    let conditions: Vec<String> = conditions.map(|one| format!("({one})")).collect();
+    let conditions: Vec<String> = conditions
+        .into_iter()
+        .map(|one| format!("({one})"))
+        .collect();
     conditions.join(" && ")
 }
 

@@ -23,7 +23,8 @@ proptest! {
                 block
             })
         };
-        let (mut fast, mut general) = (responder(true), responder(false));
+        let mut fast = responder(true);
+        let mut general = responder(false);
         let messages: Vec<&[u8]> = messages.iter().map(Vec::as_slice).collect();
         let responses = fast.query_batch(&messages).into_iter().zip(general.query_batch(&messages));
         for (message, (fast, general)) in messages.iter().zip(responses) {
@@ -38,7 +39,8 @@ proptest! {
 
 #[test]
 fn both_paths_agree_on_every_name_and_type_of_the_zones() {
-    let (mut fast, mut general) = (fixture(true), fixture(false));
+    let mut fast = fixture(true);
+    let mut general = fixture(false);
     for opt in [
         Vec::new(),
         encode_opt(512, 0, &[]),

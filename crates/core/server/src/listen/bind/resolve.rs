@@ -78,7 +78,7 @@ pub fn listeners_among(
         }
     }
     // A wildcard address already receives for the others of its family, and leaves them no port.
-    let all = Vec::from_iter(found.keys().filter_map(|address| address.ip));
+    let all: Vec<_> = found.keys().filter_map(|address| address.ip).collect();
     let is_covered = |ip: IpAddr| {
         let is_its_wildcard =
             |other: &IpAddr| other.is_unspecified() && other.is_ipv4() == ip.is_ipv4();

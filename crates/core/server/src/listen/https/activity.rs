@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn bytes_without_a_complete_request_do_not_extend_the_deadline() {
-        let (limits, start) = (ClientLimits::default(), now());
+        let limits = ClientLimits::default();
+        let start = now();
         let later = start + Duration::from_secs(2);
         for (first, limit) in [(b"GET", limits.read), (b"PRI", limits.idle)] {
             let mut activity = HttpActivity::new(start);

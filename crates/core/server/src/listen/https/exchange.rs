@@ -64,8 +64,9 @@ async fn answer(
     let reservation = connection.reserve(ConnectionBufferKind::Unfinished, in_url_octets);
     // Read the body before rejecting the request, because some clients treat a reset stream as a
     // failure.
-    let body = timeout(connection.limits.read, read_body(connection, body)).await;
-    let body = body.map_err(|_| StatusCode::REQUEST_TIMEOUT)??;
+    let body = timeout(connection.limits.read, read_body(connection, body))
+        .await
+        .map_err(|_| StatusCode::REQUEST_TIMEOUT)??;
     let message = in_url?.unwrap_or(body);
     if let Err(
         QueryReadError::Ignore

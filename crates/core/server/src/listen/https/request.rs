@@ -44,10 +44,15 @@ pub(crate) fn message(head: &Parts) -> Result<Option<Vec<u8>>, StatusCode> {
     }
     match head.method {
         Method::GET => {
-            let mut parameters = head.uri.query().unwrap_or_default().split('&');
-            let text = parameters.find_map(|parameter| parameter.strip_prefix("dns="));
-            let message = text.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
-            message.map(Some).ok_or(StatusCode::BAD_REQUEST)
+            let text = head
+                .uri
+                .query()
+                .unwrap_or_default()
+                .split('&')
+                .find_map(|parameter| parameter.strip_prefix("dns="));
+            text.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok())
+                .map(Some)
+                .ok_or(StatusCode::BAD_REQUEST)
         }
         Method::POST => {
             let media = head.headers.get(CONTENT_TYPE);
@@ -67,8 +72,12 @@ pub(crate) fn forwarded_for(headers: &HeaderMap) -> Result<Option<SocketAddr>, S
     let Some(list) = headers.get_all("x-forwarded-for").iter().next_back() else {
         return Ok(None);
     };
-    let last = list.to_str().ok().and_then(|list| list.rsplit(',').next());
-    let last = last.unwrap_or_default().trim();
+    let last = list
+        .to_str()
+        .ok()
+        .and_then(|list| list.rsplit(',').next())
+        .unwrap_or_default()
+        .trim();
     let address = last
         .parse::<IpAddr>()
         .or_else(|_| last.parse().map(|it: SocketAddr| it.ip()));

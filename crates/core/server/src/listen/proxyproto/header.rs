@@ -35,8 +35,10 @@ impl ParsedProxyHeader {
         }
         match ProxyHeader::parse(octets, ParseConfig::default()) {
             Ok((header, length)) => {
-                let client = header.proxied_address().map(|addresses| addresses.source);
-                let client = client.map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
+                let client = header
+                    .proxied_address()
+                    .map(|addresses| addresses.source)
+                    .map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
                 Self::Complete { length, client }
             }
             Err(Error::BufferTooShort) if octets.len() < MAX_LENGTH => Self::Incomplete,
@@ -74,7 +76,8 @@ mod tests {
             ),
             (v2(b"\x20\0\0\0"), None),
         ] {
-            let (length, client) = (header.len(), client.map(|it| it.parse().unwrap()));
+            let length = header.len();
+            let client = client.map(|it| it.parse().unwrap());
             for cut in 0..length {
                 assert_eq!(
                     ParsedProxyHeader::read(&header[..cut]),

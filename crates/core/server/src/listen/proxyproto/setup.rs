@@ -45,7 +45,8 @@ pub fn setup(
     written: &[&RawDirective],
 ) -> Option<Located<TrustedProxies>> {
     let directive = written.first()?;
-    let (mut proxies, mut has_allow) = (TrustedProxies::default(), false);
+    let mut proxies = TrustedProxies::default();
+    let mut has_allow = false;
     for directive in written {
         scope.warn_of_arguments(directive);
     }

@@ -63,8 +63,9 @@ async fn answer(
     send: &mut SendStream,
     receive: RecvStream,
 ) -> Result<(), DoqErrorCode> {
-    let read = timeout(connection.limits.read, read_query(connection, receive)).await;
-    let message = read.map_err(|_| DoqErrorCode::ProtocolError)??;
+    let message = timeout(connection.limits.read, read_query(connection, receive))
+        .await
+        .map_err(|_| DoqErrorCode::ProtocolError)??;
     let is_padded = connection.should_pad(&message);
     connection.await_zone_version(&message).await;
     connection.wait_for_buffer_space().await;

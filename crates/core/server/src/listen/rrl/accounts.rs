@@ -51,7 +51,8 @@ impl RateLimitAccounts {
         let allocate = || (0..self.size).map(|_| AtomicU64::new(0)).collect();
         let hash = usize::try_from(self.hasher.hash_one(key) >> 32).unwrap_or_default();
         let account = &self.table.get_or_init(allocate)[hash % self.size];
-        let (now, cost) = (nanoseconds(self.age(now)), nanoseconds(cost));
+        let now = nanoseconds(self.age(now));
+        let cost = nanoseconds(cost);
         let allowed = now + cost.max(nanoseconds(BURST));
         let charge = |paid: u64| (paid.max(now) + cost).min(allowed + nanoseconds(window));
         let (Ok(before) | Err(before)) =

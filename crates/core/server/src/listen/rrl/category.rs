@@ -61,8 +61,8 @@ impl RrlResponseCategory {
     ) -> impl Iterator<Item = RateLimitKey<'a>> {
         let keys = match (self, response) {
             (Self::Answer, Some(response)) => {
-                let question = response.question();
-                let question = question
+                let question = response
+                    .question()
                     .map(|(name, qtype, _)| RateLimitKey::Question(name.to_name(), qtype.0));
                 [question, Some(RateLimitKey::Data(digest(response)))]
             }
@@ -77,10 +77,9 @@ impl RrlResponseCategory {
 /// CNAME records, which can depend on the query name.
 fn digest(response: &Message) -> u64 {
     let hasher = BuildHasherDefault::<DefaultHasher>::default();
-    let answers = response
+    response
         .records()
-        .filter(|it| it.section == Section::Answer);
-    answers
+        .filter(|it| it.section == Section::Answer)
         .map(|record| {
             // The data of an alias or of an NSEC record can be made from the query name.
             let varies = matches!(record.rtype, Rtype::RRSIG | Rtype::NSEC | Rtype::CNAME);

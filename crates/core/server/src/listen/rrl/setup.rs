@@ -152,11 +152,16 @@ where
     T: FromStr + PartialOrd + Display,
 {
     let property = &words.current().text;
-    let number = words.expect()?.text.parse::<T>().ok();
-    number.filter(|it| range.contains(it)).ok_or_else(|| {
-        let (min, max) = range.into_inner();
-        words.error(format!(
-            "{property} must be a whole number from {min} to {max}"
-        ))
-    })
+    words
+        .expect()?
+        .text
+        .parse::<T>()
+        .ok()
+        .filter(|it| range.contains(it))
+        .ok_or_else(|| {
+            let (min, max) = range.into_inner();
+            words.error(format!(
+                "{property} must be a whole number from {min} to {max}"
+            ))
+        })
 }

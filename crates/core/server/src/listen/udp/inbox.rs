@@ -62,8 +62,9 @@ impl<P: PeerAddr> UdpReceiveBatch<P> {
     #[inline]
     pub(super) fn octets(&self, query: &QueryDatagram<P>) -> &[u8] {
         let octets = self.receiver.octets();
-        let octets = octets.get(query.start..query.start + query.length);
-        let octets = octets.unwrap_or_default();
+        let octets = octets
+            .get(query.start..query.start + query.length)
+            .unwrap_or_default();
         // Keep only the header of an oversized query, so that the client gets FORMERR.
         match octets.len() > MAX_QUERY_SIZE && !is_update(octets) {
             true => &octets[..HEADER_LEN],
@@ -212,7 +213,11 @@ mod tests {
     }
 
     fn texts(inbox: &UdpReceiveBatch<SockaddrIn>) -> Vec<&str> {
-        let octets = inbox.queries().iter().map(|query| inbox.octets(query));
-        octets.map(|o| std::str::from_utf8(o).unwrap()).collect()
+        inbox
+            .queries()
+            .iter()
+            .map(|query| inbox.octets(query))
+            .map(|o| std::str::from_utf8(o).unwrap())
+            .collect()
     }
 }

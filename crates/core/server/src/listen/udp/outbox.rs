@@ -256,7 +256,8 @@ mod tests {
     #[test]
     fn responses_of_all_lengths_reach_their_clients() {
         for segments in [false, true] {
-            let (server, clients) = (bind(), [bind(), bind()]);
+            let server = bind();
+            let clients = [bind(), bind()];
             let mut outbox = UdpSendBatch::<SockaddrIn>::new(segments);
             let plan: [(usize, &[u8]); 9] = [
                 (0, b"aaaa"),
@@ -274,8 +275,11 @@ mod tests {
             }
             assert_eq!(outbox.flush(&server), 0);
             for (number, client) in clients.iter().enumerate() {
-                let expected = plan.iter().filter(|(to, _)| *to == number);
-                let expected: Vec<_> = expected.map(|(_, octets)| octets.to_vec()).collect();
+                let expected: Vec<_> = plan
+                    .iter()
+                    .filter(|(to, _)| *to == number)
+                    .map(|(_, octets)| octets.to_vec())
+                    .collect();
                 assert_eq!(read(client), expected, "{number} {segments}");
             }
         }
@@ -283,7 +287,8 @@ mod tests {
 
     #[test]
     fn a_run_is_one_message() {
-        let (server, client) = (bind(), bind());
+        let server = bind();
+        let client = bind();
         setsockopt(&client, sockopt::UdpGroSegment, &true).unwrap();
         let mut outbox = UdpSendBatch::<SockaddrIn>::new(true);
         for octets in [&b"aaaa"[..], b"bbbb", b"cc", b"dddd"] {
@@ -296,7 +301,8 @@ mod tests {
 
     #[test]
     fn a_rejected_run_is_sent_as_separate_datagrams() {
-        let (server, client) = (bind(), bind());
+        let server = bind();
+        let client = bind();
         setsockopt(&client, sockopt::RcvBuf, &(4 << 20)).unwrap();
         let mut outbox = UdpSendBatch::<SockaddrIn>::new(true);
         // More segments than any kernel accepts.
@@ -315,7 +321,8 @@ mod tests {
 
     #[test]
     fn a_client_that_cannot_be_reached_does_not_stop_the_others() {
-        let (server, client) = (bind(), bind());
+        let server = bind();
+        let client = bind();
         let nowhere = SockaddrIn::new(127, 0, 0, 1, 0);
         let mut outbox = UdpSendBatch::<SockaddrIn>::new(true);
         for to in [nowhere, nowhere, peer(&client), nowhere, peer(&client)] {
@@ -383,7 +390,8 @@ mod tests {
 
     #[test]
     fn a_full_outbox_of_the_longest_responses_is_sent() {
-        let (server, client) = (bind(), bind());
+        let server = bind();
+        let client = bind();
         setsockopt(&client, sockopt::RcvBuf, &(4 << 20)).unwrap();
         setsockopt(&server, sockopt::SndBuf, &(4 << 20)).unwrap();
         let mut outbox = UdpSendBatch::<SockaddrIn>::new(true);

@@ -43,7 +43,8 @@ impl UdpWorker {
             received,
             read,
         } = query;
-        let (peer, local) = (datagram.peer, datagram.local);
+        let peer = datagram.peer;
+        let local = datagram.local;
         response.clear();
         let Some(admission) = limiter.admit(batch.routing.zones(), &received) else {
             return;
@@ -55,7 +56,8 @@ impl UdpWorker {
             ResponseWriter::header_only(response, query.id, query.flags, Rcode::FORMERR);
             MessageDisposition::Respond
         } else {
-            let (size, client) = (received.message.len(), received.client.ip());
+            let size = received.message.len();
+            let client = received.client.ip();
             let fast_path = read.map_or(FastPathResult::Fallback, |read| {
                 batch.answer(read, (size, client), || received, tallies, response)
             });

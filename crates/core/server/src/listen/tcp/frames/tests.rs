@@ -14,7 +14,8 @@ use crate::{ClientLimits, testing};
 #[tokio::test]
 async fn messages_are_split_however_the_bytes_arrive() {
     let (mut frames, mut client) = pair().await;
-    let (idle, read) = (Duration::from_secs(5), Duration::from_secs(5));
+    let idle = Duration::from_secs(5);
+    let read = Duration::from_secs(5);
     let framed = [b"\0\x03abc".as_slice(), b"\0\0", b"\0\x01d"].concat();
     let sending = async {
         for octet in &framed {
@@ -49,7 +50,8 @@ async fn a_truncated_message_is_an_error() {
 #[tokio::test]
 async fn idle_and_read_timeouts_are_separate() {
     let (mut frames, mut client) = pair().await;
-    let (short, long) = (Duration::from_millis(30), Duration::from_mins(1));
+    let short = Duration::from_millis(30);
+    let long = Duration::from_mins(1);
     let error = frames.next(short, long).await.unwrap_err();
     assert_eq!(
         (error.kind(), frames.buffer.len()),
@@ -67,7 +69,8 @@ async fn idle_and_read_timeouts_are_separate() {
 #[tokio::test]
 async fn reading_a_message_is_cancel_safe() {
     let (mut frames, mut client) = pair().await;
-    let (idle, read) = (Duration::from_secs(5), Duration::from_secs(5));
+    let idle = Duration::from_secs(5);
+    let read = Duration::from_secs(5);
     client.write_all(b"\0\x02a").await.unwrap();
     let given_up = timeout(Duration::from_millis(50), frames.next(idle, read)).await;
     assert!(given_up.is_err());

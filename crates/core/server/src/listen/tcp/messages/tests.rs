@@ -38,10 +38,7 @@ fn the_connection_with_the_most_unsent_bytes_is_evicted() {
         .unzip();
     let permits = Arc::new(Semaphore::new(100));
     let permit = || Arc::clone(&permits).try_acquire_owned().unwrap();
-    let closed = || -> Vec<bool> {
-        let states = tokens.iter().map(CancellationToken::is_cancelled);
-        states.collect()
-    };
+    let closed = || -> Vec<bool> { tokens.iter().map(CancellationToken::is_cancelled).collect() };
     for (sender, octets) in [(0, 300), (1, 500), (2, 200)] {
         senders[sender].send(&vec![0; octets - 2], false, permit());
     }
