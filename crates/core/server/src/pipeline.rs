@@ -117,7 +117,9 @@ impl QueryContext<'_> {
     /// Runs the query, or its rewritten form `changed`, through the query filters, stages and
     /// response filters.
     fn process(&mut self, changed: Option<QueryRewriteChain>) -> QueryProgress {
-        let (block, query, received) = (self.block, self.query, self.received);
+        let block = self.block;
+        let query = self.query;
+        let received = self.received;
         let params = response_params(Some(block), query, received);
         let request = received.request(query);
         let changed =
@@ -327,18 +329,20 @@ fn postprocess(
         Some(rules) => rules.filter(request, received.is_signed, message),
         None => Some(message),
     };
-    let written = Message::parse(mem::take(out)).ok().and_then(filtered);
-    let reverted = written.and_then(|message| {
-        if reverts.is_empty() {
-            return Some(message);
-        }
-        let mut reply = DecodedReply::from_message(&message);
-        for revert in reverts.iter().rev() {
-            revert.revert(&mut reply);
-        }
-        // The aliases that led here are only now part of the response.
-        reply.to_message(query.question).and_then(filtered)
-    });
+    let reverted = Message::parse(mem::take(out))
+        .ok()
+        .and_then(filtered)
+        .and_then(|message| {
+            if reverts.is_empty() {
+                return Some(message);
+            }
+            let mut reply = DecodedReply::from_message(&message);
+            for revert in reverts.iter().rev() {
+                revert.revert(&mut reply);
+            }
+            // The aliases that led here are only now part of the response.
+            reply.to_message(query.question).and_then(filtered)
+        });
     let Some(mut message) = reverted else {
         writer::empty(out, request.query, params, Rcode::SERVFAIL, false);
         return Rcode::SERVFAIL;
@@ -355,12 +359,15 @@ fn postprocess(
     };
     let ede = message.ede().filter(|_| params.ede.is_none());
     let params = ede.map_or(*params, |ede: ExtendedDnsError| params.with_ede(ede, ""));
-    let (limit, edns) = (params.limit, params.edns());
+    let limit = params.limit;
+    let edns = params.edns();
     ResponseWriter::relay(out, request.query, head, &message, limit, &edns);
     if let Some([f0, f1]) = out.get(FLAGS_RANGE) {
         let flags = Flags(u16::from_be_bytes([*f0, *f1]));
-        let filters = block.response_filters().iter();
-        let changed = filters.fold(flags, |flags, filter| filter.flags(flags));
+        let changed = block
+            .response_filters()
+            .iter()
+            .fold(flags, |flags, filter| filter.flags(flags));
         write_flags(out, changed);
     }
     head.rcode

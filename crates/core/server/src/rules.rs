@@ -61,8 +61,12 @@ impl RuleIndex {
         let mut best: Option<usize> = None;
         let mut search = |rules: &RuleNumbers| {
             let limit = best.unwrap_or(usize::MAX);
-            let mut earlier = rules.iter().copied().take_while(|rule| *rule < limit);
-            best = earlier.find(|rule| accepts(*rule)).or(best);
+            best = rules
+                .iter()
+                .copied()
+                .take_while(|rule| *rule < limit)
+                .find(|rule| accepts(*rule))
+                .or(best);
         };
         for zone in self.zones.enclosing(qname.as_wire()) {
             search(&zone.for_all_clients);

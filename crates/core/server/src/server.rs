@@ -226,9 +226,10 @@ impl Server {
             }
         }
         let active: Vec<ListenAddr> = listeners.keys().copied().collect();
-        let unused = self.inherited.unused(&active);
-        let unused =
-            unused.map(|(transport, bound)| problems::inherited_socket_unused(transport, bound));
+        let unused = self
+            .inherited
+            .unused(&active)
+            .map(|(transport, bound)| problems::inherited_socket_unused(transport, bound));
         self.reporter
             .replace(problems::INHERITED_SOCKET_UNUSED, unused);
     }
@@ -239,8 +240,9 @@ impl Server {
     pub fn trace(&self, request: &QueryTraceRequest, to: Option<ListenAddr>) -> Option<QueryTrace> {
         let (listener, routing) = {
             let listeners = self.listeners.lock();
-            let mut listeners = listeners.iter();
-            let found = listeners.find(|(addr, _)| to.is_none_or(|to| **addr == to))?;
+            let found = listeners
+                .iter()
+                .find(|(addr, _)| to.is_none_or(|to| **addr == to))?;
             (*found.0, found.1.routing.load_full())
         };
         Some(trace::trace(

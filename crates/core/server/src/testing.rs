@@ -72,8 +72,9 @@ pub(crate) fn table(rows: &[(u16, &str, Rdata)]) -> Arc<RecordTable> {
     let mut builder = TableBuilder::new(Arc::clone(&table));
     for layer in 0..=rows.iter().map(|row| row.0).max().unwrap_or(0) {
         builder.add_layer(TableLayerId(layer), TableLayerOptions::default());
-        let of_layer = rows.iter().filter(|row| row.0 == layer);
-        let rows = of_layer
+        let rows = rows
+            .iter()
+            .filter(|row| row.0 == layer)
             .map(|(_, owner, rdata)| RecordRow {
                 owner: name(owner),
                 rdata: rdata.clone(),

@@ -129,8 +129,11 @@ impl QueryTrace {
         let upstream = recorder.upstream();
         let mut stanzas = self.preview.iter().flat_map(ForwardPreview::chain);
         let has_answered = |stanza: &&ForwardPreview| {
-            let mut addresses = stanza.upstreams.iter().map(|it| &it.address);
-            addresses.any(|address| Some(address) == upstream.as_ref())
+            stanza
+                .upstreams
+                .iter()
+                .map(|it| &it.address)
+                .any(|address| Some(address) == upstream.as_ref())
         };
         self.answering_stanza = stanzas.find(has_answered).map(|it| it.stanza);
         drop(stanzas);
@@ -219,7 +222,8 @@ fn trace_over(
         trace.result = parse_result(out);
         return trace;
     };
-    let (shared, mut out) = (shared(table), Vec::new());
+    let shared = shared(table);
+    let mut out = Vec::new();
     let snapshot = table.load_full();
     let progress = pipeline::run(QueryContext {
         shared: &shared,
@@ -298,8 +302,9 @@ impl QueryTrace {
         let (Some(resolver), Some(question)) = (resolver, pending.question()) else {
             return;
         };
-        let special = pending.resolver();
-        let special = special.and_then(|resolver| resolver.cached(&question, now()));
+        let special = pending
+            .resolver()
+            .and_then(|resolver| resolver.cached(&question, now()));
         self.is_special = special.is_some();
         // The cached answer is not final if `rewrite` changes its CNAME target.
         let is_final =
@@ -307,7 +312,8 @@ impl QueryTrace {
         self.cached = resolver.peek(&question, now()).filter(is_final);
         let cached = self.cached.as_ref().map(|cached| cached.answer.clone());
         if let Some(answer) = special.or(cached) {
-            let (answer_result, mut out) = (Ok(answer), Vec::new());
+            let answer_result = Ok(answer);
+            let mut out = Vec::new();
             match pending.follow_up(shared, &answer_result, &mut out) {
                 Some(Some(next)) => return self.record_pending(next, blocks, recorder, shared),
                 Some(None) => {}

@@ -106,15 +106,19 @@ impl ZoneQueryStage {
     /// instead.
     fn falls_through(&self, reply: &DecodedReply, request: &DnsRequest<'_>) -> bool {
         // A negative response contains the SOA of its zone (RFC 2308 §3).
-        let mut records = reply.records.iter();
-        let soa = records.find(|record| record.rtype == Rtype::SOA);
+        let soa = reply
+            .records
+            .iter()
+            .find(|record| record.rtype == Rtype::SOA);
         soa.is_some_and(|soa| self.falls_through_from(&soa.owner, &request.query.qname))
     }
 
     /// Returns whether `fallthrough` of the zone `apex` covers `qname`.
     fn falls_through_from(&self, apex: &Name, qname: &Qname) -> bool {
-        let found = self.fallthrough.iter().find(|(zone, _)| zone == apex);
-        found.is_some_and(|(_, fallthrough)| is_covered(fallthrough.as_ref(), qname))
+        self.fallthrough
+            .iter()
+            .find(|(zone, _)| zone == apex)
+            .is_some_and(|(_, fallthrough)| is_covered(fallthrough.as_ref(), qname))
     }
 
     /// Sets the filter that chooses which addresses of a health-checked `pool` are answered.
@@ -314,12 +318,10 @@ fn missing_target(reply: &DecodedReply, is_implied: impl Fn(&Name) -> bool) -> O
     if is_signed {
         return None;
     }
-    let mut answers = reply
+    let last = reply
         .records
         .iter()
-        .filter(|r| r.section == Section::Answer);
-    let last = answers
-        .next_back()
+        .rfind(|record| record.section == Section::Answer)
         .filter(|last| last.rtype == Rtype::CNAME)?;
     Name::from_wire(&last.rdata)
         .ok()

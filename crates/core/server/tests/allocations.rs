@@ -170,8 +170,9 @@ async fn resolver(upstream: &FakeUpstream) -> Resolver {
         upstreams: vec![UpstreamConfig::Addr(upstream.addr())],
         ..ForwardConfig::default()
     };
-    let stanza = ForwardStanza::build(config, &context).await;
-    let stanza = stanza.expect("the upstream has an address");
+    let stanza = ForwardStanza::build(config, &context)
+        .await
+        .expect("the upstream has an address");
     let cache = ResponseCache::new(
         CacheConfig::default(),
         &CacheMetricLabels::default(),

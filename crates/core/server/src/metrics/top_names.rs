@@ -41,9 +41,11 @@ impl TopNamesSampler {
             samples.counts.clear();
         }
         samples.until = Some(now + WATCH_TIMEOUT);
-        let counts = samples.counts.iter();
-        let mut top: Vec<(Name, u64)> =
-            counts.map(|(name, count)| (name.clone(), *count)).collect();
+        let mut top: Vec<(Name, u64)> = samples
+            .counts
+            .iter()
+            .map(|(name, count)| (name.clone(), *count))
+            .collect();
         drop(samples);
         self.is_watched.store(true, Ordering::Relaxed);
         top.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
@@ -69,7 +71,8 @@ impl TopNamesSampler {
             return;
         }
         if samples.period_end.is_none_or(|end| end <= now) {
-            (samples.period_end, samples.in_period) = (Some(now + PERIOD), 0);
+            samples.period_end = Some(now + PERIOD);
+            samples.in_period = 0;
         }
         if samples.in_period >= MAX_SAMPLES_PER_PERIOD {
             return;
@@ -115,7 +118,8 @@ mod tests {
 
     #[test]
     fn names_are_sampled_only_while_watched() {
-        let (top_names, start) = (TopNamesSampler::default(), crate::clock::now());
+        let top_names = TopNamesSampler::default();
+        let start = crate::clock::now();
         let after = |seconds| start + Duration::from_secs(seconds);
         assert!(!top_names.is_watched());
         assert_eq!(top_names.watch(start, 10), []);
@@ -135,7 +139,8 @@ mod tests {
 
     #[test]
     fn sampling_is_rate_limited() {
-        let (top_names, now) = (TopNamesSampler::default(), crate::clock::now());
+        let top_names = TopNamesSampler::default();
+        let now = crate::clock::now();
         top_names.watch(now, 1);
         for now in [now, now + PERIOD] {
             for _ in 0..1_000 {
@@ -147,7 +152,8 @@ mod tests {
 
     #[test]
     fn a_flood_of_names_is_bounded_and_keeps_the_frequent_ones() {
-        let (top_names, mut now) = (TopNamesSampler::default(), crate::clock::now());
+        let top_names = TopNamesSampler::default();
+        let mut now = crate::clock::now();
         for number in 0..3 * MAX_NAMES {
             now += PERIOD / 4;
             if number % 1_000 == 0 {

@@ -99,15 +99,18 @@ impl QueryTotals {
     /// latency. Returns `None` if no queries were counted.
     pub fn p99(&self) -> Option<f64> {
         let (_, all) = *self.times.last()?;
-        let mut times = self.times.iter();
-        let found = times.find(|(bound, count)| bound.is_finite() && count * 100 >= all * 99);
-        found.filter(|_| all > 0).map(|(bound, _)| *bound)
+        self.times
+            .iter()
+            .find(|(bound, count)| bound.is_finite() && count * 100 >= all * 99)
+            .filter(|_| all > 0)
+            .map(|(bound, _)| *bound)
     }
 }
 
 fn label<'m>(metric: &'m Metric, name: &str) -> &'m str {
-    let mut labels = metric.get_label().iter();
-    labels
+    metric
+        .get_label()
+        .iter()
         .find(|label| label.name() == name)
         .map_or("", |label| label.value())
 }

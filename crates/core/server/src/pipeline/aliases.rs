@@ -85,7 +85,8 @@ pub(crate) fn covered_type(record: &ReplyRecord) -> Rtype {
 
 /// Returns a copy of the query `message` with its name replaced by the CNAME `target`.
 pub(crate) fn query_for_target(target: &Name, message: &[u8], query: &Query<'_>) -> Vec<u8> {
-    let (t, c) = (query.qtype.0.to_be_bytes(), query.qclass.0.to_be_bytes());
+    let t = query.qtype.0.to_be_bytes();
+    let c = query.qclass.0.to_be_bytes();
     with_question(message, query, &[target.as_wire(), &t, &c].concat())
 }
 
@@ -118,17 +119,21 @@ pub(crate) fn redirected(
 ) -> Option<PartialResponse> {
     let may_repeat = may_repeat && matches!(message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN);
     let mut reply = DecodedReply::from_message(message);
-    let mut records = reply.records.iter_mut().enumerate();
-    let (last, target, unchanged_alias) = records.find_map(|(at, record)| {
-        let is_alias = record.section == Section::Answer && record.rtype == Rtype::CNAME;
-        let target = Name::from_wire(&record.rdata).ok().filter(|_| is_alias)?;
-        let other = redirect(reverts, &target)?;
-        if other == target {
-            return may_repeat.then(|| (at, other, Some(record.owner.clone())));
-        }
-        record.rdata = other.as_wire().to_vec();
-        Some((at, other, None))
-    })?;
+    let (last, target, unchanged_alias) =
+        reply
+            .records
+            .iter_mut()
+            .enumerate()
+            .find_map(|(at, record)| {
+                let is_alias = record.section == Section::Answer && record.rtype == Rtype::CNAME;
+                let target = Name::from_wire(&record.rdata).ok().filter(|_| is_alias)?;
+                let other = redirect(reverts, &target)?;
+                if other == target {
+                    return may_repeat.then(|| (at, other, Some(record.owner.clone())));
+                }
+                record.rdata = other.as_wire().to_vec();
+                Some((at, other, None))
+            })?;
     let rest = reply.records.split_off(last + 1);
     if let Some(alias) = unchanged_alias {
         // The signature and the wildcard proof of an unchanged record stay valid.

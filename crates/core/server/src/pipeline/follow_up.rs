@@ -23,8 +23,7 @@ fn requested_follow_up(
     request: &DnsRequest<'_>,
     response: Option<&Message>,
 ) -> Option<RewrittenQuery> {
-    let mut filters = block.response_filters().iter();
-    filters.find_map(|filter| {
+    block.response_filters().iter().find_map(|filter| {
         let may_follow_up = filter.may_follow_up(request);
         may_follow_up.then(|| filter.follow_up(request, response))?
     })

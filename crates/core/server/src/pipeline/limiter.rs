@@ -188,11 +188,11 @@ impl QueryLimiterState {
         is_past_grace: impl Fn(&WaitingQuery) -> bool,
         is_candidate: impl Fn(&WaitingQuery) -> bool,
     ) -> Option<()> {
-        let mut late = self
+        let (id, _) = self
             .queries
             .iter()
-            .take_while(|(_, query)| is_past_grace(query));
-        let (id, _) = late.find(|(_, query)| !query.is_protected && is_candidate(query))?;
+            .take_while(|(_, query)| is_past_grace(query))
+            .find(|(_, query)| !query.is_protected && is_candidate(query))?;
         self.remove(*id)
     }
 }

@@ -93,7 +93,9 @@ impl QueryRunner {
                 signing.sign(response);
             }
         };
-        let (client, size, now) = (pending.client(), pending.permits(), pending.received_at());
+        let client = pending.client();
+        let size = pending.permits();
+        let now = pending.received_at();
         let mut permit = match self.limiter.try_acquire(client, size, now) {
             Ok(permit) => permit,
             Err(limit) => {

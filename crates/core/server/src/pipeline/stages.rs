@@ -233,7 +233,8 @@ impl<'a> QueryStageRunner<'a> {
         out: &mut Vec<u8>,
     ) -> Option<QueryProgress> {
         let done = self.run_stages(self.block.zones(), denial, out)?;
-        let (startup, Query { qname, qtype, .. }) = (self.block.startup(), self.query);
+        let startup = self.block.startup();
+        let Query { qname, qtype, .. } = self.query;
         // Startup may have ended during the lookup, so its state before the lookup counts.
         if matches!(&done, Done(outcome) if outcome.rcode == Some(Rcode::NXDOMAIN))
             && startup.was_waiting(self.received.snapshot_time)
@@ -256,12 +257,11 @@ impl<'a> QueryStageRunner<'a> {
             Rcode::NXDOMAIN => AnswerKind::Denial,
             _ => AnswerKind::Zone,
         };
-        let aliases = reply
+        let targets = reply
             .records
             .iter()
-            .filter(|record| record.rtype == Rtype::CNAME);
-        let targets =
-            aliases.filter_map(|alias| Some((&Name::from_wire(&alias.rdata).ok()?).into()));
+            .filter(|record| record.rtype == Rtype::CNAME)
+            .filter_map(|alias| Some((&Name::from_wire(&alias.rdata).ok()?).into()));
         let limit = self.ttl_limit(targets, kind);
         for record in &mut reply.records {
             record.ttl = record.ttl.min(limit);
@@ -351,7 +351,8 @@ impl<'a> QueryStageRunner<'a> {
         };
         let params = self.params.with_optional_ede(ede.as_ref());
         let head = params.head(reply.rcode, reply.flags.has(Flags::AUTHORITATIVE));
-        let (limit, edns) = (params.limit, params.edns());
+        let limit = params.limit;
+        let edns = params.edns();
         ResponseWriter::relay(out, self.query, head, &message, limit, &edns);
         QueryOutcome {
             ede: ede.map(|(ede, text)| (ede, text.into())),

@@ -38,7 +38,8 @@ impl QueryFilter for RefuseTypeFilter {
         if request.query.qtype != self.0 {
             return QueryFilterVerdict::Pass;
         }
-        let (rcode, ede) = (Rcode::REFUSED, ExtendedDnsError::BLOCKED);
+        let rcode = Rcode::REFUSED;
+        let ede = ExtendedDnsError::BLOCKED;
         QueryFilterVerdict::Deny { rcode, ede }
     }
 }

@@ -91,13 +91,13 @@ impl NegativeSoaParams {
     /// that the response covers only that name.
     pub(crate) fn for_name(absent: &Qname, layer: &LocalRecordLayer, serial: u32) -> Self {
         let length = absent.as_wire().len();
-        let zone = layer
+        let apex_length = layer
             .zones
             .iter()
             .filter(|zone| !zone.is_root() && absent.is_within(zone))
             .map(|zone| zone.as_wire().len())
-            .max();
-        let apex_length = zone.unwrap_or(length);
+            .max()
+            .unwrap_or(length);
         Self {
             apex_offset: u16::try_from(length - apex_length).unwrap_or(0),
             apex_length,

@@ -58,8 +58,10 @@ impl<T> NetworkMap<T> {
 
     /// Iterates over all values, in no particular order.
     pub fn values(&self) -> impl Iterator<Item = &T> {
-        let groups = self.v4.iter().chain(&self.v6);
-        groups.flat_map(|group| group.values.values())
+        self.v4
+            .iter()
+            .chain(&self.v6)
+            .flat_map(|group| group.values.values())
     }
 
     /// Returns whether the map contains no network.

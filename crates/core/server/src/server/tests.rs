@@ -181,10 +181,8 @@ fn a_listener_stops_although_queries_wait_for_an_upstream() {
 #[test]
 fn a_port_that_is_taken_is_refused_and_nothing_changes() {
     let (server, _runtime) = server();
-    let (free, taken) = (
-        free_port(),
-        UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap(),
-    );
+    let free = free_port();
+    let taken = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = taken.local_addr().unwrap().port();
     let routings = BTreeMap::from([
         (loopback(free), routing(block(vec![layer(0)]))),
@@ -229,7 +227,8 @@ fn an_evicted_connection_does_not_wait_for_its_client() {
     let _other = connect();
     let evicted = &server.shared.families.evicted;
     eventually(|| (evicted.get() == 1).then_some(())).expect("room is made");
-    let (acceptor, other) = (1, 1);
+    let acceptor = 1;
+    let other = 1;
     let left = eventually(|| (server.queries.tasks().len() == acceptor + other).then_some(()));
     assert!(left.is_some(), "{} tasks", server.queries.tasks().len());
 }

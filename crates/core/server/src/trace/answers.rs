@@ -25,14 +25,16 @@ impl QueryTrace {
         let QueryTraceResult::Response(message) = &self.result else {
             return Vec::new();
         };
-        let records = DecodedReply::from_message(message).records.into_iter();
-        let records = records.filter(|record| record.section == Section::Answer);
-        let records = records.map(|record| AnswerRecord {
-            owner: record.owner.to_string(),
-            ttl: record.ttl,
-            rtype: record.rtype,
-            value: value_text(record.rtype, &record.rdata),
-        });
+        let records = DecodedReply::from_message(message)
+            .records
+            .into_iter()
+            .filter(|record| record.section == Section::Answer)
+            .map(|record| AnswerRecord {
+                owner: record.owner.to_string(),
+                ttl: record.ttl,
+                rtype: record.rtype,
+                value: value_text(record.rtype, &record.rdata),
+            });
         records.collect()
     }
 }

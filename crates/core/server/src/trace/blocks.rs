@@ -90,29 +90,37 @@ impl TracedServerBlocks {
         &self,
         copy: &Arc<RuntimeServerBlock>,
     ) -> Option<&Arc<RuntimeServerBlock>> {
-        let mut blocks = self.blocks.iter();
-        let found = blocks.find(|(_, it)| Arc::ptr_eq(it, copy));
-        found.map(|(original, _)| original)
+        self.blocks
+            .iter()
+            .find(|(_, it)| Arc::ptr_eq(it, copy))
+            .map(|(original, _)| original)
     }
 }
 
 /// Returns an instrumented copy of a block without metrics, logs or cache.
 fn copy(block: &RuntimeServerBlock, recorder: &QueryTraceRecorder) -> RuntimeServerBlock {
     let stages = |stages: &[Arc<dyn QueryStage>]| -> Vec<Arc<dyn QueryStage>> {
-        let stages = stages.iter().map(|stage| recorder.wrap(Arc::clone(stage)));
-        stages.map(|stage| Arc::new(stage) as Arc<_>).collect()
+        stages
+            .iter()
+            .map(|stage| recorder.wrap(Arc::clone(stage)))
+            .map(|stage| Arc::new(stage) as Arc<_>)
+            .collect()
     };
-    let query_filters = block.query_filters().iter().map(|filter| {
-        let filter = filter
-            .without_metrics()
-            .unwrap_or_else(|| Arc::clone(filter));
-        Arc::new(recorder.wrap(filter)) as Arc<_>
-    });
-    let mut query_filters: Vec<Arc<dyn QueryFilter>> = query_filters.collect();
+    let mut query_filters: Vec<Arc<dyn QueryFilter>> = block
+        .query_filters()
+        .iter()
+        .map(|filter| {
+            let filter = filter
+                .without_metrics()
+                .unwrap_or_else(|| Arc::clone(filter));
+            Arc::new(recorder.wrap(filter)) as Arc<_>
+        })
+        .collect();
     query_filters.push(Arc::new(recorder.clone()));
-    let response_filters = block.response_filters().iter();
-    let response_filters =
-        response_filters.map(|it| it.without_metrics().unwrap_or_else(|| Arc::clone(it)));
+    let response_filters = block
+        .response_filters()
+        .iter()
+        .map(|it| it.without_metrics().unwrap_or_else(|| Arc::clone(it)));
     RuntimeServerBlock::new(ServerBlockComponents {
         view: block.view().clone(),
         query_timeout: block.query_timeout(),

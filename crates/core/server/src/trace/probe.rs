@@ -46,8 +46,9 @@ impl RuntimeServerBlock {
 
     /// Returns whether the record table layer `layer` is searched for this name and type.
     pub fn searches(&self, layer: TableLayerId, name: &Name, qtype: Rtype) -> bool {
-        let mut layers = self.local().iter();
-        layers.any(|it| it.layer == layer && it.serves(&name.into(), qtype))
+        self.local()
+            .iter()
+            .any(|it| it.layer == layer && it.serves(&name.into(), qtype))
     }
 
     /// Returns the record table layer that answers for a name, or `None` if none has it. The RRset
@@ -70,15 +71,18 @@ impl RuntimeServerBlock {
 
     /// Returns the directive whose records are in a layer of the table, if this block has it.
     pub fn layer_plugin(&self, layer: TableLayerId) -> Option<&'static str> {
-        let found = self.local().iter().find(|it| it.layer == layer);
-        found.map(|it| it.plugin)
+        self.local()
+            .iter()
+            .find(|it| it.layer == layer)
+            .map(|it| it.plugin)
     }
 }
 
 fn any_answers(stages: &[Arc<dyn QueryStage>], name: &Name, qtype: Rtype) -> bool {
     let answers = |request: &DnsRequest<'_>| {
-        let mut results = stages.iter().map(|stage| stage.answer(request));
-        results
+        stages
+            .iter()
+            .map(|stage| stage.answer(request))
             .any(|result| !matches!(result, QueryStageResult::Next | QueryStageResult::Denied(_)))
     };
     !stages.is_empty() && with_request(name, qtype, answers) == Some(true)

@@ -42,8 +42,9 @@ impl ImpliedNames {
                 .answer(name, qtype, false)
                 .filter(|answer| !has_no_records(answer))
         };
-        let below_apex = qname.ancestors().take_while(|name| name != zone.apex());
-        let (wildcard, mut answer) = below_apex
+        let (wildcard, mut answer) = qname
+            .ancestors()
+            .take_while(|name| name != zone.apex())
             .skip_while(|name| !is_implied(name))
             .take_while(|name| existing(name).is_none())
             .find_map(|name| {

@@ -40,7 +40,8 @@ impl SimpleStageQuery<'_> {
         soa: RrsetRef<'_>,
         out: &mut Vec<u8>,
     ) -> SimpleStageResult {
-        let (set, ttl) = (soa, soa.ttl());
+        let set = soa;
+        let ttl = soa.ttl();
         write_denial(self, rcode, AuthorityRrset { apex, set, ttl }, out)
     }
 }
@@ -65,8 +66,10 @@ pub(super) fn write_answer(
     if count == 1 {
         query.answer(out, simple.head, [set.as_wire()], UDP_PAYLOAD);
     } else {
-        let rotation = simple.rotation.filter(|_| has_order);
-        let turn = rotation.map_or(0, |it| it.next_offset(qname, query.qtype));
+        let turn = simple
+            .rotation
+            .filter(|_| has_order)
+            .map_or(0, |it| it.next_offset(qname, query.qtype));
         query.answer(out, simple.head, set.rotated(turn), UDP_PAYLOAD);
     }
     if let Some(servers) = name_servers {
@@ -121,8 +124,10 @@ impl AuthorityRrset<'_> {
     /// Adds the records to the response that begins at `start`, before its OPT record.
     #[inline]
     fn add_to(&self, simple: &SimpleStageQuery<'_>, start: usize, out: &mut Vec<u8>) {
-        let last = out.last_chunk::<OPT_LEN>().copied();
-        let opt = last.filter(|_| simple.query.opt.is_some());
+        let opt = out
+            .last_chunk::<OPT_LEN>()
+            .copied()
+            .filter(|_| simple.query.opt.is_some());
         if opt.is_some() {
             out.truncate(out.len() - OPT_LEN);
         }

@@ -127,8 +127,7 @@ impl TransferHandler {
         let journals = self.journals.load();
         // The journal may lag slightly. Its version is good enough, because the next one has its
         // own NOTIFY.
-        let journal = journals.get(zone.apex());
-        let journal = journal.filter(|it| {
+        let journal = journals.get(zone.apex()).filter(|it| {
             Arc::ptr_eq(it.zone(), zone) || is_newer(zone.soa().serial, it.zone().soa().serial)
         });
         // The client may have that serial from an earlier process, with other records.
@@ -203,7 +202,8 @@ mod tests {
 
     /// Returns a handler whose journal contains versions 1 and 2.
     fn with_journal() -> TransferHandler {
-        let (mut zones, mut journals) = (ZoneMap::default(), ZoneJournalSet::default());
+        let mut zones = ZoneMap::default();
+        let mut journals = ZoneJournalSet::default();
         for zone in [version(1), version(2)] {
             zones.insert(zone.apex().clone(), Ok(zone));
             journals.update(&zones);
@@ -221,10 +221,8 @@ mod tests {
 
     /// Returns a zone that contains only an SOA record with this serial.
     fn version(serial: u32) -> Arc<Zone> {
-        let (name, octets) = (
-            "db".into(),
-            format!("@ 60 SOA a b {serial} 2 3 4 5\n").into_bytes(),
-        );
+        let name = "db".into();
+        let octets = format!("@ 60 SOA a b {serial} 2 3 4 5\n").into_bytes();
         let apex = "example.org".parse().unwrap();
         let loaded = Zone::read(&apex, InputFile { name, octets }, &mut |_, _| {
             Err(String::new())

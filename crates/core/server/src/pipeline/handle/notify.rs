@@ -21,7 +21,8 @@ pub(super) fn answer(
     let (outcome, signing) = match signed::verify(routing, block, &query, received, out) {
         Err(outcome) => (outcome, None),
         Ok(signing) => {
-            let (apex, from) = (query.qname.to_name(), received.client.ip());
+            let apex = query.qname.to_name();
+            let from = received.client.ip();
             let is_accepted = notified.on_notify(&apex, from);
             let rcode = if is_accepted {
                 Rcode::NOERROR

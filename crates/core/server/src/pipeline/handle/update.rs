@@ -63,8 +63,9 @@ pub(super) fn begin(
     let key = signing.as_ref().map(TsigResponseSigner::key);
     state.on_verified(key, &query.qname, received);
     let admitted = admit(responder.block, query, received).and_then(|message| {
-        let handled = block.and_then(|block| Some((block, block.update_handler()?)));
-        let (block, handler) = handled.ok_or_else(|| unknown_zone(state, &message.zone))?;
+        let (block, handler) = block
+            .and_then(|block| Some((block, block.update_handler()?)))
+            .ok_or_else(|| unknown_zone(state, &message.zone))?;
         Ok((block, handler, message))
     });
     let (block, handler, message) = match admitted {

@@ -44,8 +44,9 @@ impl PendingQuery {
         let query = Query::read(&self.message).ok()?;
         let is_from_zone_upstream = answer.message.is_from_zone_upstream();
         let to_message = |reply: &DecodedReply| {
-            let message = reply.to_message(query.question);
-            let mut message = message.unwrap_or_else(|| answer.message.clone());
+            let mut message = reply
+                .to_message(query.question)
+                .unwrap_or_else(|| answer.message.clone());
             message.set_from_zone_upstream(is_from_zone_upstream);
             message
         };

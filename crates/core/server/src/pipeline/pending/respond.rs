@@ -212,10 +212,8 @@ impl PendingQuery {
         if self.delayed.is_some() {
             return;
         }
-        let (kind, is_starting) = (
-            AnswerKind::forwarded(response),
-            !self.block.startup().is_over(),
-        );
+        let kind = AnswerKind::forwarded(response);
+        let is_starting = !self.block.startup().is_over();
         let max_ttl = ttl_limit(
             self.block.local(),
             &shared.table.load(),

@@ -68,9 +68,10 @@ impl QueryStageRunner<'_> {
         }
         pass_options(question, query, self.block);
         // The targets of local CNAMEs belong to local names, which are never blocked.
-        let policy = self.block.forward_policy();
-        let policy =
-            policy.filter(|_| self.received.aliases == 0 && !resolver.is_special_use(question));
+        let policy = self
+            .block
+            .forward_policy()
+            .filter(|_| self.received.aliases == 0 && !resolver.is_special_use(question));
         let request = self.received.request(query);
         let may_wait = !self.received.has_awaited_client;
         match policy.map(|policy| check_query(policy, &request, may_wait)) {

@@ -81,7 +81,8 @@ impl Iterator for TransferMessages {
 
     fn next(&mut self) -> Option<Vec<u8>> {
         self.is_complete = self.ahead.is_none();
-        let (message, mut next) = (self.ahead.take()?, Vec::new());
+        let message = self.ahead.take()?;
+        let mut next = Vec::new();
         if self.transfer.next(&mut next) {
             self.ahead = Some(next);
         } else if let (zone, "axfr") = &self.transfer.labels {
@@ -96,7 +97,8 @@ impl Iterator for TransferMessages {
 impl Drop for TransferMessages {
     fn drop(&mut self) {
         let result = if self.is_complete { "ok" } else { "aborted" };
-        let ((zone, kind), client) = (&self.transfer.labels, self.transfer.client);
+        let (zone, kind) = &self.transfer.labels;
+        let client = self.transfer.client;
         self.transfer.transfers.count(zone, kind, result);
         tracing::debug!(%zone, %client, kind, result, "zone transfer sent");
     }

@@ -99,7 +99,8 @@ fn forward_via_fast_path(
         mut tallies,
         ..
     } = UdpWorkerBuffers::default();
-    let (message, client) = (received.message, received.client.ip());
+    let message = received.message;
+    let client = received.client.ip();
     let mut parsed = ParsedQueryBatch::default();
     batch.read(std::iter::once(message), &mut qnames, &mut parsed);
     let read = parsed.queries(&qnames).next().flatten().unwrap();
@@ -138,8 +139,9 @@ impl LookupLog for LookupCounter {
 
 /// Returns the response code, and the type and owner of each record.
 fn summarize(message: &Message) -> (Rcode, Vec<(Rtype, String)>) {
-    let records = message.records();
-    let records = records.map(|record| (record.rtype, record.owner().unwrap().to_string()));
+    let records = message
+        .records()
+        .map(|record| (record.rtype, record.owner().unwrap().to_string()));
     (message.rcode(), records.collect())
 }
 
@@ -195,7 +197,8 @@ async fn forwarding_via_the_fast_path_gives_the_same_responses() {
                 client: SocketAddr::from((client, 4000)),
                 ..received(&message, Transport::Udp)
             };
-            let (mut out, mut missed) = (Vec::new(), None);
+            let mut out = Vec::new();
+            let mut missed = None;
             let step = if is_fast {
                 forward_via_fast_path(&shared, &routing, &received, &mut out, &mut missed)
             } else {

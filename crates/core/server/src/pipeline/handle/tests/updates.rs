@@ -96,7 +96,8 @@ impl UpdateListener {
 
     /// Sends a message over UDP and waits for its response.
     async fn send(&self, message: &[u8]) -> Option<Vec<u8>> {
-        let (shared, mut out) = (shared(table(&[])), Vec::new());
+        let shared = shared(table(&[]));
+        let mut out = Vec::new();
         let (snapshot, received) = (shared.table.load(), received(message, Transport::Udp));
         match handle(
             &shared,
@@ -229,7 +230,9 @@ async fn a_malformed_update_never_reaches_the_handler() {
         message[at] = octet;
         message
     };
-    let (wrong_type, later_edns, incomplete) = (changed(18, 1), changed(27, 1), changed(9, 5));
+    let wrong_type = changed(18, 1);
+    let later_edns = changed(27, 1);
+    let incomplete = changed(9, 5);
     assert_eq!(
         listener.send_signed(wrong_type).await.rcode(),
         Rcode::FORMERR

@@ -34,8 +34,7 @@ fn stage(texts: &[(&str, &str)], fallthrough: &[&str]) -> ZoneQueryStage {
     let passing = Some(Fallthrough {
         zones: vec![Name::root()],
     });
-    let fallthrough = fallthrough.iter();
-    let fallthrough = fallthrough.map(|apex| (name(apex), passing.clone()));
+    let fallthrough = fallthrough.iter().map(|apex| (name(apex), passing.clone()));
     let served = ServedZones::default();
     served.set_current(Arc::new(zones));
     ZoneQueryStage::new("file", served, fallthrough.collect())
@@ -149,17 +148,18 @@ fn zone_addresses_are_rotated() {
         ..block(Vec::new())
     });
     for qname in ["www.a.test", "to.a.test"] {
-        let first = (0..3).map(|_| {
-            let summary = summarize(&run_query(&shared, &routing, qname, Rtype::A).unwrap());
-            summary
-                .split(" A ")
-                .nth(1)
-                .unwrap()
-                .get(..1)
-                .unwrap()
-                .to_owned()
-        });
-        let first: std::collections::BTreeSet<String> = first.collect();
+        let first: std::collections::BTreeSet<String> = (0..3)
+            .map(|_| {
+                let summary = summarize(&run_query(&shared, &routing, qname, Rtype::A).unwrap());
+                summary
+                    .split(" A ")
+                    .nth(1)
+                    .unwrap()
+                    .get(..1)
+                    .unwrap()
+                    .to_owned()
+            })
+            .collect();
         assert_eq!(first.len(), 3, "{qname}");
     }
 }
@@ -204,8 +204,8 @@ async fn zone_cnames_and_referrals_are_resolved_upstream_for_allowed_clients() {
         (&["127.0.0.0/8"], vec![Arc::new(AnswersOnlyFilter) as _]),
         (&["192.0.2.0/24"], vec![]),
     ] {
-        let (may_recurse, is_minimal) =
-            (networks[0].starts_with("127"), !response_filters.is_empty());
+        let may_recurse = networks[0].starts_with("127");
+        let is_minimal = !response_filters.is_empty();
         let routing = routing(ServerBlockComponents {
             zones: zones(&[("a.test", text)], &[]),
             resolver: Some(resolver(&upstream, networks, true).await),
