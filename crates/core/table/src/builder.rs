@@ -189,8 +189,11 @@ impl TableBuilder {
     /// Returns the size of the table as of the last publish. The cost does not grow with the number
     /// of names.
     pub fn stats(&self) -> TableStats {
-        let layers = self.layers.iter().map(|(&id, layer)| layer.stats(id));
-        let layers: Vec<TableLayerStats> = layers.collect();
+        let layers: Vec<TableLayerStats> = self
+            .layers
+            .iter()
+            .map(|(&id, layer)| layer.stats(id))
+            .collect();
         TableStats {
             names: layers.iter().map(|layer| layer.names).sum(),
             rows: layers.iter().map(|layer| layer.rows).sum(),

@@ -64,8 +64,11 @@ impl NameChangeLog {
     /// the log no longer contains it.
     pub fn last_removal(&self, name: &Name) -> Option<ChangeLogEntry> {
         let state = self.state.lock();
-        let mut changes = state.changes.iter().rev();
-        let last = changes.find(|entry| entry.change.name == *name)?;
+        let last = state
+            .changes
+            .iter()
+            .rev()
+            .find(|entry| entry.change.name == *name)?;
         (!last.change.is_added).then(|| last.clone())
     }
 
@@ -77,8 +80,12 @@ impl NameChangeLog {
     /// Returns the retained changes after the one with `id`, oldest first.
     pub fn since(&self, id: u64) -> Vec<ChangeLogEntry> {
         let state = self.state.lock();
-        let changes = state.changes.iter().filter(|entry| entry.id > id);
-        changes.cloned().collect()
+        state
+            .changes
+            .iter()
+            .filter(|entry| entry.id > id)
+            .cloned()
+            .collect()
     }
 
     /// Returns the last `count` changes, newest first.
@@ -100,12 +107,14 @@ impl NameChangeLog {
         is_wanted: impl Fn(&Name) -> bool,
     ) -> Vec<ChangeLogEntry> {
         let state = self.state.lock();
-        let wanted = state
+        state
             .changes
             .iter()
             .rev()
-            .filter(|it| is_wanted(&it.change.name));
-        wanted.take(count).cloned().collect()
+            .filter(|it| is_wanted(&it.change.name))
+            .take(count)
+            .cloned()
+            .collect()
     }
 }
 

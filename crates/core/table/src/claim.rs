@@ -216,10 +216,11 @@ pub(crate) fn claims_of<'a>(
     source: u32,
     layer: TableLayerId,
 ) -> impl Iterator<Item = SourcedRecord<'a>> {
-    let pointers = rows
+    let first_pointer = rows
         .clone()
-        .filter(|(_, row)| row.kind == StoredRecordType::Ptr);
-    let first_pointer = pointers.map(|(position, _)| position).min();
+        .filter(|(_, row)| row.kind == StoredRecordType::Ptr)
+        .map(|(position, _)| position)
+        .min();
     rows.map(move |(position, row)| SourcedRecord {
         layer,
         kind: row.kind,
@@ -238,8 +239,9 @@ mod tests {
 
     #[test]
     fn row_types_survive_a_round_trip_through_an_octet() {
-        let kinds = (0..=u8::MAX).filter_map(|octet| Some((octet, StoredRecordType::read(octet)?)));
-        let kinds: Vec<_> = kinds.collect();
+        let kinds: Vec<_> = (0..=u8::MAX)
+            .filter_map(|octet| Some((octet, StoredRecordType::read(octet)?)))
+            .collect();
         for rtype in [Rtype::A, Rtype::AAAA, Rtype::CNAME, Rtype::PTR] {
             let kind = StoredRecordType::from_rtype(rtype).unwrap();
             assert_eq!(kind.rtype(), rtype);

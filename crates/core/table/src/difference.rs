@@ -32,8 +32,7 @@ impl TableSnapshot {
             let old = before.map_or_else(|| ShardView::new(&[]), |before| before.shard(number));
             let new = self.shard(number);
             for (at, owner) in new.owners() {
-                let was = old.position(new.tag(at), owner);
-                let was = was.map_or_else(
+                let was = old.position(new.tag(at), owner).map_or_else(
                     |_| NameEntries::default(),
                     |at| NameEntries(old.entries_at(at)),
                 );
@@ -54,8 +53,9 @@ impl TableSnapshot {
 impl<'s> NameEntries<'s> {
     /// Iterates over the name's own RRsets in a layer, excluding wildcard matches.
     pub fn rrsets(self, layer: TableLayerId) -> impl Iterator<Item = RrsetRef<'s>> {
-        let own = self.own().filter(move |entry| entry.layer == layer);
-        own.map(|entry| entry.rrset)
+        self.own()
+            .filter(move |entry| entry.layer == layer)
+            .map(|entry| entry.rrset)
     }
 
     /// Iterates over the name's own entries in all layers.

@@ -81,8 +81,11 @@ impl RecordChangeFeed {
     /// notified of each later change.
     pub fn subscribe(&self, changed: Arc<Notify>) -> RecordFeedSubscription {
         let mut state = self.0.lock();
-        let sources = state.rows.keys().map(|source| (source.clone(), false));
-        let sources = sources.collect();
+        let sources = state
+            .rows
+            .keys()
+            .map(|source| (source.clone(), false))
+            .collect();
         let number = state.next;
         state.next += 1;
         state
@@ -107,8 +110,11 @@ impl RecordFeedSubscription {
             let rows = rows.get(&source).cloned().unwrap_or_default();
             (source, rows)
         };
-        let sources = sources.unwrap_or_default().into_keys();
-        sources.map(with_rows).collect()
+        sources
+            .unwrap_or_default()
+            .into_keys()
+            .map(with_rows)
+            .collect()
     }
 }
 

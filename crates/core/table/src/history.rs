@@ -194,7 +194,8 @@ mod tests {
     fn old_names_are_forgotten_unless_they_are_removed_again() {
         let history = NameHistory::default();
         let numbered = |number: usize| name(&format!("n{number}.example.org"));
-        let (regular, total) = (name("app.example.org"), 8 * MAX_NAMES);
+        let regular = name("app.example.org");
+        let total = 8 * MAX_NAMES;
         for number in 0..total {
             history.record_removed(&numbered(number));
             if number % 1_000 == 0 {

@@ -89,8 +89,9 @@ impl ListedNameRecords<'_> {
 
     /// Iterates over the source number and value of each row.
     pub fn values(&self) -> impl Iterator<Item = (usize, Rdata)> {
-        let claims = self.claims.iter();
-        claims.filter_map(|claim| Some((usize::try_from(claim.source).ok()?, claim.rdata()?)))
+        self.claims
+            .iter()
+            .filter_map(|claim| Some((usize::try_from(claim.source).ok()?, claim.rdata()?)))
     }
 
     /// Returns each record with its source and whether it is served, in the order of

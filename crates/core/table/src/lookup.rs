@@ -111,7 +111,8 @@ impl TableSnapshot {
     /// Returns the addresses that any layer has for a name, following aliases within the table.
     /// The name is in lower-case wire form.
     pub fn addresses(&self, name: &[u8]) -> Vec<IpAddr> {
-        let (mut name, mut addresses) = (name.to_vec(), Vec::new());
+        let mut name = name.to_vec();
+        let mut addresses = Vec::new();
         for _ in 0..=MAX_CHAIN {
             let mut target = None;
             for view in self.layers() {
@@ -198,8 +199,9 @@ impl TableSnapshot {
             *start = u8::try_from(name.len() - above.len()).unwrap_or(u8::MAX);
             count += 1;
         }
-        let (mut low, mut high, mut nearest) =
-            (0usize, count, (&[][..], ShardEntrySlice::default()));
+        let mut low = 0usize;
+        let mut high = count;
+        let mut nearest = (&[][..], ShardEntrySlice::default());
         while low < high {
             let middle = low.midpoint(high);
             let start = starts.get(middle).copied().map_or(0, usize::from);

@@ -151,7 +151,8 @@ impl RecordRow {
     /// active record, but is preferred over other standby records.
     #[must_use]
     pub fn down(self) -> Self {
-        let (reason, row) = (self.hold_reason(), self.standby());
+        let reason = self.hold_reason();
+        let row = self.standby();
         let row = Self {
             ttl: row.ttl | DOWN,
             ..row
@@ -230,8 +231,10 @@ impl RecordRow {
 impl SourceRecordsUpdate {
     /// Marks all rows as [held](RecordRow::held).
     pub fn hold(&mut self, reason: HoldReason) {
-        let rows = std::mem::take(&mut self.rows).into_iter();
-        self.rows = rows.map(|row| row.held(reason)).collect();
+        self.rows = std::mem::take(&mut self.rows)
+            .into_iter()
+            .map(|row| row.held(reason))
+            .collect();
     }
 }
 

@@ -175,8 +175,10 @@ impl<'a> ShardView<'a> {
         if self.provenance(at) != ShardRecordProvenance::PerRow {
             return &[];
         }
-        let before = self.provenances().iter().take(at);
-        let before = before
+        let before = self
+            .provenances()
+            .iter()
+            .take(at)
             .filter(|word| read_provenance(**word) == ShardRecordProvenance::PerRow)
             .count();
         ProvenanceChunkIter(self.chunks())
@@ -218,10 +220,11 @@ impl<'a> ShardView<'a> {
 
     #[inline]
     fn index(self) -> &'a [[u8; INDEX_SLOT_LEN]] {
-        let octets = self
+        self.0
+            .get(HEADER_LEN..HEADER_LEN + INDEX_SLOT_LEN * self.count())
+            .unwrap_or_default()
+            .as_chunks()
             .0
-            .get(HEADER_LEN..HEADER_LEN + INDEX_SLOT_LEN * self.count());
-        octets.unwrap_or_default().as_chunks().0
     }
 
     /// Returns the encoded record at index `at`: its owner and entries.
@@ -237,8 +240,11 @@ impl<'a> ShardView<'a> {
 
     fn provenances(self) -> &'a [[u8; U32_LEN]] {
         let end = self.end();
-        let octets = self.0.get(end..end + U32_LEN * self.count());
-        octets.unwrap_or_default().as_chunks().0
+        self.0
+            .get(end..end + U32_LEN * self.count())
+            .unwrap_or_default()
+            .as_chunks()
+            .0
     }
 
     fn chunks(self) -> &'a [u8] {

@@ -276,10 +276,16 @@ impl TableSnapshot {
     /// Counts the shard groups and shard blocks that two snapshots do not share.
     #[cfg(test)]
     pub(crate) fn blocks_apart(&self, other: &Self) -> (usize, usize) {
-        let groups = self.groups.iter().zip(&other.groups);
-        let groups: Vec<_> = groups.filter(|(l, r)| !Arc::ptr_eq(l, r)).collect();
-        let blocks = groups.iter().flat_map(|(l, r)| l.0.iter().zip(&r.0));
-        let blocks = blocks.filter(|(l, r)| !Arc::ptr_eq(l, r));
+        let groups: Vec<_> = self
+            .groups
+            .iter()
+            .zip(&other.groups)
+            .filter(|(l, r)| !Arc::ptr_eq(l, r))
+            .collect();
+        let blocks = groups
+            .iter()
+            .flat_map(|(l, r)| l.0.iter().zip(&r.0))
+            .filter(|(l, r)| !Arc::ptr_eq(l, r));
         (groups.len(), blocks.count())
     }
 }

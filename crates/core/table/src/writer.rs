@@ -364,7 +364,8 @@ impl TableBuilderTask {
             self.retired = true;
             self.families.swaps.inc();
             self.families.update_gauges(&self.builder);
-            let (log, changes) = (self.change_log.clone(), self.builder.take_name_changes());
+            let log = self.change_log.clone();
+            let changes = self.builder.take_name_changes();
             self.unobserved.has_new_snapshot = true;
             self.unobserved
                 .callbacks
@@ -560,7 +561,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_feed_receives_a_layers_changes_until_it_is_removed() {
         let (handle, _table, _stop) = start();
-        let (feed, published) = (RecordChangeFeed::default(), Arc::default());
+        let feed = RecordChangeFeed::default();
+        let published = Arc::default();
         let listener = feed.subscribe(Arc::default());
         let options = TableLayerOptions::default();
         handle.add_layer(TableLayerId(0), options, Some(feed)).await;
@@ -569,8 +571,11 @@ mod tests {
             let batch = batch(TableLayerId(layer), owner, &published);
             handle.batches().send(batch).await.unwrap();
             tokio::time::sleep(COALESCE_INTERVAL * 2).await;
-            let changes = listener.take().into_iter();
-            changes.map(|(source, _)| source).collect::<Vec<_>>()
+            listener
+                .take()
+                .into_iter()
+                .map(|(source, _)| source)
+                .collect::<Vec<_>>()
         };
         assert_eq!(
             send_change(0, "a.test").await,

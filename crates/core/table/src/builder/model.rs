@@ -175,7 +175,8 @@ impl TableAndModel {
     /// Compares the table's name counts with a recount, and its record listing with the per-name
     /// explanations.
     fn check_name_counts(&self) -> Result<(), TestCaseError> {
-        let (mut names, mut origins) = (BTreeSet::new(), BTreeMap::new());
+        let mut names = BTreeSet::new();
+        let mut origins = BTreeMap::new();
         for ((_, source), rows) in &self.model.rows {
             for owner in rows.iter().map(|row| &row.owner).collect::<BTreeSet<_>>() {
                 names.insert(owner);
@@ -326,7 +327,8 @@ fn dump(snapshot: &TableSnapshot) -> Vec<OwnedLookupResult> {
 
 /// Describes the question whose result is at `index` in the output of `dump`.
 fn question(index: usize) -> String {
-    let (qnames, types) = (qnames(), QTYPES.len());
+    let qnames = qnames();
+    let types = QTYPES.len();
     let qname = &qnames[index / types % qnames.len()];
     let layer = LAYERS[index / types / qnames.len()];
     format!("{layer:?} {qname} {}", QTYPES[index % types])

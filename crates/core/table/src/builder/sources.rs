@@ -101,8 +101,8 @@ impl RecordSourceRegistry {
 
     /// Returns the keys of all sources, indexed by number.
     pub(super) fn all(&self) -> SourcesByNumber {
-        let slots = self.slots.iter();
-        slots
+        self.slots
+            .iter()
             .map(|slot| slot.as_ref().map(|slot| Arc::clone(&slot.key)))
             .collect()
     }

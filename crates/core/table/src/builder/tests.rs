@@ -49,8 +49,11 @@ fn a_duplicate_value_is_stored_once_with_its_smallest_ttl() {
         ],
     ));
     builder.publish();
-    let rows = builder.explain(&name("a.example")).into_iter();
-    let rows: Vec<(Rdata, u32)> = rows.map(|row| (row.rdata, row.ttl)).collect();
+    let rows: Vec<(Rdata, u32)> = builder
+        .explain(&name("a.example"))
+        .into_iter()
+        .map(|row| (row.rdata, row.ttl))
+        .collect();
     let address = |last| Rdata::A([192, 0, 2, last].into());
     assert_eq!(rows, [(address(1), 5), (address(2), 60)]);
 }
@@ -346,7 +349,8 @@ fn stats_count_names_rows_and_sources() {
 fn names_with_the_same_hash_slot_are_kept_separate() {
     let (table, mut builder) = table();
     let [left, right] = colliding_names(&table.load());
-    let (left, right) = (left.as_str(), right.as_str());
+    let left = left.as_str();
+    let right = right.as_str();
     builder.apply(container(
         "one",
         &[(left, "192.0.2.1", 60), (right, "192.0.2.2", 60)],
@@ -417,13 +421,14 @@ fn rows_are_explained_as_they_were_asserted() {
         ],
     );
     let ttls = |builder: &TableBuilder| -> Vec<(String, u32)> {
-        let rows = builder.explain(&name("a.example")).into_iter();
-        rows.map(|row| (row.source.to_string(), row.ttl)).collect()
+        builder
+            .explain(&name("a.example"))
+            .into_iter()
+            .map(|row| (row.source.to_string(), row.ttl))
+            .collect()
     };
-    let (first, second) = (
-        "container one (one) on local",
-        "container two (two) on local",
-    );
+    let first = "container one (one) on local";
+    let second = "container two (two) on local";
     builder.apply(one);
     builder.publish();
     assert_eq!(ttls(&builder), [(first.to_owned(), LONGEST)]);
@@ -579,8 +584,10 @@ fn name(text: &str) -> Name {
 
 /// Returns the source of each row of a name, and the reason if the row is hidden.
 fn explained(builder: &TableBuilder, owner: &str) -> Vec<(String, Option<HiddenRecordReason>)> {
-    let rows = builder.explain(&name(owner)).into_iter();
-    rows.map(|row| (row.source.to_string(), row.hidden))
+    builder
+        .explain(&name(owner))
+        .into_iter()
+        .map(|row| (row.source.to_string(), row.hidden))
         .collect()
 }
 
@@ -593,8 +600,9 @@ fn addresses(table: &RecordTable, owner: &str) -> (Vec<u8>, u32) {
 fn octets(snapshot: &TableSnapshot, owner: &str) -> (Vec<u8>, u32) {
     match snapshot.lookup(LAYER, name(owner).as_wire(), Rtype::A) {
         LayerLookupResult::Answer(rrset) => {
-            let records = (0..rrset.len()).map(|index| rrset.record(index));
-            let last = records.map(|record| *record.last().unwrap());
+            let last = (0..rrset.len())
+                .map(|index| rrset.record(index))
+                .map(|record| *record.last().unwrap());
             (last.collect(), rrset.ttl())
         }
         _ => (Vec::new(), 0),

@@ -124,10 +124,12 @@ impl TableBuilder {
             self.sources
                 .recount(changed.source, names, &mut self.name_counts);
         }
-        let (mut previous, mut row_refs) = (&previous[..], &row_refs[..]);
+        let mut previous = &previous[..];
+        let mut row_refs = &row_refs[..];
         loop {
-            let first = previous.first().map(|(hash_slot, _)| *hash_slot);
-            let first = first
+            let first = previous
+                .first()
+                .map(|(hash_slot, _)| *hash_slot)
                 .into_iter()
                 .chain(row_refs.first().map(|row_refs| row_refs.hash_slot));
             let Some(number) = first.map(|hash_slot| hash_slot.shard).min() else {
@@ -169,10 +171,10 @@ impl TableBuilder {
     /// Rewrites the derived entries of ancestor names: the empty non-terminal marker, and the copy
     /// of the child wildcard's RRsets.
     fn refresh(&mut self, id: TableLayerId, layer: &TableLayerState, stale: Vec<Name>) {
-        let slotted = stale
+        let mut slotted: Vec<(NameHashSlot, Name)> = stale
             .into_iter()
-            .map(|name| (self.draft.hash_slot(name.as_wire()), name));
-        let mut slotted: Vec<(NameHashSlot, Name)> = slotted.collect();
+            .map(|name| (self.draft.hash_slot(name.as_wire()), name))
+            .collect();
         slotted.sort_unstable();
         slotted.dedup();
         for of_shard in slotted.chunk_by(|(left, _), (right, _)| left.shard == right.shard) {
@@ -322,7 +324,8 @@ impl<'a> TableLayerWriter<'a> {
         // New rows sort before the withdrawal of the same source, so deduplication keeps them.
         items.sort_by(|left, right| {
             let key = |item: &OwnerNameUpdate<'_>| (item.tag, item.source, item.rows.is_empty());
-            let ((l, ls, le), (r, rs, re)) = (key(left), key(right));
+            let (l, ls, le) = key(left);
+            let (r, rs, re) = key(right);
             (l, left.owner, ls, le).cmp(&(r, right.owner, rs, re))
         });
         items.dedup_by(|later, first| {
@@ -340,13 +343,16 @@ impl<'a> TableLayerWriter<'a> {
         let OwnerNameUpdate { tag, owner, .. } = *items.first()?;
         let at = shard.position(tag, owner).ok();
         let before = at.map_or_else(SourcedRecords::new, |at| claims_at(shard, at));
-        let mut fresh = SourcedRecords::from_iter(items.iter().flat_map(|item| {
-            let rows = item
-                .rows
-                .iter()
-                .filter_map(|row| Some((row.at, self.row(row)?)));
-            claims_of(rows, item.source, self.id)
-        }));
+        let mut fresh: SourcedRecords<'_> = items
+            .iter()
+            .flat_map(|item| {
+                let rows = item
+                    .rows
+                    .iter()
+                    .filter_map(|row| Some((row.at, self.row(row)?)));
+                claims_of(rows, item.source, self.id)
+            })
+            .collect();
         fresh.sort_unstable();
         let is_replaced = |claim: &&SourcedRecord<'_>| {
             let found = items.binary_search_by_key(&claim.source, |item| item.source);
@@ -355,8 +361,12 @@ impl<'a> TableLayerWriter<'a> {
         if before.iter().filter(is_replaced).eq(fresh.iter()) {
             return None;
         }
-        let kept = before.iter().filter(|claim| !is_replaced(claim)).copied();
-        let mut after: SourcedRecords<'_> = kept.chain(fresh).collect();
+        let mut after: SourcedRecords<'_> = before
+            .iter()
+            .filter(|claim| !is_replaced(claim))
+            .copied()
+            .chain(fresh)
+            .collect();
         after.sort_unstable();
         if !is_reverse(owner) {
             self.names += usize::from(!after.is_empty());
@@ -365,7 +375,8 @@ impl<'a> TableLayerWriter<'a> {
 
         let owner = Name::from_wire(owner).expect("an owner is a name");
         let all = at.map_or_else(ShardEntrySlice::default, |at| shard.entries_at(at));
-        let (before, now) = (of_layer(&before, self.id), of_layer(&after, self.id));
+        let before = of_layer(&before, self.id);
+        let now = of_layer(&after, self.id);
         let mut run = Vec::with_capacity(64);
         let hidden = merge(now, self.id, &mut run);
         if run.is_empty() && self.layer.has_below(&owner) {

@@ -11,7 +11,8 @@ use crate::{RemoteSourceDescription, TableLayerId};
 #[test]
 fn each_listener_receives_each_change_once() {
     let feed = RecordChangeFeed::default();
-    let (one, other) = (listen(&feed), listen(&feed));
+    let one = listen(&feed);
+    let other = listen(&feed);
     feed.apply(&[change("a", 1), change("b", 2)]);
     assert_eq!(
         take_changes(&one),
@@ -77,7 +78,8 @@ fn a_late_listener_receives_the_current_state() {
 #[test]
 fn nothing_is_kept_for_a_dropped_listener() {
     let feed = RecordChangeFeed::default();
-    let (gone, other) = (listen(&feed), listen(&feed));
+    let gone = listen(&feed);
+    let other = listen(&feed);
     drop(gone);
     feed.apply(&[change("a", 1)]);
     assert_eq!(feed.0.lock().pending.len(), 1);
@@ -112,8 +114,9 @@ fn listen(feed: &RecordChangeFeed) -> RecordFeedSubscription {
 
 /// Takes the listener's pending changes and returns each source with its number of rows.
 fn take_changes(listener: &RecordFeedSubscription) -> Vec<(String, usize)> {
-    let received = listener.take().into_iter();
-    received
+    listener
+        .take()
+        .into_iter()
         .map(|(source, rows)| match source {
             RecordSource::HostsFile(path) => (path.to_string(), rows.len()),
             other => panic!("{other:?}"),

@@ -65,13 +65,13 @@ impl ShardView<'_> {
     /// range. `chunks` must begin with that part.
     fn split_chunks(self, records: Range<usize>, chunks: &[u8]) -> (&[u8], &[u8]) {
         let provenances = self.provenances().get(records).unwrap_or_default();
-        let per_row = provenances
+        let end = provenances
             .iter()
-            .filter(|word| read_provenance(**word) == ShardRecordProvenance::PerRow);
-        let end = per_row.fold(0, |end, _| {
-            let length = chunks.get(end..).and_then(<[u8]>::first_chunk);
-            end + U32_LEN + length.copied().map_or(0, number)
-        });
+            .filter(|word| read_provenance(**word) == ShardRecordProvenance::PerRow)
+            .fold(0, |end, _| {
+                let length = chunks.get(end..).and_then(<[u8]>::first_chunk);
+                end + U32_LEN + length.copied().map_or(0, number)
+            });
         chunks.split_at_checked(end).unwrap_or_default()
     }
 }
@@ -84,8 +84,10 @@ impl ShardBuilder {
         let Some(start) = slots.first().map(offset_of) else {
             return chunks;
         };
-        let next = from.index().get(range.end);
-        let stop = next.map_or_else(|| from.end(), offset_of);
+        let stop = from
+            .index()
+            .get(range.end)
+            .map_or_else(|| from.end(), offset_of);
         let base = self.records.len();
         for slot in slots {
             self.slot(tag_of(slot), base + offset_of(slot) - start);
