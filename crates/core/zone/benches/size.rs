@@ -35,7 +35,8 @@ fn main() {
     );
     let mut zones = SIZES.map(|size| {
         let text = zone_file(size);
-        let (length, start) = (text.len(), now());
+        let length = text.len();
+        let start = now();
         let before = allocated_bytes();
         let merged = MergedZone::new(load(text));
         let octets = allocated_bytes() - before;
@@ -43,9 +44,9 @@ fn main() {
     });
     for round in 0..ROUNDS {
         for (size, .., merged, least) in &mut zones {
-            let names =
-                (0..CHANGES_PER_ROUND).map(|n| nth_change(*size, round * CHANGES_PER_ROUND + n));
-            let names: Vec<_> = names.collect();
+            let names: Vec<_> = (0..CHANGES_PER_ROUND)
+                .map(|n| nth_change(*size, round * CHANGES_PER_ROUND + n))
+                .collect();
             let start = now();
             for (name, claims) in names {
                 let (next, _) = merged.with_claims(&BTreeMap::from([(name, claims)]), &[]);
@@ -87,8 +88,9 @@ fn load(octets: Vec<u8>) -> Zone {
         octets,
     };
     let apex = "example.org".parse().expect("a name");
-    let loaded = Zone::read(&apex, source, &mut |_, _| Err(String::new()));
-    loaded.expect("a zone").zone
+    Zone::read(&apex, source, &mut |_, _| Err(String::new()))
+        .expect("a zone")
+        .zone
 }
 
 /// Returns a pseudo-random name in the zone and a container's claims for it, which are empty for

@@ -312,7 +312,8 @@ impl AnswerBuilder<'_> {
             .all(|r| r.section != Section::Answer);
         // RFC 6604 §3: the code is that of the last name.
         self.reply.rcode = rcode;
-        let (zone, top) = (self.zone, self.apex_node);
+        let zone = self.zone;
+        let top = self.apex_node;
         if let Some((node, set)) = top.and_then(|node| Some((node, node.set(Rtype::SOA)?))) {
             let ttl = negative_ttl(set);
             let start = self.reply.records.len();
@@ -346,7 +347,8 @@ impl AnswerBuilder<'_> {
         let Some(before) = before.filter(|_| self.has_proofs) else {
             return;
         };
-        let (zone, is_linked) = (self.zone, |node: &&ZoneNode| node.has(Rtype::NSEC));
+        let zone = self.zone;
+        let is_linked = |node: &&ZoneNode| node.has(Rtype::NSEC);
         // Names below a cut have no NSEC, and there may be many of them. Other names can lack one
         // only in a zone that was signed elsewhere.
         let linked = Some(before)

@@ -20,9 +20,10 @@ pub(crate) fn build_nodes(
     let mut keyed = with_keys(apex, std::mem::take(&mut records.records));
     // Records of one name and type keep the order of the file.
     keyed.sort_by(|(a, one), (b, other)| a.cmp(b).then(one.rtype.cmp(&other.rtype)));
-    let nodes = keyed.chunk_by(|(a, _), (b, _)| a == b);
-    let nodes = nodes.filter_map(|records_of_one| build_node(records_of_one, records));
-    let nodes: Vec<Arc<ZoneNode>> = nodes.collect();
+    let nodes: Vec<Arc<ZoneNode>> = keyed
+        .chunk_by(|(a, _), (b, _)| a == b)
+        .filter_map(|records_of_one| build_node(records_of_one, records))
+        .collect();
     let top = nodes.first().filter(|node| node.key.octets().is_empty());
     let Some(top) = top.filter(|node| node.has(Rtype::SOA)) else {
         return Err(records.missing_soa(apex));
@@ -107,7 +108,8 @@ fn build_node(
 /// with a warning.
 fn build_rrset(records: &[(NameSortKey, ParsedRecord)], parsed: &mut ParsedZone) -> Option<Rrset> {
     let (_, first) = records.first()?;
-    let (owner, rtype) = (&first.owner, first.rtype);
+    let owner = &first.owner;
+    let rtype = first.rtype;
     let mut seen: BTreeSet<Vec<u8>> = BTreeSet::new();
     let mut octets = Vec::new();
     for (_, record) in records {

@@ -39,7 +39,8 @@ impl ZoneDiff {
                 return ControlFlow::Continue(());
             };
             let owner = node.key.to_name(apex);
-            let (was, is) = (sets(was), sets(is));
+            let was = sets(was);
+            let is = sets(is);
             push_missing(&owner, &was, &is, &mut difference.removed);
             push_missing(&owner, &is, &was, &mut difference.added);
             match difference.removed.len() + difference.added.len() > max_records {
@@ -77,8 +78,10 @@ impl ZoneDiff {
             let key = NameSortKey::from_name(&record.owner, zone.apex())?;
             let sets = names.entry(key).or_insert_with_key(|key| {
                 let node = zone.tree().node(key.octets());
-                let sets = node.iter().flat_map(|node| &node.sets);
-                sets.map(|set| (set.rtype(), wire_records(set))).collect()
+                node.iter()
+                    .flat_map(|node| &node.sets)
+                    .map(|set| (set.rtype(), wire_records(set)))
+                    .collect()
             });
             let set = sets.entry(record.rtype).or_default();
             let mut wanted = Vec::new();
@@ -92,21 +95,25 @@ impl ZoneDiff {
                 _ => return None,
             }
         }
-        let changes = names.into_iter().map(|(key, sets)| {
-            let sets = sets.into_values().filter(|records| !records.is_empty());
-            let sets = sets.map(|records| RrsetRef::from_wire(&records.concat()).to_rrset());
-            let sets: Vec<Rrset> = sets.collect();
-            if !build::is_valid_node(&key, &sets) || !sets.iter().all(has_consistent_ttls) {
-                return None;
-            }
-            let node = (!sets.is_empty()).then(|| {
-                let key = key.clone();
-                let sets = sets.into_iter().collect();
-                Arc::new(ZoneNode { key, sets })
-            });
-            Some((key, node))
-        });
-        let changes = changes.collect::<Option<Vec<ZoneNodeChange>>>()?;
+        let changes = names
+            .into_iter()
+            .map(|(key, sets)| {
+                let sets: Vec<Rrset> = sets
+                    .into_values()
+                    .filter(|records| !records.is_empty())
+                    .map(|records| RrsetRef::from_wire(&records.concat()).to_rrset())
+                    .collect();
+                if !build::is_valid_node(&key, &sets) || !sets.iter().all(has_consistent_ttls) {
+                    return None;
+                }
+                let node = (!sets.is_empty()).then(|| {
+                    let key = key.clone();
+                    let sets = sets.into_iter().collect();
+                    Arc::new(ZoneNode { key, sets })
+                });
+                Some((key, node))
+            })
+            .collect::<Option<Vec<ZoneNodeChange>>>()?;
         Some(zone.with_changes(&changes))
     }
 }
@@ -185,8 +192,10 @@ mod tests {
     }
 
     fn labels(records: &[ReplyRecord]) -> Vec<String> {
-        let shown = records.iter().map(|r| format!("{} {}", r.owner, r.rtype));
-        shown.collect()
+        records
+            .iter()
+            .map(|r| format!("{} {}", r.owner, r.rtype))
+            .collect()
     }
 
     #[test]

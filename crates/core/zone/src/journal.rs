@@ -52,7 +52,8 @@ impl ZoneJournal {
     /// secondary that is further behind gets a full transfer.
     #[must_use]
     pub fn with_version(&self, zone: Arc<Zone>) -> Self {
-        let (from, to) = (self.zone.soa().serial, zone.soa().serial);
+        let from = self.zone.soa().serial;
+        let to = zone.soa().serial;
         let record_budget = self.record_count.max(MIN_RECORD_BUDGET);
         // Secondaries do not detect a change unless the serial increases.
         let difference = is_newer(to, from)

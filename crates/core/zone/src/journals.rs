@@ -58,12 +58,15 @@ mod tests {
     #[test]
     fn only_new_versions_are_reported() {
         let [a, b] = [zone("a", 1), zone("b", 1)];
-        let (mut zones, mut journals) = (ZoneMap::default(), ZoneJournalSet::default());
+        let mut zones = ZoneMap::default();
+        let mut journals = ZoneJournalSet::default();
         let mut follow = |zone: &Arc<Zone>| {
             zones.insert(zone.apex().clone(), Ok(Arc::clone(zone)));
-            let changed = journals.update(&zones).into_iter();
-            let names = changed.map(|zone| zone.apex().to_string());
-            names.collect::<Vec<_>>()
+            journals
+                .update(&zones)
+                .into_iter()
+                .map(|zone| zone.apex().to_string())
+                .collect::<Vec<_>>()
         };
         assert_eq!(follow(&a), ["a."]);
         assert_eq!(follow(&b), ["b."]);

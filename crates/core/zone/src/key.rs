@@ -38,9 +38,11 @@ impl NameSortKey {
     /// Decodes the key, or returns `None` if it is the apex or the name would be too long.
     fn name_below(&self, apex: &Name) -> Option<Name> {
         let labels = self.0.strip_suffix(&[0])?;
-        let (mut wire, mut end) = ([0; MAX_NAME], 0);
+        let mut wire = [0; MAX_NAME];
+        let mut end = 0;
         for label in labels.rsplit(|octet| *octet == 0) {
-            let (start, mut octets) = (end, label.iter());
+            let start = end;
+            let mut octets = label.iter();
             while let Some(&octet) = octets.next() {
                 end += 1;
                 *wire.get_mut(end)? = match octet {
@@ -84,7 +86,8 @@ impl fmt::Debug for NameSortKey {
 #[inline]
 pub(crate) fn encode(name: &[u8], apex_length: usize) -> SortKeyBuffer {
     // The key is written backwards, because the first label comes last.
-    let (mut key, mut rest) = (SortKeyBuffer::new(), name);
+    let mut key = SortKeyBuffer::new();
+    let mut rest = name;
     while rest.len() > apex_length
         && let Some((length, tail)) = rest.split_first()
         && let Some((label, next)) = tail.split_at_checked(usize::from(*length))
@@ -104,8 +107,10 @@ pub(crate) fn encode(name: &[u8], apex_length: usize) -> SortKeyBuffer {
 
 /// Returns the keys of a name's ancestors below the apex, from the top down, followed by `key`.
 pub(crate) fn path(key: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let ends = key.iter().enumerate().filter(|(_, octet)| **octet == 0);
-    ends.filter_map(|(end, _)| key.get(..=end))
+    key.iter()
+        .enumerate()
+        .filter(|(_, octet)| **octet == 0)
+        .filter_map(|(end, _)| key.get(..=end))
 }
 
 /// Returns the key of the wildcard directly below the key `above`.

@@ -31,22 +31,25 @@ impl Zone {
         if !self.has_cuts() {
             return None;
         }
-        let mut path = std::iter::once(&[][..]).chain(key::path(key));
-        path.find_map(|above| {
-            let is_here = above.len() == key.len();
-            let node = self.tree().node(above)?;
-            // RFC 4035 §3.1.4.1, §2.3: DS and the NSEC at a delegation belong to the parent side of
-            // the cut.
-            let is_parental = match qtype {
-                Rtype::DS => is_here,
-                Rtype::NSEC => is_here && node.has(Rtype::NSEC),
-                _ => false,
-            };
-            let is_ours = above.is_empty() || is_parental;
-            let servers = node.set(Rtype::NS).filter(|_| !is_ours);
-            let set = servers.or_else(|| node.set(Rtype::DNAME).filter(|_| !is_here))?;
-            Some(ZoneCut { node, set })
-        })
+        std::iter::once(&[][..])
+            .chain(key::path(key))
+            .find_map(|above| {
+                let is_here = above.len() == key.len();
+                let node = self.tree().node(above)?;
+                // RFC 4035 §3.1.4.1, §2.3: DS and the NSEC at a delegation belong to the parent side of
+                // the cut.
+                let is_parental = match qtype {
+                    Rtype::DS => is_here,
+                    Rtype::NSEC => is_here && node.has(Rtype::NSEC),
+                    _ => false,
+                };
+                let is_ours = above.is_empty() || is_parental;
+                let set = node
+                    .set(Rtype::NS)
+                    .filter(|_| !is_ours)
+                    .or_else(|| node.set(Rtype::DNAME).filter(|_| !is_here))?;
+                Some(ZoneCut { node, set })
+            })
     }
 
     /// Searches for the name with `key`, and then for its wildcard if the name does not exist.

@@ -195,7 +195,8 @@ impl ParsedZone {
         let kind = if !record.owner.is_within(apex) {
             ZoneWarningKind::OutOfZone(record.owner, apex.clone())
         } else if let Err(length) = digest::check(record.rtype, &record.rdata) {
-            let (owner, rtype) = (record.owner.clone(), record.rtype);
+            let owner = record.owner.clone();
+            let rtype = record.rtype;
             if digest::breaks_transfers(rtype) {
                 ZoneWarningKind::DigestLength(owner, rtype, length.found, length.expected)
             } else {
@@ -289,8 +290,8 @@ impl MasterFileParser<'_, '_> {
         inner.depth += 1;
         inner.file = u16::try_from(self.parsed.files.len()).unwrap_or(u16::MAX);
         let from = self.parsed.files.get(usize::from(scope.file));
-        let source = (self.include)(from.map_or("", |name| &**name), path.ascii());
-        let source = source.map_err(|why| (path.position, ParseErrorKind::NoFile(why)))?;
+        let source = (self.include)(from.map_or("", |name| &**name), path.ascii())
+            .map_err(|why| (path.position, ParseErrorKind::NoFile(why)))?;
         Ok(Some((source, inner)))
     }
 
@@ -348,7 +349,8 @@ impl MasterFileParser<'_, '_> {
             let name = Name::from_wire(&wire);
             scope.owner =
                 Some(name.map_err(|_| (start, ParseErrorKind::BadName("it is too long")))?);
-            (written_owner, tokens) = (Some(owner), rest);
+            written_owner = Some(owner);
+            tokens = rest;
         }
         let mut owner = scope
             .owner
@@ -359,9 +361,8 @@ impl MasterFileParser<'_, '_> {
             return Err((start, ParseErrorKind::TooManyRecords(MAX_RECORDS)));
         }
         let (ttl, token, rest) = self.parse_header(start, tokens, scope)?;
-        let rtype = mnemonic::rtype_of(token.ascii());
-        let rtype =
-            rtype.ok_or_else(|| (token.position, ParseErrorKind::UnknownType(token.excerpt())))?;
+        let rtype = mnemonic::rtype_of(token.ascii())
+            .ok_or_else(|| (token.position, ParseErrorKind::UnknownType(token.excerpt())))?;
         if is_meta(rtype) {
             return Err((token.position, ParseErrorKind::MetaType(rtype)));
         }
@@ -396,8 +397,9 @@ impl MasterFileParser<'_, '_> {
         {
             self.warn_missing_final_dot(target, &rdata, scope);
         }
-        let spent = self.memory.spend(record_memory(&owner, &rdata));
-        spent.map_err(|error| (start, ParseErrorKind::Memory(error)))?;
+        self.memory
+            .spend(record_memory(&owner, &rdata))
+            .map_err(|error| (start, ParseErrorKind::Memory(error)))?;
         let ttl = self.effective_ttl(ttl, rtype, &rdata);
         let record = ParsedRecord {
             owner,
@@ -425,7 +427,8 @@ impl MasterFileParser<'_, '_> {
         ),
         PositionedParseError,
     > {
-        let (mut ttl, mut class) = (None, None);
+        let mut ttl = None;
+        let mut class = None;
         loop {
             let (token, rest) = tokens
                 .split_first()
@@ -490,8 +493,10 @@ impl MasterFileParser<'_, '_> {
     fn effective_ttl(&mut self, ttl: Option<u32>, rtype: Rtype, rdata: &[u8]) -> u32 {
         self.last_ttl = ttl.or(self.last_ttl);
         let known = ttl.or(self.default_ttl).or(self.last_ttl);
-        let minimum = rdata.last_chunk().filter(|_| rtype == Rtype::SOA);
-        let minimum = minimum.map(|octets| u32::from_be_bytes(*octets).min(0x7fff_ffff));
+        let minimum = rdata
+            .last_chunk()
+            .filter(|_| rtype == Rtype::SOA)
+            .map(|octets| u32::from_be_bytes(*octets).min(0x7fff_ffff));
         if let Some(minimum) = minimum {
             for record in self.parsed.records.iter_mut().take(self.without_ttl) {
                 record.ttl = minimum;
@@ -543,8 +548,8 @@ impl MasterFileParser<'_, '_> {
                     b""
                 };
                 line.extend_from_slice(quote);
-                let done = generate::expand(token.text, number, &mut line);
-                done.map_err(|kind| (token.position, kind))?;
+                generate::expand(token.text, number, &mut line)
+                    .map_err(|kind| (token.position, kind))?;
                 line.extend_from_slice(quote);
                 line.push(b' ');
             }
@@ -556,8 +561,9 @@ impl MasterFileParser<'_, '_> {
             }
             self.octets += length;
             let mut entry = MasterFileEntry::default();
-            let read = MasterFileLexer::new(&line).next(&mut entry);
-            read.map_err(|(_, kind)| (at, kind))?;
+            MasterFileLexer::new(&line)
+                .next(&mut entry)
+                .map_err(|(_, kind)| (at, kind))?;
             for token in &mut entry.tokens {
                 token.position = at;
             }
@@ -573,8 +579,7 @@ fn absolute(
     scope: &MasterFileScope,
 ) -> Result<Vec<u8>, PositionedParseError> {
     let mut wire = Vec::new();
-    let read = name::read_name(token, &scope.origin, &mut wire);
-    read.map_err(|kind| (token.position, kind))?;
+    name::read_name(token, &scope.origin, &mut wire).map_err(|kind| (token.position, kind))?;
     Ok(wire)
 }
 

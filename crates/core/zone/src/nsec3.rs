@@ -138,8 +138,10 @@ impl Nsec3Parameters {
     fn from_zone(tree: &NameTree) -> Option<Self> {
         let records = tree.node(&[])?.set(Rtype::NSEC3PARAM)?.rdata();
         // RFC 5155 §4.1.2: a record with flags is ignored.
-        let usable = records.filter(|rdata| rdata.get(1) == Some(&0));
-        let (iterations, salt) = usable.filter_map(iterations_and_salt).min()?;
+        let (iterations, salt) = records
+            .filter(|rdata| rdata.get(1) == Some(&0))
+            .filter_map(iterations_and_salt)
+            .min()?;
         let salt = salt.into();
         Some(Self { iterations, salt })
     }

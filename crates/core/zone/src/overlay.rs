@@ -91,7 +91,8 @@ impl MergedZone {
             let sets = others.served_with(&claims.dynamic);
             let shared = feeds.iter().find_map(|feed| feed.equal_node(&key, &sets));
             let node = shared.or_else(|| {
-                let (key, sets) = (key.clone(), sets.into());
+                let key = key.clone();
+                let sets = sets.into();
                 Some(Arc::new(ZoneNode { key, sets })).filter(|node| !node.sets.is_empty())
             });
             changes.push((key, node));
@@ -114,10 +115,13 @@ impl MergedZone {
     /// must then merge these names again, and the names of other directives below them.
     #[must_use]
     pub fn with_cuts(&self, provided: &Zone, dynamic: &RecordTree, names: &[&Name]) -> Self {
-        let names = names.iter().filter(|_| !provided.is_presigned());
-        let keys = names.filter_map(|name| NameSortKey::from_name(name, provided.apex()));
-        let keys = BTreeSet::from_iter(keys).into_iter();
-        let changes = keys.map(|key| dynamic.structured_node(provided, key));
+        let keys = names
+            .iter()
+            .filter(|_| !provided.is_presigned())
+            .filter_map(|name| NameSortKey::from_name(name, provided.apex()));
+        let changes = BTreeSet::from_iter(keys)
+            .into_iter()
+            .map(|key| dynamic.structured_node(provided, key));
         Self {
             base: self.base.with_changes(&changes.collect::<Vec<_>>()),
             zone: self.zone.clone(),
@@ -139,12 +143,13 @@ impl MergedZone {
             let is_dynamic = claims.dynamic.iter().any(|set| set.rtype() == rtype);
             key.octets().is_empty() && is_apex_type(rtype) && is_dynamic
         };
-        let own = sets_at(provided, &key).iter();
-        let own = own.filter_map(|set| match set.rtype() {
-            rtype if is_replaced(rtype) => None,
-            Rtype::SOA => Some(renumbered(set, self.zone.soa().serial)),
-            _ => Some(set.clone()),
-        });
+        let own = sets_at(provided, &key)
+            .iter()
+            .filter_map(|set| match set.rtype() {
+                rtype if is_replaced(rtype) => None,
+                Rtype::SOA => Some(renumbered(set, self.zone.soa().serial)),
+                _ => Some(set.clone()),
+            });
         OtherRrsets {
             is_presigned: provided.is_presigned(),
             ..self.merge_above_cuts(&key, &own.collect::<Vec<_>>(), claims)
@@ -301,10 +306,10 @@ mod tests {
         let node = NameSortKey::from_name(name, zone.apex())
             .and_then(|key| zone.tree().node(key.octets()).cloned());
         let sets = node.map(|node| node.sets).unwrap_or_default();
-        let held = sets
-            .iter()
-            .map(|set| format!("{}:{}", set.rtype(), set.ttl()));
-        held.collect::<Vec<_>>().join(" ")
+        sets.iter()
+            .map(|set| format!("{}:{}", set.rtype(), set.ttl()))
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     #[test]

@@ -2,8 +2,9 @@
 
 /// Returns the name of an SVCB parameter key, or the form `key123` if it has none.
 pub(crate) fn name_of(key: u16) -> String {
-    let known = KEYS.iter().find(|(_, known)| *known == key);
-    known.map_or_else(|| format!("key{key}"), |(name, _)| (*name).to_owned())
+    KEYS.iter()
+        .find(|(_, known)| *known == key)
+        .map_or_else(|| format!("key{key}"), |(name, _)| (*name).to_owned())
 }
 
 /// The SVCB parameter that lists the keys that a client must support.

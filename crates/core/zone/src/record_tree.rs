@@ -30,7 +30,8 @@ impl RecordTree {
 
     /// Creates a tree with all records of a zone, with which it shares its memory.
     pub fn from_zone(zone: &Zone) -> Self {
-        let (apex, tree) = (zone.apex().clone(), zone.tree().clone());
+        let apex = zone.apex().clone();
+        let tree = zone.tree().clone();
         Self { apex, tree }
     }
 
@@ -94,9 +95,11 @@ impl RecordTree {
         if zone.is_presigned() {
             return zone.clone();
         }
-        let nodes = self.tree.nodes();
-        let nodes = nodes.filter(|node| structure(&node.sets).next().is_some());
-        let changes = nodes.map(|node| self.structured_node(zone, node.key.clone()));
+        let changes = self
+            .tree
+            .nodes()
+            .filter(|node| structure(&node.sets).next().is_some())
+            .map(|node| self.structured_node(zone, node.key.clone()));
         zone.with_changes(&changes.collect::<Vec<_>>())
     }
 
@@ -141,7 +144,8 @@ fn structure(sets: &[Rrset]) -> impl Iterator<Item = Rrset> {
 fn node_change(key: NameSortKey, mut sets: Vec<Rrset>) -> ZoneNodeChange {
     sets.sort_by_key(Rrset::rtype);
     let node = (!sets.is_empty()).then(|| {
-        let (key, sets) = (key.clone(), sets.into());
+        let key = key.clone();
+        let sets = sets.into();
         Arc::new(ZoneNode { key, sets })
     });
     (key, node)

@@ -49,7 +49,8 @@ impl Zone {
         qtype: Rtype,
         dnssec_ok: bool,
     ) -> Option<SimpleZoneLookup<'_>> {
-        let (apex, apex_node) = (self.apex(), self.tree().node(&[])?);
+        let apex = self.apex();
+        let apex_node = self.tree().node(&[])?;
         let may_be_signed = match self.signer() {
             // Compact denials also change the response to a query without the DO bit.
             Some(signer) => dnssec_ok || signer.is_compact(),

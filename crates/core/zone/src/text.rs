@@ -21,7 +21,8 @@ impl Zone {
         // The only SOA is the one at the apex.
         let others = self.rrsets().filter(|(_, set)| set.rtype() != Rtype::SOA);
         for (owner, set) in soa.into_iter().chain(others) {
-            let (owner, rtype) = (name(owner.as_wire()), set.rtype());
+            let owner = name(owner.as_wire());
+            let rtype = set.rtype();
             for (record, rdata) in set.rotated(0).zip(set.rdata()) {
                 // RFC 4034 §3: each signature has the TTL of the RRset that it covers.
                 let ttl = RrsetRef::from_wire(record).ttl();

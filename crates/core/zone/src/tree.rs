@@ -110,8 +110,7 @@ impl NameTree {
     /// Builds a tree from nodes that are sorted and free of duplicates.
     pub(crate) fn from_sorted(nodes: &[Arc<ZoneNode>]) -> Self {
         debug_assert!(nodes.is_sorted_by(|a, b| a.key < b.key));
-        let leaves = nodes.chunks(MAX_FANOUT / 2);
-        let leaves = leaves.filter_map(|leaf| {
+        let leaves = nodes.chunks(MAX_FANOUT / 2).filter_map(|leaf| {
             let names = leaf.iter().cloned().map(NameTreeEntry::new);
             NameSubtree::leaf(names.collect::<Vec<NameTreeEntry>>())
         });
@@ -134,9 +133,10 @@ impl NameTree {
             let first = self.top.first()?.first_node();
             return first.filter(|node| node.key.octets().is_empty());
         }
-        let next = self.leaf_from(key).first();
-        let found = next.filter(|entry| entry.node.key.octets() == key);
-        found.map(|entry| &*entry.node)
+        self.leaf_from(key)
+            .first()
+            .filter(|entry| entry.node.key.octets() == key)
+            .map(|entry| &*entry.node)
     }
 
     /// Searches for a name. If it has no records, the result says whether it is an empty
@@ -147,7 +147,9 @@ impl NameTree {
 
     /// Searches for a name. If it has no records, also returns the nearest name before it.
     pub(crate) fn locate(&self, key: &[u8]) -> (NameSearchResult<'_>, Option<&ZoneNode>) {
-        let (mut level, mut passed, prefix) = (&self.top[..], None, SortKeyPrefix::from_key(key));
+        let mut level = &self.top[..];
+        let mut passed = None;
+        let prefix = SortKeyPrefix::from_key(key);
         let names: &[NameTreeEntry] = loop {
             let at = level.partition_point(|branch| branch.is_before(prefix, key));
             let (low, high) = level.split_at(at);
@@ -164,8 +166,10 @@ impl NameTree {
         if let Some(node) = next.filter(|node| node.key.octets() == key) {
             return (NameSearchResult::Node(node), None);
         }
-        let before = low.last().or_else(|| passed?.last_entry());
-        let before = before.map(|entry| &*entry.node);
+        let before = low
+            .last()
+            .or_else(|| passed?.last_entry())
+            .map(|entry| &*entry.node);
         if next.is_some_and(|node| node.key.octets().starts_with(key)) {
             return (NameSearchResult::EmptyNonTerminal, before);
         }
@@ -186,7 +190,8 @@ impl NameTree {
 
     /// Returns the names before `key`, nearest first.
     pub(crate) fn before(&self, key: &[u8]) -> impl Iterator<Item = &ZoneNode> {
-        let (mut levels, mut level) = (Vec::new(), &self.top[..]);
+        let mut levels = Vec::new();
+        let mut level = &self.top[..];
         let prefix = SortKeyPrefix::from_key(key);
         loop {
             let at = level.partition_point(|branch| branch.is_before(prefix, key));
@@ -212,7 +217,8 @@ impl NameTree {
     /// Returns the entries from `key` to the end of its leaf. The slice is empty if no name is at
     /// or after `key`.
     pub(crate) fn leaf_from(&self, key: &[u8]) -> &[NameTreeEntry] {
-        let (mut level, prefix) = (&self.top[..], SortKeyPrefix::from_key(key));
+        let mut level = &self.top[..];
+        let prefix = SortKeyPrefix::from_key(key);
         loop {
             let at = level.partition_point(|branch| branch.is_before(prefix, key));
             match level.get(at).map(|branch| &branch.children) {
@@ -240,9 +246,11 @@ impl NameTree {
         newer: &'t Self,
         mut visit: impl FnMut(Option<&'t ZoneNode>, Option<&'t ZoneNode>) -> ControlFlow<B>,
     ) -> ControlFlow<B> {
-        let (mut old, mut new) = (self.cursor(), newer.cursor());
+        let mut old = self.cursor();
+        let mut new = newer.cursor();
         loop {
-            let (was, is) = (old.peek(), new.peek());
+            let was = old.peek();
+            let is = new.peek();
             let order = match (was, is) {
                 (None, None) => return ControlFlow::Continue(()),
                 (Some(_), None) => Ordering::Less,
@@ -251,10 +259,12 @@ impl NameTree {
             };
             // Advance only the side that comes first, so that the other side's subtree stays whole
             // and may still be skipped.
-            let (was, is) = (was.filter(|_| order.is_le()), is.filter(|_| order.is_ge()));
+            let was = was.filter(|_| order.is_le());
+            let is = is.filter(|_| order.is_ge());
             let height =
                 |step: Option<NameTreeCursorItem<'_>>| step.map_or(0, NameTreeCursorItem::height);
-            let (old_height, new_height) = (height(was), height(is));
+            let old_height = height(was);
+            let new_height = height(is);
             if let (Some(was), Some(is)) = (was, is)
                 && was.is_same(is)
             {
@@ -525,7 +535,8 @@ fn merge(names: &[NameTreeEntry], changes: &[ZoneNodeChange]) -> Vec<NameTreeEnt
     let mut merged = Vec::with_capacity(names.len() + changes.len());
     let mut rest = names;
     for (key, node) in changes {
-        let (prefix, key) = (SortKeyPrefix::from_key(key.octets()), key.octets());
+        let prefix = SortKeyPrefix::from_key(key.octets());
+        let key = key.octets();
         let at = rest.partition_point(|entry| entry.is_before(prefix, key));
         let (before, here) = rest.split_at(at);
         merged.extend_from_slice(before);

@@ -27,8 +27,9 @@ pub(crate) fn format_fields(
     rdata: &[u8],
     word: impl Fn(RdataFieldKind, &[u8]) -> Option<String>,
 ) -> Option<String> {
-    let words = fields::parts(rtype, rdata).map(|(field, part)| word(field, part));
-    let mut words: Vec<String> = words.collect::<Option<_>>()?;
+    let mut words: Vec<String> = fields::parts(rtype, rdata)
+        .map(|(field, part)| word(field, part))
+        .collect::<Option<_>>()?;
     words.retain(|word| !word.is_empty());
     (!words.is_empty()).then(|| words.join(" "))
 }
@@ -42,10 +43,11 @@ pub(crate) fn exact_word(field: RdataFieldKind, part: &[u8]) -> Option<String> {
         | RdataFieldKind::Long
         | RdataFieldKind::Time => number(part).to_string(),
         RdataFieldKind::Name => name(part),
-        RdataFieldKind::Text | RdataFieldKind::Texts => {
-            let texts = strings(part)?.into_iter().map(quoted);
-            texts.collect::<Vec<_>>().join(" ")
-        }
+        RdataFieldKind::Text | RdataFieldKind::Texts => strings(part)?
+            .into_iter()
+            .map(quoted)
+            .collect::<Vec<_>>()
+            .join(" "),
         RdataFieldKind::V4 => Ipv4Addr::from(<[u8; 4]>::try_from(part).ok()?).to_string(),
         RdataFieldKind::V6 => Ipv6Addr::from(<[u8; 16]>::try_from(part).ok()?).to_string(),
         _ => return None,
@@ -60,7 +62,8 @@ pub(crate) fn generic(rdata: &[u8]) -> String {
 
 /// Formats a wire-format name as an absolute name, preserving its case.
 pub(crate) fn name(wire: &[u8]) -> String {
-    let (mut text, mut rest) = (String::new(), wire);
+    let mut text = String::new();
+    let mut rest = wire;
     while let Some((length @ 1.., tail)) = rest.split_first() {
         let (label, after) = tail.split_at(usize::from(*length).min(tail.len()));
         for octet in label {

@@ -132,8 +132,9 @@ impl Zone {
     pub fn rrsets(&self) -> impl Iterator<Item = (Name, RrsetRef<'_>)> {
         self.tree.nodes().flat_map(|node| {
             let owner = node.key.to_name(&self.apex);
-            let sets = node.sets.iter();
-            sets.map(move |set| (owner.clone(), set.borrowed()))
+            node.sets
+                .iter()
+                .map(move |set| (owner.clone(), set.borrowed()))
         })
     }
 
@@ -175,7 +176,8 @@ impl Zone {
                 Rtype::SOA => renumbered(set, serial),
                 _ => set.clone(),
             });
-            let (key, sets) = (node.key.clone(), sets.collect());
+            let key = node.key.clone();
+            let sets = sets.collect();
             (key.clone(), Some(Arc::new(ZoneNode { key, sets })))
         });
         self.with_changes(top.as_slice())
@@ -229,7 +231,8 @@ impl Zone {
 
     /// Returns the zone with `changes` applied. They must be sorted by key.
     pub(crate) fn with_changes(&self, changes: &[ZoneNodeChange]) -> Self {
-        let (mut records, mut digest) = (self.records, self.digest);
+        let mut records = self.records;
+        let mut digest = self.digest;
         for (key, node) in changes {
             let before = self
                 .tree
@@ -379,12 +382,14 @@ mod tests {
     #[test]
     fn records_of_a_transfer_make_the_same_zone() {
         let zone = zone(ZONE);
-        let records = zone.rrsets().flat_map(|(owner, set)| {
-            let records = set.rotated(0);
-            let records = records.filter_map(|record| to_record(Section::Answer, &owner, record));
-            records.collect::<Vec<_>>()
-        });
-        let mut records: Vec<ReplyRecord> = records.collect();
+        let mut records: Vec<ReplyRecord> = zone
+            .rrsets()
+            .flat_map(|(owner, set)| {
+                set.rotated(0)
+                    .filter_map(|record| to_record(Section::Answer, &owner, record))
+                    .collect::<Vec<_>>()
+            })
+            .collect();
         let again = Zone::from_records(zone.apex(), records.clone())
             .unwrap()
             .zone;

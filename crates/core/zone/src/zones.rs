@@ -73,8 +73,9 @@ impl ZoneMap {
 
     /// Returns each apex with its zone, or with the reason why the zone is unavailable.
     pub fn iter(&self) -> impl Iterator<Item = (&Name, Result<&Arc<Zone>, ZoneUnavailable>)> {
-        let zones = self.by_apex.iter();
-        zones.map(|(apex, zone)| (apex, zone.as_ref().map_err(|reason| *reason)))
+        self.by_apex
+            .iter()
+            .map(|(apex, zone)| (apex, zone.as_ref().map_err(|reason| *reason)))
     }
 
     /// Returns the apex of the closest zone that contains `name`.
@@ -171,13 +172,13 @@ impl ZoneMap {
 
     /// Returns the NS records of the zone that a name is in, for the authority section.
     pub fn name_servers(&self, name: &Name) -> impl Iterator<Item = ReplyRecord> {
-        let found = self
-            .at_or_above(name.as_wire())
-            .and_then(|(apex, zone)| Some((apex, zone.as_ref().ok()?.rrset(apex, Rtype::NS)?)));
-        found.into_iter().flat_map(|(apex, set)| {
-            let records = set.rotated(0);
-            records.filter_map(|record| to_record(Section::Authority, apex, record))
-        })
+        self.at_or_above(name.as_wire())
+            .and_then(|(apex, zone)| Some((apex, zone.as_ref().ok()?.rrset(apex, Rtype::NS)?)))
+            .into_iter()
+            .flat_map(|(apex, set)| {
+                let records = set.rotated(0);
+                records.filter_map(|record| to_record(Section::Authority, apex, record))
+            })
     }
 
     /// Returns the zone that answers for a name and type. The DS records of an apex come from the
@@ -189,10 +190,10 @@ impl ZoneMap {
     ) -> Option<(&Name, &Result<Arc<Zone>, ZoneUnavailable>)> {
         let closest = self.at_or_above(name.as_wire())?;
         if qtype == Rtype::DS && closest.0 == name {
-            let above = name
+            return name
                 .parent()
-                .and_then(|above| self.at_or_above(above.as_wire()));
-            return above.or(Some(closest));
+                .and_then(|above| self.at_or_above(above.as_wire()))
+                .or(Some(closest));
         }
         Some(closest)
     }
@@ -254,9 +255,11 @@ mod tests {
         else {
             return "nothing".to_owned();
         };
-        let records = reply.records.iter();
-        let records = records.map(|record| format!(" {}{}", record.owner, record.rtype));
-        let records: String = records.collect();
+        let records: String = reply
+            .records
+            .iter()
+            .map(|record| format!(" {}{}", record.owner, record.rtype))
+            .collect();
         let authority = if reply.flags.has(Flags::AUTHORITATIVE) {
             "aa "
         } else {

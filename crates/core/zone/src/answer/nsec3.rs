@@ -92,7 +92,8 @@ impl AnswerBuilder<'_> {
             // Opt-out leaves out unsigned delegations and the empty non-terminals above them. All
             // ancestors of a name in the chain are in it too (RFC 5155 §7.1), so bisection works.
             let mut unmatched = depth;
-            (depth, encloser) = (0, None);
+            depth = 0;
+            encloser = None;
             while unmatched - depth > 1 {
                 let middle = depth.midpoint(unmatched);
                 match find(middle) {
@@ -119,8 +120,9 @@ impl AnswerBuilder<'_> {
 fn ancestry<'n>(name: &'n Name, apex: &Name) -> AncestorNames<'n> {
     let parent = |wire: &&'n [u8]| wire.get(1 + usize::from(*wire.first()?)..);
     let names = iter::successors(Some(name.as_wire()), parent);
-    let within = names.take_while(|wire| wire.len() >= apex.as_wire().len());
-    let mut ancestry: AncestorNames<'n> = within.collect();
+    let mut ancestry: AncestorNames<'n> = names
+        .take_while(|wire| wire.len() >= apex.as_wire().len())
+        .collect();
     ancestry.reverse();
     ancestry
 }

@@ -144,7 +144,8 @@ impl AnswerBuilder<'_> {
     /// Returns a copy of `node` for `name`, with its NSEC replaced by a compact one that reveals no
     /// other name.
     fn compact_node(&self, name: &Name, node: &ZoneNode) -> ZoneNode {
-        let (apex, next) = (self.zone.apex(), self.compact_next(name, node));
+        let apex = self.zone.apex();
+        let next = self.compact_next(name, node);
         let replaced = |set: &Rrset| match set.rtype() {
             Rtype::NSEC => nsec::rrset(&next, nsec::types(node), set.ttl()),
             _ => set.clone(),

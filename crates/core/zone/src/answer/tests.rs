@@ -10,8 +10,9 @@ fn zone(text: &str) -> Zone {
         octets: text.as_bytes().to_vec(),
     };
     let apex = "example.org".parse().unwrap();
-    let loaded = Zone::read(&apex, source, &mut |_, _| Err(String::new()));
-    loaded.unwrap_or_else(|error| panic!("{error}")).zone
+    Zone::read(&apex, source, &mut |_, _| Err(String::new()))
+        .unwrap_or_else(|error| panic!("{error}"))
+        .zone
 }
 
 /// Answers a query and formats the result as one line: the response code, `aa` and the outcome,

@@ -43,7 +43,8 @@ impl CanonicalRrset {
         ttl: u32,
         rdata: &mut dyn Iterator<Item = &[u8]>,
     ) {
-        (self.rtype, self.ttl) = (rtype, ttl);
+        self.rtype = rtype;
+        self.ttl = ttl;
         self.octets.clear();
         self.octets.extend_from_slice(&signer.to_be_bytes());
         self.octets.extend_from_slice(owner.as_wire());
@@ -99,7 +100,8 @@ impl CanonicalRrset {
     /// §3.1.3).
     pub(super) fn labels(&self) -> u8 {
         let owner = self.slice(&self.owner);
-        let (mut rest, mut count) = (owner.strip_prefix(b"\x01*").unwrap_or(owner), 0);
+        let mut rest = owner.strip_prefix(b"\x01*").unwrap_or(owner);
+        let mut count = 0;
         while let [length @ 1..=63, tail @ ..] = rest {
             rest = tail.get(usize::from(*length)..).unwrap_or_default();
             count += 1;

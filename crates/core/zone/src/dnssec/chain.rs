@@ -142,7 +142,8 @@ fn add_keys(apex: &mut ZoneNode, signer: &ZoneSigner) {
 /// Returns the RRset with the names in its RDATA in lowercase. The signatures of newer types cover
 /// the case, which NSD does not preserve as a secondary.
 fn with_lowercase_names(set: RrsetRef<'_>) -> Rrset {
-    let (rtype, mut octets) = (set.rtype(), Vec::new());
+    let rtype = set.rtype();
+    let mut octets = Vec::new();
     for rdata in set.rdata() {
         Rrset::write_record(
             &mut octets,
@@ -171,8 +172,9 @@ pub(super) fn replace_rrset(node: &mut ZoneNode, set: Rrset) {
 
 /// Returns the highest delegation or DNAME above a name. Such a name is not part of the NSEC chain.
 pub(crate) fn cut_above<'z>(zone: &'z Zone, key: &NameSortKey) -> Option<&'z ZoneNode> {
-    let path = std::iter::once(&[][..]).chain(key.path());
-    let above = path.take_while(|above| zone.has_cuts() && above.len() < key.octets().len());
+    let above = std::iter::once(&[][..])
+        .chain(key.path())
+        .take_while(|above| zone.has_cuts() && above.len() < key.octets().len());
     above
         .filter_map(|above| zone.tree().node(above))
         .find(|node| is_cut(node))

@@ -16,7 +16,8 @@ pub struct InactiveKeyDiagnostic {
 impl InactiveKeyDiagnostic {
     /// Describes a key that is not active at `now`.
     pub(super) fn new(key: &ZoneKey, now: u32) -> Self {
-        let (active, deletion) = (key.timing.active, key.timing.published.until);
+        let active = key.timing.active;
+        let deletion = key.timing.published.until;
         let passed = |time: Option<u32>| time.filter(|time| *time <= now);
         let date = |time: u32| {
             humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(time.into()))
@@ -35,7 +36,9 @@ impl InactiveKeyDiagnostic {
             (has_ended && deletion.is_some()).then_some("-D none"),
         ];
         let options = options.into_iter().flatten().collect::<Vec<_>>().join(" ");
-        let (owner, algorithm, tag) = (&key.owner, key.algorithm, key.tag());
+        let owner = &key.owner;
+        let algorithm = key.algorithm;
+        let tag = key.tag();
         Self {
             cause: format!("key {tag} {state}"),
             remedy: format!(

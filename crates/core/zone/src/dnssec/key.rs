@@ -45,8 +45,10 @@ impl ZoneKey {
 
     /// Returns the key tag (RFC 4034 appendix B).
     pub fn tag(&self) -> u16 {
-        let octets = self.dnskey.iter().zip([8, 0].into_iter().cycle());
-        let sum: u32 = octets
+        let sum: u32 = self
+            .dnskey
+            .iter()
+            .zip([8, 0].into_iter().cycle())
             .map(|(octet, shift)| u32::from(*octet) << shift)
             .sum();
         let [_, _, high, low] = (sum + (sum >> 16)).to_be_bytes();

@@ -115,7 +115,8 @@ impl PrivateKeyFile {
             )),
             8 | 10 => {
                 // RFC 3110 §2
-                let (exponent, modulus) = (self.octets("PublicExponent")?, self.octets("Modulus")?);
+                let exponent = self.octets("PublicExponent")?;
+                let modulus = self.octets("Modulus")?;
                 let length = u8::try_from(exponent.len()).unwrap_or_default();
                 let public = [vec![length], exponent, modulus].concat();
                 let Some(parts) = rsa_parts(&public) else {
@@ -229,8 +230,7 @@ impl PrivateKeyFile {
     /// Decodes the Base64 value of the field `name`.
     fn octets(&self, name: &str) -> Result<Vec<u8>, ParseError> {
         let field = self.field(name);
-        let octets = field.and_then(|(value, _)| base64(value));
-        octets.ok_or_else(|| {
+        field.and_then(|(value, _)| base64(value)).ok_or_else(|| {
             let message = format!("expected a line '{name}: BASE64', as dnssec-keygen writes it");
             key_error(&self.name, field.map(|(_, position)| position), &message)
         })

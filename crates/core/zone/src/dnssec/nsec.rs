@@ -19,13 +19,17 @@ pub(crate) fn rrset(next: &Name, types: impl Iterator<Item = Rtype> + Clone, ttl
 pub(crate) fn rdata(next: &Name, types: impl Iterator<Item = Rtype> + Clone) -> Vec<u8> {
     let lower = types.clone().filter(|rtype| *rtype < Rtype::RRSIG);
     let higher = types.filter(|rtype| *rtype > Rtype::NSEC);
-    let all = lower.chain([Rtype::RRSIG, Rtype::NSEC]).chain(higher);
-    let mut all = all.map(|rtype| rtype.0.to_be_bytes()).peekable();
+    let mut all = lower
+        .chain([Rtype::RRSIG, Rtype::NSEC])
+        .chain(higher)
+        .map(|rtype| rtype.0.to_be_bytes())
+        .peekable();
     let mut rdata = Vec::with_capacity(next.as_wire().len() + 2 + MAX_BITMAP_BYTES);
     rdata.extend_from_slice(next.as_wire());
     // RFC 4034 §4.1.2
     while let Some(&[window, _]) = all.peek() {
-        let (mut bits, mut length) = ([0_u8; MAX_BITMAP_BYTES], 0);
+        let mut bits = [0_u8; MAX_BITMAP_BYTES];
+        let mut length = 0;
         while let Some([_, low]) = all.next_if(|[high, _]| *high == window) {
             bits[usize::from(low / 8)] |= 0x80 >> (low % 8);
             length = low / 8 + 1;
@@ -39,7 +43,8 @@ pub(crate) fn rdata(next: &Name, types: impl Iterator<Item = Rtype> + Clone) -> 
 /// Returns the types that the NSEC of `node` lists. Glue at a delegation is excluded (RFC 4035
 /// §2.3).
 pub(crate) fn types(node: &ZoneNode) -> impl Iterator<Item = Rtype> + Clone {
-    let (types, is_ours) = (node.sets.iter().map(Rrset::rtype), !is_delegation(node));
+    let types = node.sets.iter().map(Rrset::rtype);
+    let is_ours = !is_delegation(node);
     types.filter(move |rtype| is_ours || matches!(*rtype, Rtype::NS | Rtype::DS))
 }
 
@@ -67,16 +72,17 @@ pub(crate) fn successor(name: &Name, apex: &Name) -> Name {
 /// Returns the first name in canonical order that follows `name` and all of its descendants.
 pub(crate) fn after_descendants(name: &Name, apex: &Name) -> Name {
     let names = name.ancestors();
-    let next = names
+    names
         .take_while(|name| name != apex)
-        .find_map(|name| next_sibling(&name));
-    next.unwrap_or_else(|| apex.clone())
+        .find_map(|name| next_sibling(&name))
+        .unwrap_or_else(|| apex.clone())
 }
 
 /// Returns `name` with its first label incremented by the smallest step, or `None` if that label is
 /// the last possible one.
 fn next_sibling(name: &Name) -> Option<Name> {
-    let (label, parent) = (name.labels().next()?, name.parent()?);
+    let label = name.labels().next()?;
+    let parent = name.parent()?;
     let with = |head: &[u8], last: u8| {
         let length = u8::try_from(head.len() + 1).ok()?;
         Name::from_wire(&[&[length], head, &[last], parent.as_wire()].concat()).ok()

@@ -71,7 +71,8 @@ fn add_signatures_with(
     now: u32,
 ) -> Result<Vec<MissingSignatures>, SignError> {
     records.reserve(unsigned.len());
-    let (mut missing, mut end) = (Vec::new(), 0);
+    let mut missing = Vec::new();
+    let mut end = 0;
     for UnsignedRrset {
         signer,
         section,

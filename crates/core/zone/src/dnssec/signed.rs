@@ -87,14 +87,18 @@ impl SignedZone {
 
 /// Returns a copy of `node` with its signatures, and lowers `expiry` to their earliest expiration.
 fn sign_node(zone: &Zone, node: &ZoneNode, expiry: &mut u32, now: u32) -> Option<Arc<ZoneNode>> {
-    let (signer, owner) = (zone.signer()?, node.key.to_name(zone.apex()));
-    let (mut canonical, mut octets) = (CanonicalRrset::new(), Vec::new());
+    let signer = zone.signer()?;
+    let owner = node.key.to_name(zone.apex());
+    let mut canonical = CanonicalRrset::new();
+    let mut octets = Vec::new();
     for set in node
         .sets
         .iter()
         .filter(|set| nsec::is_signed(node, set.rtype()))
     {
-        let (rtype, ttl, mut rdata) = (set.rtype(), set.ttl(), set.borrowed().rdata());
+        let rtype = set.rtype();
+        let ttl = set.ttl();
+        let mut rdata = set.borrowed().rdata();
         canonical.fill(signer.identity(rtype), &owner, rtype, ttl, &mut rdata);
         let signatures = signer.sign(&canonical, now).ok()?;
         *expiry = signatures.expiry.min(*expiry);

@@ -194,23 +194,29 @@ impl ZoneSigner {
             return Ok(known);
         }
         // Backdate the inception, because the clocks of validators may be slow.
-        let (inception, expiry) = (now.saturating_sub(HOUR), now.saturating_add(self.validity));
+        let inception = now.saturating_sub(HOUR);
+        let expiry = now.saturating_add(self.validity);
         let times = [set.ttl, expiry, inception].map(u32::to_be_bytes);
         let records = set.records();
-        let rdata = self.keys_for(set.rtype).keys.iter().map(|key| {
-            // RFC 4034 §3.1
-            let mut rdata = [
-                &set.rtype.0.to_be_bytes(),
-                &[key.algorithm, set.labels()],
-                times.as_flattened(),
-                &key.tag().to_be_bytes(),
-                self.apex.as_wire(),
-            ]
-            .concat();
-            rdata.extend(key.sign(&[&rdata[..], &records].concat())?);
-            Some(rdata.into_boxed_slice())
-        });
-        let rdata: Box<[_]> = rdata.collect::<Option<_>>().ok_or(SignError::Random)?;
+        let rdata: Box<[_]> = self
+            .keys_for(set.rtype)
+            .keys
+            .iter()
+            .map(|key| {
+                // RFC 4034 §3.1
+                let mut rdata = [
+                    &set.rtype.0.to_be_bytes(),
+                    &[key.algorithm, set.labels()],
+                    times.as_flattened(),
+                    &key.tag().to_be_bytes(),
+                    self.apex.as_wire(),
+                ]
+                .concat();
+                rdata.extend(key.sign(&[&rdata[..], &records].concat())?);
+                Some(rdata.into_boxed_slice())
+            })
+            .collect::<Option<_>>()
+            .ok_or(SignError::Random)?;
         (self.on_signed)(rdata.len());
         let spread = digest(set.identity()) % u64::from(MAX_RENEWAL_LEAD - MIN_RENEWAL_LEAD);
         let early = MIN_RENEWAL_LEAD + u32::try_from(spread).unwrap_or_default();
@@ -301,7 +307,9 @@ fn apex_sets(
 ) -> Vec<Rrset> {
     let published = || keys.iter().filter(|key| key.timing.is_published(now));
     let ttl = published().map(|key| key.ttl).min().unwrap_or_default();
-    let (mut dnskey, mut cds, mut cdnskey) = (Vec::new(), Vec::new(), Vec::new());
+    let mut dnskey = Vec::new();
+    let mut cds = Vec::new();
+    let mut cdnskey = Vec::new();
     for key in published() {
         Rrset::write_record(&mut dnskey, Rtype::DNSKEY, ttl, &key.dnskey);
     }
@@ -312,10 +320,10 @@ fn apex_sets(
         Rrset::write_record(&mut cds, Rtype::CDS, ttl, &key.ds(apex));
         Rrset::write_record(&mut cdnskey, Rtype::CDNSKEY, ttl, &key.dnskey);
     }
-    let sets = [dnskey, cds, cdnskey]
+    [dnskey, cds, cdnskey]
         .into_iter()
-        .filter(|set| !set.is_empty());
-    sets.map(|set| RrsetRef::from_wire(&set).to_rrset())
+        .filter(|set| !set.is_empty())
+        .map(|set| RrsetRef::from_wire(&set).to_rrset())
         .collect()
 }
 

@@ -103,10 +103,8 @@ fn the_successor_of_a_long_name_skips_none() {
 
 #[test]
 fn each_subset_of_an_rrset_is_signed_once_regardless_of_order_and_ttl() {
-    let (fixture, plain) = (
-        SignerFixture::default(),
-        zone(DAY, "$GENERATE 1-3 @ A 192.0.2.$\n"),
-    );
+    let fixture = SignerFixture::default();
+    let plain = zone(DAY, "$GENERATE 1-3 @ A 192.0.2.$\n");
     let chained = NsecChainedZone::new(&plain, &fixture.signer(&plain, NOW), None);
     let question = ZoneQuery {
         qname: plain.apex(),
@@ -182,7 +180,8 @@ fn each_gap_of_a_large_zone_is_denied_by_the_name_or_the_cut_before_it() {
 #[test]
 fn signatures_always_outlast_the_expiry_of_a_secondary_zone() {
     for (expire, renewals) in [(7 * DAY, 8..=9), (28 * DAY, 2..=2)] {
-        let (fixture, plain) = (SignerFixture::default(), zone(expire, "a A 192.0.2.1\n"));
+        let fixture = SignerFixture::default();
+        let plain = zone(expire, "a A 192.0.2.1\n");
         let mut before = None;
         for now in (NOW..NOW + 60 * DAY).step_by(3_600) {
             let chained = NsecChainedZone::new(&plain, &fixture.signer(&plain, now), None);
@@ -222,12 +221,14 @@ proptest! {
     fn incremental_signing_equals_signing_from_scratch(
         toggles in prop::collection::vec(r"([ab*]\.){0,2}[abc] (A 192\.0\.2\.1|TXT x|TXT y|NS n|DNAME d)\n", 1..24),
     ) {
-        let (fixture, mut lines) = (SignerFixture::default(), Vec::new());
+        let fixture = SignerFixture::default();
+        let mut lines = Vec::new();
         let signer = fixture.signer(&zone(DAY, ""), NOW);
         let sign = |chained: &NsecChainedZone, before: Option<&SignedZone>| {
             SignedZone::new(&Arc::new(chained.zone().clone()), before, &|| true, NOW).unwrap()
         };
-        let (mut chained, mut signed) = (None, None);
+        let mut chained = None;
+        let mut signed = None;
         // Each line is added, and later removed.
         for line in toggles.iter().chain(&toggles) {
             match lines.iter().position(|it| it == line) {
@@ -239,7 +240,8 @@ proptest! {
             let version = sign(&kept, signed.as_ref());
             let anew = sign(&NsecChainedZone::new(&plain, &signer, None), None);
             prop_assert_eq!(version.zone().digest(), anew.zone().digest());
-            (chained, signed) = (Some(kept), Some(version));
+            chained = Some(kept);
+            signed = Some(version);
         }
     }
 }

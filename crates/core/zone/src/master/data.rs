@@ -240,11 +240,13 @@ fn write_types(mut types: Vec<Rtype>, out: &mut Vec<u8>) {
 /// `00-00-5e-00-53-2a`, `0014:4fff:ff20:ee64`.
 fn digits(text: &str, length: usize) -> Option<Vec<u8>> {
     let size = if text.contains('-') { 2 } else { 4 };
-    let groups = text.split(['-', ':']).map(|group| {
-        // The groups of a locator may omit leading zeros, like those of an IPv6 address.
-        let is_whole = group.len() == size || size == 4 && (1..4).contains(&group.len());
-        is_whole.then(|| format!("{group:0>size$}"))
-    });
-    let groups: String = groups.collect::<Option<_>>()?;
+    let groups: String = text
+        .split(['-', ':'])
+        .map(|group| {
+            // The groups of a locator may omit leading zeros, like those of an IPv6 address.
+            let is_whole = group.len() == size || size == 4 && (1..4).contains(&group.len());
+            is_whole.then(|| format!("{group:0>size$}"))
+        })
+        .collect::<Option<_>>()?;
     hex(&groups).filter(|octets| octets.len() == length)
 }

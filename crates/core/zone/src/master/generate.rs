@@ -69,8 +69,9 @@ pub(crate) fn expand(
             }
             (b'$', [b'{', tail @ ..]) => {
                 let end = tail.iter().position(|octet| *octet == b'}');
-                let form = end.and_then(|end| str::from_utf8(tail.get(..end)?).ok());
-                let form = form.ok_or(ParseErrorKind::BadModifier)?;
+                let form = end
+                    .and_then(|end| str::from_utf8(tail.get(..end)?).ok())
+                    .ok_or(ParseErrorKind::BadModifier)?;
                 out.extend_from_slice(
                     apply_modifier(form, number)
                         .ok_or(ParseErrorKind::BadModifier)?

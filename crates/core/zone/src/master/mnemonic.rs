@@ -12,8 +12,10 @@ pub fn rtype_of(text: &str) -> Option<Rtype> {
 
 /// Returns the name of a type as it is written in zone files.
 pub fn type_name(rtype: Rtype) -> String {
-    let rare = RARE_TYPES.iter().find(|(_, number)| *number == rtype.0);
-    rare.map_or_else(|| rtype.to_string(), |(name, _)| (*name).to_owned())
+    RARE_TYPES
+        .iter()
+        .find(|(_, number)| *number == rtype.0)
+        .map_or_else(|| rtype.to_string(), |(name, _)| (*name).to_owned())
 }
 
 /// Parses a record class. The query classes ANY and NONE are rejected.
@@ -50,10 +52,9 @@ pub(super) fn port(text: &str) -> Option<u16> {
 
 /// Looks up a mnemonic in `list`, ignoring case.
 fn look_up<T: Copy>(list: &[(&str, T)], text: &str) -> Option<T> {
-    let known = list
-        .iter()
-        .find(|(name, _)| text.eq_ignore_ascii_case(name));
-    known.map(|(_, number)| *number)
+    list.iter()
+        .find(|(name, _)| text.eq_ignore_ascii_case(name))
+        .map(|(_, number)| *number)
 }
 
 /// Types of IANA's registry that [`Rtype`] has no mnemonic for.

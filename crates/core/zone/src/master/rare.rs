@@ -77,8 +77,9 @@ pub(super) fn doa(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> 
     }
     let location = data.number("a number up to 255")?;
     data.out.push(location);
-    let media_type = unescape(data.next("a media type in quotes")?.text);
-    let media_type: Result<Vec<u8>, _> = media_type.map(|it| it.map(DecodedOctet::value)).collect();
+    let media_type: Result<Vec<u8>, _> = unescape(data.next("a media type in quotes")?.text)
+        .map(|it| it.map(DecodedOctet::value))
+        .collect();
     data.push_with_length(&media_type?)?;
     match data.join_remaining("base 64 or -")?.as_str() {
         "-" => Ok(()),

@@ -30,14 +30,13 @@ pub(crate) fn parameters(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErro
         }
         let key = str::from_utf8(key.unwrap_or_default())
             .ok()
-            .and_then(key_of);
-        let key =
-            key.ok_or_else(|| ParseErrorKind::Expected("a service parameter", token.excerpt()))?;
+            .and_then(key_of)
+            .ok_or_else(|| ParseErrorKind::Expected("a service parameter", token.excerpt()))?;
         // RFC 9460 §2.1: the value of a key that is written by number is taken as plain octets.
         let is_numbered = token.text.starts_with(b"key");
         let octets = read_value(key, is_numbered, value.unwrap_or_default())
-            .filter(|octets| !octets.is_empty() || matches!(key, NO_DEFAULT_ALPN | 5..));
-        let octets = octets.ok_or_else(|| ParseErrorKind::BadParameter(token.excerpt()))?;
+            .filter(|octets| !octets.is_empty() || matches!(key, NO_DEFAULT_ALPN | 5..))
+            .ok_or_else(|| ParseErrorKind::BadParameter(token.excerpt()))?;
         if parameters.insert(key, octets).is_some() {
             return Err(ParseErrorKind::RepeatedParameter(token.excerpt()));
         }
@@ -68,8 +67,11 @@ fn read_value(key: u16, is_numbered: bool, value: &[u8]) -> Option<Vec<u8>> {
     match key {
         _ if is_numbered => Some(plain()),
         MANDATORY => {
-            let keys = text.as_deref()?.split(',').map(key_of);
-            let mut keys: Vec<u16> = keys.collect::<Option<_>>()?;
+            let mut keys: Vec<u16> = text
+                .as_deref()?
+                .split(',')
+                .map(key_of)
+                .collect::<Option<_>>()?;
             // RFC 9460 §8: in ascending order.
             keys.sort_unstable();
             Some(keys.iter().flat_map(|key| key.to_be_bytes()).collect())
@@ -108,8 +110,8 @@ fn protocols(list: &[u8]) -> Option<Vec<u8>> {
 /// Parses an SVCB parameter key from its name or from the form `key123`. Returns `None` if it is
 /// neither.
 fn key_of(text: &str) -> Option<u16> {
-    let known = KEYS.iter().find(|(name, _)| *name == text);
-    known
+    KEYS.iter()
+        .find(|(name, _)| *name == text)
         .map(|(_, key)| *key)
         .or_else(|| time::number(text.strip_prefix("key")?))
 }

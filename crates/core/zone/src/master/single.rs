@@ -30,7 +30,8 @@ pub fn read_record(
         ROOT,
         &mut owner,
     )?;
-    let (mut ttl, mut written_class) = (None, None);
+    let mut ttl = None;
+    let mut written_class = None;
     let token = loop {
         let token = tokens.next().ok_or(ParseErrorKind::NoType)?;
         match (time::seconds(token.ascii()), token.ascii().parse()) {
@@ -60,14 +61,18 @@ pub fn read_record(
 /// Fails if the text is not exactly one valid value.
 pub fn read_rdata(rtype: Rtype, text: &str, origin: &Name) -> Result<Vec<u8>, ParseErrorKind> {
     let mut lexer = MasterFileLexer::new(text.as_bytes());
-    let (mut entry, mut rest) = (MasterFileEntry::default(), MasterFileEntry::default());
+    let mut entry = MasterFileEntry::default();
+    let mut rest = MasterFileEntry::default();
     lexer.next(&mut entry).map_err(|(_, error)| error)?;
     lexer.next(&mut rest).map_err(|(_, error)| error)?;
     if let Some(token) = rest.tokens.first() {
         return Err(ParseErrorKind::TrailingToken(token.excerpt()));
     }
-    let first = entry.tokens.first();
-    let position = first.ok_or(ParseErrorKind::Missing("a value"))?.position;
+    let position = entry
+        .tokens
+        .first()
+        .ok_or(ParseErrorKind::Missing("a value"))?
+        .position;
     RdataParser::read(rtype, &entry.tokens, origin.as_wire(), position).map_err(|(_, error)| error)
 }
 

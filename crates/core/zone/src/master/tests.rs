@@ -13,8 +13,10 @@ fn read_with(octets: &[u8], files: &[(&str, &str)]) -> Result<LoadedZone, ParseE
         octets: octets.to_vec(),
     };
     let mut include = |_: &str, path: &str| {
-        let file = files.iter().find(|(name, _)| *name == path);
-        let (name, text) = file.ok_or("there is no such file")?;
+        let (name, text) = files
+            .iter()
+            .find(|(name, _)| *name == path)
+            .ok_or("there is no such file")?;
         Ok(source(name, text.as_bytes()))
     };
     let apex = Name::from_wire(b"\x07example\x03org\0");

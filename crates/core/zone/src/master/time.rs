@@ -42,8 +42,12 @@ pub(crate) fn date(text: &str) -> Option<u32> {
         return number(text);
     }
     let field = |start: usize, end: usize| number::<u64>(text.get(start..end)?);
-    let (year, month, day) = (field(0, 4)?, field(4, 6)?, field(6, 8)?);
-    let (hour, minute, second) = (field(8, 10)?, field(10, 12)?, field(12, 14)?);
+    let year = field(0, 4)?;
+    let month = field(4, 6)?;
+    let day = field(6, 8)?;
+    let hour = field(8, 10)?;
+    let minute = field(10, 12)?;
+    let second = field(12, 14)?;
     let is_leap = |year: u64| {
         year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400))
     };

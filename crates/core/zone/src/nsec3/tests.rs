@@ -30,10 +30,10 @@ fn zone(lines: &str) -> Zone {
 
 /// Returns NSEC3 records. Their next hashes play no part in finding them.
 fn chain(parameters: &str, hashes: &[&str]) -> String {
-    let lines = hashes
+    hashes
         .iter()
-        .map(|hash| format!("{hash} NSEC3 1 0 {parameters} {APEX} A\n"));
-    lines.collect()
+        .map(|hash| format!("{hash} NSEC3 1 0 {parameters} {APEX} A\n"))
+        .collect()
 }
 
 /// Returns the response code for a TXT query, and the hashes of the NSEC3 records in the response.
@@ -45,9 +45,11 @@ fn query(zone: &Zone, label: &str, dnssec_ok: bool) -> (Rcode, Vec<String>) {
         has_closer_zone: &|_| false,
     };
     let reply = zone.answer(question).unwrap().reply;
-    let records = reply.records.iter();
-    let proofs = records.filter(|it| (it.section, it.rtype) == (Section::Authority, Rtype::NSEC3));
-    let hashes = proofs.map(|it| it.owner.to_string().replace(".example.", ""));
+    let hashes = reply
+        .records
+        .iter()
+        .filter(|it| (it.section, it.rtype) == (Section::Authority, Rtype::NSEC3))
+        .map(|it| it.owner.to_string().replace(".example.", ""));
     (reply.rcode, hashes.collect())
 }
 

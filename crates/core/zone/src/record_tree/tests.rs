@@ -13,8 +13,9 @@ fn zone(text: &str) -> Zone {
         name: "db".into(),
         octets: format!("$TTL 300\n{text}").into_bytes(),
     };
-    let loaded = Zone::read(&name("@"), file, &mut |_, _| Err(String::new()));
-    loaded.unwrap().zone
+    Zone::read(&name("@"), file, &mut |_, _| Err(String::new()))
+        .unwrap()
+        .zone
 }
 
 /// Parses records in zone file syntax. The tree has an SOA only if `text` begins with one.
@@ -84,13 +85,19 @@ fn other_sources_hide_exactly_the_rrsets_that_are_not_served() {
         ("new", "CNAME a.example.", false),
         ("new", "NS a.example.", false),
     ] {
-        let (dynamic, owner) = (tree(&format!("{label} {record}\n")), name(label));
-        let (merged, sets) = (merged(&dynamic), dynamic.rrsets(&owner));
+        let dynamic = tree(&format!("{label} {record}\n"));
+        let owner = name(label);
+        let merged = merged(&dynamic);
+        let sets = dynamic.rrsets(&owner);
         let others = merged.other_rrsets(&zone(FILE), &owner, &OverlayRrsets::default());
         let rtype = sets[0].rtype();
         assert_eq!(others.hides(rtype), is_hidden, "{label} {record}");
-        let served = merged.zone().rrsets().filter(|(it, _)| *it == owner);
-        let served: Vec<Rrset> = served.map(|(_, set)| set.to_rrset()).collect();
+        let served: Vec<Rrset> = merged
+            .zone()
+            .rrsets()
+            .filter(|(it, _)| *it == owner)
+            .map(|(_, set)| set.to_rrset())
+            .collect();
         assert_eq!(others.served_with(sets), served, "{label} {record}");
         assert_eq!(!served.contains(&sets[0]), is_hidden, "{label} {record}");
     }

@@ -124,8 +124,10 @@ impl TransferDecoder {
             if self.octets > MAX_OCTETS || self.records > MAX_RECORDS + 1 {
                 return Err(TransferError::TooLarge);
             }
-            let names = record.owner().zip(record.expanded_rdata());
-            let (owner, rdata) = names.ok_or(TransferError::Malformed("a name cannot be read"))?;
+            let (owner, rdata) = record
+                .owner()
+                .zip(record.expanded_rdata())
+                .ok_or(TransferError::Malformed("a name cannot be read"))?;
             if record.class != Class::IN {
                 return Err(TransferError::Malformed("a record has the wrong class"));
             }
@@ -207,8 +209,10 @@ impl TransferDecoder {
             TransferDecoderState::IncrementalDone(steps) => {
                 let base = self.base.as_ref().ok_or(TransferError::BaseMismatch)?;
                 let first = Zone::clone(base);
-                let last = steps.iter().try_fold(first, |zone, step| step.apply(&zone));
-                let last = last.filter(|zone| zone.record_count() <= MAX_RECORDS);
+                let last = steps
+                    .iter()
+                    .try_fold(first, |zone, step| step.apply(&zone))
+                    .filter(|zone| zone.record_count() <= MAX_RECORDS);
                 Ok(TransferProgress::Changed(Box::new(
                     last.ok_or(TransferError::BaseMismatch)?,
                 )))

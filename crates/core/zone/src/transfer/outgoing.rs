@@ -152,9 +152,11 @@ impl TransferEncoder {
                         let owner = node.key.to_name(&self.apex);
                         let is_apex = node.key.octets().is_empty();
                         // The SOA is sent separately, at the start and the end.
-                        let sets = node.sets.iter();
-                        let sets = sets.filter(|set| !is_apex || set.rtype() != Rtype::SOA);
-                        let sets = sets.map(|set| (owner.clone(), set.clone()));
+                        let sets = node
+                            .sets
+                            .iter()
+                            .filter(|set| !is_apex || set.rtype() != Rtype::SOA)
+                            .map(|set| (owner.clone(), set.clone()));
                         self.next.extend(sets);
                     }
                     // Appending a zero gives the smallest key after this one.
@@ -221,10 +223,11 @@ impl CompressionOffsets {
     fn write_name(&mut self, message: &mut Vec<u8>, name: &[u8], apex: &Name) {
         let apex = apex.as_wire();
         let labels = name.len().checked_sub(apex.len());
-        let split = labels.and_then(|labels| name.split_at_checked(labels));
-        let below = split.filter(|(labels, end)| {
-            apex.len() > 1 && *end == apex && ends_at_label_boundary(labels)
-        });
+        let below = labels
+            .and_then(|labels| name.split_at_checked(labels))
+            .filter(|(labels, end)| {
+                apex.len() > 1 && *end == apex && ends_at_label_boundary(labels)
+            });
         match (below, self.apex) {
             (Some((labels, _)), Some(at)) => {
                 message.extend_from_slice(labels);

@@ -75,8 +75,9 @@ fn a_full_transfer_reproduces_the_zone() {
         ResponseWriter::query(&mut query, 7, 0, question, None);
         let content = TransferContent::Full(Arc::clone(&zone));
         let mut outgoing = TransferEncoder::new(&Query::read(&query).unwrap(), content);
-        let messages = std::iter::from_fn(|| outgoing.next_message(0));
-        let messages: Vec<_> = messages.map(|m| Message::parse(m).unwrap()).collect();
+        let messages: Vec<_> = std::iter::from_fn(|| outgoing.next_message(0))
+            .map(|m| Message::parse(m).unwrap())
+            .collect();
         assert!(messages.len() >= min_messages, "{}", messages.len());
         let Ok(TransferProgress::Full(loaded)) = decode(None, &messages) else {
             panic!("it is not whole");
@@ -244,7 +245,8 @@ fn started_decoder() -> TransferDecoder {
 #[test]
 fn a_transfer_with_too_many_records_is_refused() {
     let address: (&[u8], Rtype, &[u8]) = (b"\0", Rtype::A, &[192, 0, 2, 1]);
-    let (mut incoming, message) = (started_decoder(), response(Rcode::NOERROR, &[address; 250]));
+    let mut incoming = started_decoder();
+    let message = response(Rcode::NOERROR, &[address; 250]);
     for _ in 0..MAX_RECORDS / 250 {
         incoming.push(&message).unwrap();
     }
@@ -263,7 +265,8 @@ fn a_transfer_with_too_many_bytes_is_refused() {
     wire[11] = 1;
     wire.extend([0, 0xff, 0, 0, 1, 0, 0, 0, 0, 0xea, 0x60]);
     wire.extend(vec![0; 60_000]);
-    let (mut incoming, message) = (started_decoder(), Message::parse(wire).unwrap());
+    let mut incoming = started_decoder();
+    let message = Message::parse(wire).unwrap();
     for _ in 0..MAX_OCTETS / message.wire().len() {
         incoming.push(&message).unwrap();
     }

@@ -84,7 +84,8 @@ fn a_change_copies_only_one_path_of_the_tree() {
         }
         parts
     };
-    let (old, new) = (parts(&tree), parts(&next));
+    let old = parts(&tree);
+    let new = parts(&next);
     assert_eq!(new.iter().filter(|part| !old.contains(part)).count(), 3);
 }
 
@@ -101,14 +102,13 @@ proptest! {
         let mut tree = NameTree::default();
         let mut map: BTreeMap<NameSortKey, Arc<ZoneNode>> = BTreeMap::new();
         for round in rounds {
-            let changes = round.into_iter().map(|(one, two, three, last)| {
+            let changes: BTreeMap<NameSortKey, Option<Arc<ZoneNode>>> = round.into_iter().map(|(one, two, three, last)| {
                 let labels = [one, two, three].map(|number| "a".repeat(usize::from(number)));
                 let labels: Vec<&str> = labels.iter().map(|l| &**l).filter(|l| !l.is_empty()).collect();
                 let key = key(&format!("{}.", labels.join(".")));
                 let node = last.map(|last| node(&key, last));
                 (key, node)
-            });
-            let changes: BTreeMap<NameSortKey, Option<Arc<ZoneNode>>> = changes.collect();
+            }).collect();
             let changes: Vec<ZoneNodeChange> = changes.into_iter().collect();
             let before = map.clone();
             for (key, node) in &changes {
@@ -128,8 +128,7 @@ proptest! {
                 different.insert(key, (was.cloned(), is.cloned()));
                 ControlFlow::<()>::Continue(())
             });
-            let keys = before.keys().chain(map.keys());
-            let expected = keys.filter(|key| before.get(*key) != map.get(*key)).map(|key| {
+            let expected = before.keys().chain(map.keys()).filter(|key| before.get(*key) != map.get(*key)).map(|key| {
                 let pick = |map: &BTreeMap<NameSortKey, Arc<ZoneNode>>| map.get(key).map(|node| (**node).clone());
                 (key.clone(), (pick(&before), pick(&map)))
             });

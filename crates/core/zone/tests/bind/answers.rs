@@ -118,12 +118,15 @@ fn compare(text: &str, dnssec_ok: bool) -> anyhow::Result<usize> {
                 has_closer_zone: &|_| false,
             };
             let answer = zone.answer(question).context("the name is in the zone")?;
-            let (found, expected) = (reply_lines(&answer.reply), reply_lines(&expected));
+            let found = reply_lines(&answer.reply);
+            let expected = reply_lines(&expected);
             // BIND omits glue from the additional section of MX answers; clients would query it
             // next.
             let is_glue = |line: &&String| qtype == Rtype::MX && line.starts_with("Additional ");
-            let more = found.difference(&expected);
-            let more: Vec<_> = more.filter(|line| !is_glue(line)).collect();
+            let more: Vec<_> = found
+                .difference(&expected)
+                .filter(|line| !is_glue(line))
+                .collect();
             if !more.is_empty() || !expected.is_subset(&found) {
                 let less: Vec<_> = expected.difference(&found).collect();
                 wrong.push(format!("{qname} {qtype}: {more:#?} not {less:#?}"));
@@ -170,7 +173,8 @@ fn query_bind(
 fn reply_lines(reply: &DecodedReply) -> BTreeSet<String> {
     let records = reply.records.iter().map(|record| {
         let rdata = record.rdata.to_ascii_lowercase().escape_ascii().to_string();
-        let (section, owner) = (record.section, &record.owner);
+        let section = record.section;
+        let owner = &record.owner;
         format!(
             "{section:?} {owner} {} {} {rdata}",
             record.ttl, record.rtype

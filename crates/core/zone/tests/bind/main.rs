@@ -49,7 +49,8 @@ fn read(file: &str) -> BTreeSet<ComparableRecord> {
     let source = disk::open(&directory().join(file)).expect("the file is there");
     let loaded = Zone::read(&apex, source, &mut disk::include).expect("the file is right");
     let sets = loaded.zone.rrsets().flat_map(|(owner, set)| {
-        let (rtype, ttl) = (set.rtype().0, set.ttl());
+        let rtype = set.rtype().0;
+        let ttl = set.ttl();
         let records: Vec<ComparableRecord> = set
             .rdata()
             .map(|rdata| (owner.to_string(), rtype, ttl, rdata.to_ascii_lowercase()))
@@ -62,8 +63,7 @@ fn read(file: &str) -> BTreeSet<ComparableRecord> {
 /// Parses a file with BIND and returns its records.
 fn compiled(file: &str) -> BTreeSet<ComparableRecord> {
     let compiler = program::find("named-compilezone").expect("it is there");
-    let lenient = ["-i", "none"].into_iter();
-    let lenient = lenient.chain(
+    let lenient = ["-i", "none"].into_iter().chain(
         ["-k", "-n", "-m", "-r", "-M", "-S", "-T", "-W"]
             .into_iter()
             .flat_map(|check| [check, "ignore"]),
@@ -72,8 +72,8 @@ fn compiled(file: &str) -> BTreeSet<ComparableRecord> {
         .current_dir(directory())
         .args(lenient)
         .args(["-q", "-F", "raw", "-o", "-", APEX, file])
-        .output();
-    let output = output.expect("it can be run");
+        .output()
+        .expect("it can be run");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{file}: {stderr}");
     raw_records(&output.stdout)
@@ -107,8 +107,9 @@ fn raw_records(mut raw: &[u8]) -> BTreeSet<ComparableRecord> {
 
 /// Consumes a big-endian number of `length` bytes.
 fn number(raw: &mut &[u8], length: usize) -> usize {
-    let octets = take(raw, length).iter();
-    octets.fold(0, |number, octet| number << 8 | usize::from(*octet))
+    take(raw, length)
+        .iter()
+        .fold(0, |number, octet| number << 8 | usize::from(*octet))
 }
 
 fn take<'r>(raw: &mut &'r [u8], length: usize) -> &'r [u8] {
