@@ -318,15 +318,18 @@ impl FakeContainer {
 
     /// Returns the container's `NetworkSettings` as JSON. A stopped container has no address.
     fn networks(&self) -> Value {
-        let networks = self.network.iter().map(|(name, address)| {
-            let address = if self.state == "exited" {
-                ""
-            } else {
-                address.as_str()
-            };
-            (name.clone(), json!({ "IPAddress": address }))
-        });
-        let networks: serde_json::Map<String, Value> = networks.collect();
+        let networks: serde_json::Map<String, Value> = self
+            .network
+            .iter()
+            .map(|(name, address)| {
+                let address = if self.state == "exited" {
+                    ""
+                } else {
+                    address.as_str()
+                };
+                (name.clone(), json!({ "IPAddress": address }))
+            })
+            .collect();
         json!({ "Networks": networks })
     }
 
@@ -365,8 +368,10 @@ impl FakeContainer {
 
     /// Returns the container's `HostConfig` as JSON.
     fn host_config(&self) -> Value {
-        let host = self.network_host.as_ref();
-        let mode = host.map_or_else(|| "default".to_owned(), |id| format!("container:{id}"));
+        let mode = self
+            .network_host
+            .as_ref()
+            .map_or_else(|| "default".to_owned(), |id| format!("container:{id}"));
         json!({ "NetworkMode": mode })
     }
 

@@ -162,7 +162,8 @@ impl EtcdCluster {
     /// Fails if `etcdctl` does, or if the member does not start.
     pub fn restore_hidden(&mut self, snapshot: &NamedTempFile) -> anyhow::Result<()> {
         self.kill(0);
-        let (data, port) = (self.path("m0"), self.members[0].peer_port);
+        let data = self.path("m0");
+        let port = self.members[0].peer_port;
         fs::remove_dir_all(&data)?;
         run_etcdctl(&[
             "snapshot",
@@ -200,8 +201,10 @@ impl EtcdCluster {
     fn spawn(&mut self, index: usize, is_reachable: bool) -> anyhow::Result<()> {
         self.kill(index);
         let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let peers = self.members.iter().enumerate();
-        let peers: Vec<_> = peers
+        let peers: Vec<_> = self
+            .members
+            .iter()
+            .enumerate()
             .map(|(n, it)| format!("m{n}={}", url(it.peer_port)))
             .collect();
         let member = &self.members[index];
@@ -234,7 +237,8 @@ impl EtcdCluster {
         let builder = ProcessBuilder::program("etcd")?;
         let process = builder.args(arguments.iter().map(String::as_str)).start()?;
         let member = &mut self.members[index];
-        (member.process, member.is_frozen) = (Some(process), false);
+        member.process = Some(process);
+        member.is_frozen = false;
         Ok(())
     }
 

@@ -213,8 +213,10 @@ pub struct HttpResponse {
 impl HttpResponse {
     /// Returns the value of a header field. `name` must be lowercase.
     pub fn field(&self, name: &str) -> Option<&str> {
-        let found = self.fields.iter().find(|(field, _)| field == name);
-        found.map(|(_, value)| value.as_str())
+        self.fields
+            .iter()
+            .find(|(field, _)| field == name)
+            .map(|(_, value)| value.as_str())
     }
 
     /// Returns the body of a response with the status 200.

@@ -176,8 +176,12 @@ impl FakeKubernetes {
     /// Returns the distinct header lines received so far that start with `prefix`, in sorted order.
     pub fn headers(&self, prefix: &str) -> Vec<String> {
         let state = self.shared.state.lock();
-        let lines = state.headers.iter().filter(|it| it.starts_with(prefix));
-        lines.cloned().collect()
+        state
+            .headers
+            .iter()
+            .filter(|it| it.starts_with(prefix))
+            .cloned()
+            .collect()
     }
 
     /// Modifies the state and wakes the open watches.

@@ -64,7 +64,8 @@ mod tests {
 
     #[test]
     fn the_seed_determines_the_sequence() {
-        let (mut one, mut other) = (SeededRng::new(7), SeededRng::new(7));
+        let mut one = SeededRng::new(7);
+        let mut other = SeededRng::new(7);
         assert_eq!(one.octets(20), other.octets(20));
         assert_ne!(SeededRng::new(8).next_u64(), SeededRng::new(7).next_u64());
     }

@@ -180,7 +180,8 @@ impl TlsFront {
         let listener = TcpListener::bind(addr).await?;
         let addr = listener.local_addr()?;
         let datagrams = UdpSocket::bind(addr).await?;
-        let (token, tracker) = (CancellationToken::new(), TaskTracker::new());
+        let token = CancellationToken::new();
+        let tracker = TaskTracker::new();
         let seen = Arc::default();
         let front = Self {
             addr,
@@ -189,8 +190,10 @@ impl TlsFront {
             token,
             tracker,
         };
-        let (listening, counting) = (front.token.clone(), front.token.clone());
-        let (connections, cancel) = (front.tracker.clone(), front.token.clone());
+        let listening = front.token.clone();
+        let counting = front.token.clone();
+        let connections = front.tracker.clone();
+        let cancel = front.token.clone();
         let udp_stats = Arc::clone(&seen);
         front.tracker.spawn(async move {
             let accept = async {

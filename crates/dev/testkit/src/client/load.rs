@@ -328,7 +328,8 @@ impl LoadState {
     /// Receives and records the responses on one port until the run ends.
     fn receive(&self, port: usize, socket: &UdpSocket) {
         let mut buffer = vec![0; 65_536];
-        let (mut previous, mut last_stall) = (now(), None);
+        let mut previous = now();
+        let mut last_stall = None;
         while !self.log.lock().done {
             let received = socket.recv(&mut buffer);
             let at = now();

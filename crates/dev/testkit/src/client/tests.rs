@@ -205,8 +205,10 @@ fn a_flood_does_not_wait_for_the_server() {
 
 #[test]
 fn a_stall_excuses_only_a_late_servfail_that_it_overlaps() {
-    let (earlier, second) = (super::now(), Duration::from_secs(1));
-    let (sent_at, later) = (earlier + second, earlier + 3 * second);
+    let earlier = super::now();
+    let second = Duration::from_secs(1);
+    let sent_at = earlier + second;
+    let later = earlier + 3 * second;
     for (rcode, seconds, last_stall, expected) in [
         (ResponseCode::ServFail, 3, Some(later), true),
         (ResponseCode::ServFail, 3, Some(earlier), false),

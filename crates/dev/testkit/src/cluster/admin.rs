@@ -36,8 +36,10 @@ impl MemberEntry {
             )
         };
         let flag = |key: &str| {
-            let flag = value.get(key).and_then(Value::as_bool);
-            flag.with_context(|| format!("{key} in {value}"))
+            value
+                .get(key)
+                .and_then(Value::as_bool)
+                .with_context(|| format!("{key} in {value}"))
         };
         Ok(Self {
             id: text("id")?,

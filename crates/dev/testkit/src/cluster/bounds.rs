@@ -39,7 +39,8 @@ impl AnswerBounds {
     /// Describes the actual and the acceptable addresses.
     pub fn check(&self, name: &str, answer: &LoadResponse) -> Result<(), String> {
         let limits = self.limits.lock();
-        let (required, permitted) = (limits.0.addresses(name), limits.1.addresses(name));
+        let required = limits.0.addresses(name);
+        let permitted = limits.1.addresses(name);
         drop(limits);
         let given: BTreeSet<Ipv4Addr> = answer.addresses.iter().filter_map(ipv4).collect();
         let expected = if given.is_empty() {

@@ -106,7 +106,8 @@ impl AnswerDiff {
 
 impl fmt::Display for AnswerDiff {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (zombies, missing) = (self.stale.len(), self.missing.len());
+        let zombies = self.stale.len();
+        let missing = self.missing.len();
         write!(
             f,
             "{} asked, {zombies} zombies, {missing} missing, {} odd",

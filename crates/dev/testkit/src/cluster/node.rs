@@ -117,7 +117,8 @@ impl TestNode {
             let lines = self.lines();
             lines.iter().filter(|line| line.contains(text)).count()
         };
-        let (taken, refused) = (count(RELOAD_SUCCEEDED), count(RELOAD_FAILED));
+        let taken = count(RELOAD_SUCCEEDED);
+        let refused = count(RELOAD_FAILED);
         let process = self.process()?;
         let text = self.settings.text(&self.host, &self.engine.host());
         fs::write(process.directory().join("Corefile"), text)?;
@@ -354,8 +355,10 @@ impl TestNode {
         let (_, fields) = stat.rsplit_once(") ").context("no name")?;
         let mut fields = fields.split(' ').skip(11);
         let mut ticks = || fields.next()?.parse::<u64>().ok();
-        let ticks = ticks().zip(ticks()).map(|(user, system)| user + system);
-        let ticks = ticks.context("no times")?;
+        let ticks = ticks()
+            .zip(ticks())
+            .map(|(user, system)| user + system)
+            .context("no times")?;
         Ok(Duration::from_millis(ticks * MILLIS_PER_TICK))
     }
 

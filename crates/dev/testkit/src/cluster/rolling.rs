@@ -85,10 +85,14 @@ pub fn restart_all(cluster: &mut TestCluster, rate: u32) -> anyhow::Result<Rolli
     };
     // The answers are checked at the end, when the times of all outages are known.
     let start_load = |node: &TestNode| node.load(&plan, |_, _| Ok(()));
-    let loads = cluster.nodes().iter().map(start_load);
-    let mut loads = loads.collect::<anyhow::Result<Vec<_>>>()?;
+    let mut loads = cluster
+        .nodes()
+        .iter()
+        .map(start_load)
+        .collect::<anyhow::Result<Vec<_>>>()?;
     let mut results = RollingRestartReport::default();
-    let (mut reports, mut outages) = (Vec::new(), Vec::new());
+    let mut reports = Vec::new();
+    let mut outages = Vec::new();
     await_queries(&loads, rate)?;
     for &number in &all {
         reports.push((number, loads.remove(number).stop()));

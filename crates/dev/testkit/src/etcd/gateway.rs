@@ -45,7 +45,8 @@ impl EtcdCluster {
         entries: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
     ) -> anyhow::Result<()> {
         let puts = entries.into_iter().map(|(key, value)| {
-            let (key, value) = (encode(key.as_ref()), encode(value.as_ref()));
+            let key = encode(key.as_ref());
+            let value = encode(value.as_ref());
             json!({"request_put": {"key": key, "value": value}})
         });
         for chunk in puts.collect::<Vec<_>>().chunks(MAX_WRITES) {
@@ -74,8 +75,10 @@ impl EtcdCluster {
     /// Fails if etcd is unavailable or refuses the request.
     pub fn list(&self, prefix: &str) -> anyhow::Result<Vec<(String, String)>> {
         let response = self.call("kv/range", &prefix_range(prefix))?;
-        let entries = response["kvs"].as_array().into_iter().flatten();
-        entries
+        response["kvs"]
+            .as_array()
+            .into_iter()
+            .flatten()
             .map(|entry| Ok((decode(&entry["key"])?, decode(&entry["value"])?)))
             .collect()
     }

@@ -23,8 +23,11 @@ struct ListOrWatchRequest<'a> {
 
 pub(super) fn serve(mut stream: &TcpStream, shared: &FakeKubernetesShared) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let lines = BufReader::new(stream).lines().map_while(Result::ok);
-    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+    let head: Vec<String> = BufReader::new(stream)
+        .lines()
+        .map_while(Result::ok)
+        .take_while(|line| !line.is_empty())
+        .collect();
     let Some((line, _)) = head.first().and_then(|it| it.rsplit_once(' ')) else {
         return Ok(());
     };
@@ -73,14 +76,12 @@ pub(super) fn serve(mut stream: &TcpStream, shared: &FakeKubernetesShared) -> io
             .map_or_else(|| refusal(400), |page| (200, page)),
     };
     drop(state);
-    let (wait, length) = (
-        if code == 429 {
-            "Retry-After: 3\r\n"
-        } else {
-            ""
-        },
-        body.len(),
-    );
+    let wait = if code == 429 {
+        "Retry-After: 3\r\n"
+    } else {
+        ""
+    };
+    let length = body.len();
     stream.write_all(
         format!(
             "HTTP/1.1 {code} -\r\n{COMMON_HEADERS}{wait}Content-Length: {length}\r\n\r\n{body}"
@@ -139,7 +140,8 @@ impl ListOrWatchRequest<'_> {
             .map(|(_, text)| &***text)
             .collect::<Vec<&str>>()
             .join(",");
-        let (kind, api) = (self.kind.name, self.kind.api(self.version));
+        let kind = self.kind.name;
+        let api = self.kind.api(self.version);
         Some(format!(
             r#"{{"kind":"{kind}List","apiVersion":"{api}","metadata":{metadata},"items":[{items}]}}"#
         ))
@@ -158,7 +160,8 @@ impl ListOrWatchRequest<'_> {
         )?;
         let end =
             clock() + Duration::from_secs(self.number("timeoutSeconds").unwrap_or(3_600) as u64);
-        let (mut sent, kind) = (self.number("resourceVersion").unwrap_or(0), self.kind.name);
+        let mut sent = self.number("resourceVersion").unwrap_or(0);
+        let kind = self.kind.name;
         loop {
             let is_ending = |state: &FakeKubernetesState| {
                 state.is_stopped
@@ -211,10 +214,8 @@ impl ListOrWatchRequest<'_> {
             .map(|it| line(it.0, &it.2))
             .collect();
         if is_last && self.parameter("allowWatchBookmarks") == Some("true") {
-            let (api, metadata) = (
-                self.kind.api(self.version),
-                json!({"resourceVersion": state.revision().to_string()}),
-            );
+            let api = self.kind.api(self.version);
+            let metadata = json!({"resourceVersion": state.revision().to_string()});
             let object = json!({"kind": self.kind.name, "apiVersion": api, "metadata": metadata});
             lines += &line("BOOKMARK", &object.to_string());
         }

@@ -61,7 +61,8 @@ impl PacketCapture {
             packets: Arc::default(),
             done: Arc::default(),
         };
-        let (packets, done) = (Arc::clone(&capture.packets), Arc::clone(&capture.done));
+        let packets = Arc::clone(&capture.packets);
+        let done = Arc::clone(&capture.done);
         thread::Builder::new().spawn(move || {
             let mut buffer = vec![0; 65_536];
             while !done.load(Ordering::Relaxed) {
@@ -99,7 +100,8 @@ impl Drop for PacketCapture {
 impl CapturedPacket {
     /// Parses an IPv4 packet. Returns `None` unless it carries TCP or UDP.
     pub(super) fn read(octets: &[u8]) -> Option<Self> {
-        let (&first, &protocol) = (octets.first()?, octets.get(9)?);
+        let &first = octets.first()?;
+        let &protocol = octets.get(9)?;
         if first >> 4 != 4 || !matches!(protocol, IP_PROTOCOL_TCP | IP_PROTOCOL_UDP) {
             return None;
         }

@@ -73,7 +73,8 @@ impl PacketImpairment {
             seen: Arc::default(),
             done: Arc::default(),
         };
-        let (seen, done) = (Arc::clone(&impairment.seen), Arc::clone(&impairment.done));
+        let seen = Arc::clone(&impairment.seen);
+        let done = Arc::clone(&impairment.done);
         thread::Builder::new().spawn(move || {
             let mut late: BTreeMap<(Instant, usize), Message> = BTreeMap::new();
             while !done.load(Ordering::Relaxed) {

@@ -70,10 +70,10 @@ fn is_unused(port: u16) -> bool {
     let has_port = |table| {
         let sockets =
             fs::read_to_string(format!("/proc/thread-self/net/{table}")).unwrap_or_default();
-        let mut addresses = sockets
+        sockets
             .lines()
-            .filter_map(|line| line.split_whitespace().nth(1));
-        addresses.any(|address| address.ends_with(&suffix))
+            .filter_map(|line| line.split_whitespace().nth(1))
+            .any(|address| address.ends_with(&suffix))
     };
     tcp.is_ok() && !has_port("udp") && !has_port("udp6")
 }

@@ -9,7 +9,8 @@ use super::{ServerBuilder, ServerKind};
 
 /// Returns the configuration file of a server that listens on `addr`.
 pub(super) fn render(builder: &ServerBuilder, addr: SocketAddr) -> String {
-    let (options, config) = (builder.options.join("\n  "), builder.config.join("\n"));
+    let options = builder.options.join("\n  ");
+    let config = builder.config.join("\n");
     let render = match builder.kind {
         ServerKind::Bind => bind,
         ServerKind::Knot => knot,
@@ -23,7 +24,8 @@ pub(super) fn render(builder: &ServerBuilder, addr: SocketAddr) -> String {
 }
 
 fn bind(addr: SocketAddr, options: &str, config: &str) -> String {
-    let (ip, port) = (addr.ip(), addr.port());
+    let ip = addr.ip();
+    let port = addr.port();
     // BIND rejects an option that is set twice. By default, each of these contacts other servers.
     let defaults: String = ["recursion", "dnssec-validation", "notify"]
         .into_iter()
@@ -48,7 +50,8 @@ controls {{ }};
 }
 
 fn knot(addr: SocketAddr, options: &str, config: &str) -> String {
-    let (ip, port) = (addr.ip(), addr.port());
+    let ip = addr.ip();
+    let port = addr.port();
     format!(
         "server:
   rundir: .
@@ -73,7 +76,8 @@ template:
 }
 
 fn nsd(addr: SocketAddr, options: &str, config: &str) -> String {
-    let (ip, port) = (addr.ip(), addr.port());
+    let ip = addr.ip();
+    let port = addr.port();
     format!(
         r#"server:
   ip-address: {ip}@{port}
@@ -95,7 +99,8 @@ remote-control:
 }
 
 fn unbound(addr: SocketAddr, options: &str, config: &str) -> String {
-    let (ip, port) = (addr.ip(), addr.port());
+    let ip = addr.ip();
+    let port = addr.port();
     format!(
         r#"server:
   interface: {ip}@{port}
@@ -118,7 +123,8 @@ remote-control:
 }
 
 fn dnsmasq(addr: SocketAddr, options: &str, config: &str) -> String {
-    let (ip, port) = (addr.ip(), addr.port());
+    let ip = addr.ip();
+    let port = addr.port();
     let mut text = format!("no-resolv\nno-hosts\nlog-facility=-\nuser=root\nport={port}\n");
     if !ip.is_unspecified() {
         text += &format!("bind-interfaces\nlisten-address={ip}\n");
