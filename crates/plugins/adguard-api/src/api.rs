@@ -67,8 +67,11 @@ impl ApiClient<'_> {
             ..self.request.clone()
         };
         let is_wanted = |route: &&AdminRoute| route.method == method && route.path == request.path;
-        let route = self.routes.iter().find(is_wanted);
-        let route = route.ok_or_else(|| ApiError::new(NOT_CONFIGURED, "a plugin is missing"))?;
+        let route = self
+            .routes
+            .iter()
+            .find(is_wanted)
+            .ok_or_else(|| ApiError::new(NOT_CONFIGURED, "a plugin is missing"))?;
         let unreadable = || ApiError::new(500, format!("the response of {path} cannot be read"));
         match route.call(request).await {
             AdminResponse::Json(text) => serde_json::from_str(&text).map_err(|_| unreadable()),

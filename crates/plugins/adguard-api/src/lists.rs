@@ -153,8 +153,9 @@ async fn ensure_loaded(client: &ApiClient<'_>, url: &str) -> ApiResult<()> {
 }
 
 async fn changeable_list(client: &ApiClient<'_>, url: &str) -> ApiResult<List> {
-    let list = find(client, url).await?;
-    let list = list.ok_or_else(|| ApiError::new(400, "no list has this URL"))?;
+    let list = find(client, url)
+        .await?
+        .ok_or_else(|| ApiError::new(400, "no list has this URL"))?;
     match &list.location {
         Some(line) => Err(ApiError::new(
             400,

@@ -38,8 +38,10 @@ struct SafeSearchRequest {
 impl BlockState {
     pub(crate) async fn read(client: &ApiClient<'_>) -> ApiResult<Self> {
         let detail = "this API needs a blocklist directive in a server block that has forward";
-        let state = client.get("block/state").await?;
-        state.ok_or_else(|| ApiError::new(404, detail))
+        client
+            .get("block/state")
+            .await?
+            .ok_or_else(|| ApiError::new(404, detail))
     }
 
     /// Returns the time between two downloads of a list, in whole hours. It is rounded up, because

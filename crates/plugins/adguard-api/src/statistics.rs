@@ -38,12 +38,17 @@ const HOURS: usize = 24;
 
 /// Returns the counts, which are zero without `querylog`. Home Assistant's set-up needs them.
 pub(crate) async fn stats(client: &ApiClient<'_>) -> ApiResult<Value> {
-    let statistics = client.get("queries/statistics?period=24h").await?;
-    let statistics: Statistics = statistics.unwrap_or_default();
-    let (hours, zeros) = (&statistics.hours, [0; HOURS]);
+    let statistics: Statistics = client
+        .get("queries/statistics?period=24h")
+        .await?
+        .unwrap_or_default();
+    let hours = &statistics.hours;
+    let zeros = [0; HOURS];
     let queries: [u64; HOURS] = std::array::from_fn(|hour| {
-        let counts = hours.values().map(|counts| counts[hour]);
-        counts.fold(0, u64::saturating_add)
+        hours
+            .values()
+            .map(|counts| counts[hour])
+            .fold(0, u64::saturating_add)
     });
     Ok(json!({
         "time_units": "hours",
