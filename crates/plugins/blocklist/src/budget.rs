@@ -75,7 +75,8 @@ mod tests {
     fn lists_share_the_limits_and_return_their_part() {
         let size = |bytes, patterns| RuleSetSize { bytes, patterns };
         let budget = ListBudget::new(200);
-        let (mut first, mut second) = (budget.share(), budget.share());
+        let mut first = budget.share();
+        let mut second = budget.share();
         first.resize(size(60, 3_000)).unwrap();
         assert_eq!(first.allowance(), size(40, 5_000));
         assert_eq!(second.allowance(), size(40, 2_000));

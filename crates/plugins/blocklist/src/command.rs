@@ -54,7 +54,9 @@ fn all_pages<T: DeserializeOwned>(
     server: &AdminApiAddress,
     endpoint: &str,
 ) -> anyhow::Result<Vec<T>> {
-    let (mut items, mut after, limit) = (Vec::new(), None, "1000".to_owned());
+    let mut items = Vec::new();
+    let mut after = None;
+    let limit = "1000".to_owned();
     loop {
         let path = api_path(
             endpoint,

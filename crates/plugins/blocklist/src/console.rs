@@ -277,9 +277,10 @@ impl BackupPlugin for BlocklistService {
 
 impl BlockingConsole {
     fn block_lists(&self, is_authorized: bool) -> Vec<BlockListItem> {
-        let lists = self.service.lists().into_iter();
-        let lists = lists.map(|list| BlockListItem::new(&list, self.console.view.redact));
-        lists
+        self.service
+            .lists()
+            .into_iter()
+            .map(|list| BlockListItem::new(&list, self.console.view.redact))
             .map(|list| {
                 if is_authorized {
                     list
@@ -328,12 +329,13 @@ impl BlocklistService {
     /// Returns the pauses that have not ended.
     fn pause_items(&self) -> Vec<BlockPauseItem> {
         let index = self.index();
-        let current = index
+        let mut pauses: Vec<_> = index
             .household
             .pauses()
             .iter()
-            .filter(|pause| now() < pause.until);
-        let mut pauses: Vec<_> = current.map(BlockPauseItem::from).collect();
+            .filter(|pause| now() < pause.until)
+            .map(BlockPauseItem::from)
+            .collect();
         pauses.sort_unstable();
         pauses
     }

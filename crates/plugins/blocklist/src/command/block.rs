@@ -158,7 +158,8 @@ impl PluginCommand for BlockArgs {
         Some((CommandGroup::Change, "block allow shop.example.org"));
 
     fn run(&self, options: &ServerOptions) -> anyhow::Result<u8> {
-        let (server, on) = (&self.server, &"on".to_owned());
+        let server = &self.server;
+        let on = &"on".to_owned();
         let request = |endpoint, audience: &AudienceArgs, own: &[(&str, Option<&String>)]| {
             let audience = [
                 ("client", audience.client.as_ref()),
@@ -178,7 +179,8 @@ impl PluginCommand for BlockArgs {
             request(endpoint, &rule.audience, &[&names, options].concat())
         };
         let new_rule = |endpoint, args: &NewRuleArgs| {
-            let (during, always) = (joined(&args.during, ";"), mark(args.always, args.no_always));
+            let during = joined(&args.during, ";");
+            let always = mark(args.always, args.no_always);
             let options = [
                 ("comment", args.comment.as_ref()),
                 ("for", args.duration.as_ref()),

@@ -23,10 +23,8 @@ pub(super) struct AllowControls {
 impl AllowControls {
     /// Returns the controls if an allow rule would lift the block in `explanation`.
     pub(super) fn new(explanation: &QueryExplanation, request: &AdminRequest) -> Option<Self> {
-        let (blocking, next) = (
-            explanation.blocking.as_ref()?,
-            format!("explain?{}", request.query),
-        );
+        let blocking = explanation.blocking.as_ref()?;
+        let next = format!("explain?{}", request.query);
         Some(Self {
             rights: PageRights::of(request),
             name: blocking.allow_name.clone()?,

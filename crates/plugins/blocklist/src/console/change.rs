@@ -73,7 +73,9 @@ impl BlockingConsole {
             let report = Box::pin(request.apply(route.action, fields)).await?;
             let mut report = request.confirm(report).await?;
             if report.changed {
-                let (action, change, author) = (route.name(), &report.text, &request.author);
+                let action = route.name();
+                let change = &report.text;
+                let author = &request.author;
                 info!(
                     plugin = "blocklist",
                     action, change, author, client, "blocking changed"

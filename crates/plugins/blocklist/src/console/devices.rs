@@ -25,19 +25,24 @@ pub(super) fn known_devices(
     pattern: Option<&ClientPattern>,
 ) -> Vec<Device> {
     let after = view.clients.known();
-    let mut origins = BTreeSet::from_iter(before.origins().chain(after.origins()));
+    let mut origins: BTreeSet<_> = before.origins().chain(after.origins()).collect();
     if let Some(ClientPattern::Id(ClientId::Network(network))) = pattern {
         origins.insert((network.addr(), None));
     }
-    let mut devices = Vec::from_iter(origins.into_iter().map(|(address, mac)| Device {
-        before: before.identify(address, mac),
-        after: after.identify(address, mac),
-        stands_for: None,
-        filter: None,
-    }));
-    let used = BTreeSet::from_iter(devices.iter().map(|device| device.group(index)));
-    let groups = index.groups().map(|group| group.settings.name);
-    let others = groups.filter(|name| *name == default_name() || !used.contains(name));
+    let mut devices: Vec<_> = origins
+        .into_iter()
+        .map(|(address, mac)| Device {
+            before: before.identify(address, mac),
+            after: after.identify(address, mac),
+            stands_for: None,
+            filter: None,
+        })
+        .collect();
+    let used: BTreeSet<_> = devices.iter().map(|device| device.group(index)).collect();
+    let others = index
+        .groups()
+        .map(|group| group.settings.name)
+        .filter(|name| *name == default_name() || !used.contains(name));
     devices.extend(others.map(|name| Device::stand_in(name, None)));
     devices
 }
@@ -53,10 +58,12 @@ pub(super) fn with_filters(
         Intent::Rule(rule) | Intent::Removal(rule) => rule.names.name().cloned(),
         _ => None,
     };
-    let (name, index) = (name.unwrap_or_else(ordinary_name), service.index());
+    let name = name.unwrap_or_else(ordinary_name);
+    let index = service.index();
     let filter_of = |device: &Device| {
-        let mut traces = trace(view, device, &name).into_iter();
-        traces.find_map(|(block, _)| Some(service.policy(block?)?.filter))
+        trace(view, device, &name)
+            .into_iter()
+            .find_map(|(block, _)| Some(service.policy(block?)?.filter))
     };
     let usual = devices
         .iter()

@@ -164,24 +164,29 @@ impl BlockingFinding {
             });
         }
         if matches!(self.cause, "blocked" | "offline") {
-            let steps = explanation.steps.iter_mut();
-            let later = steps.skip_while(|step| step.step != BlockedResponse::PLUGIN);
+            let later = explanation
+                .steps
+                .iter_mut()
+                .skip_while(|step| step.step != BlockedResponse::PLUGIN);
             for step in later.skip(1) {
-                (step.result, step.text) = ("not_reached".to_owned(), "not reached".to_owned());
+                step.result = "not_reached".to_owned();
+                step.text = "not reached".to_owned();
             }
         }
         if let Some(details) = &mut explanation.blocking {
             details.page_remedy.get_or_insert_default();
         }
         explanation.cause = self.cause.to_owned();
-        (explanation.title, explanation.remedy) = (self.title, self.remedy);
+        explanation.title = self.title;
+        explanation.remedy = self.remedy;
     }
 }
 
 fn set_step(explanation: &mut QueryExplanation, result: &str, text: &str) {
     let mut steps = explanation.steps.iter_mut();
     if let Some(step) = steps.find(|step| step.step == BlockedResponse::PLUGIN) {
-        (step.result, step.text) = (result.to_owned(), text.to_owned());
+        step.result = result.to_owned();
+        step.text = text.to_owned();
     }
 }
 
@@ -212,8 +217,8 @@ impl BlockingSubject {
                 remaining,
             } => self.offline(audience, *remaining),
             BlockExplanation::SafeSearch { group, target } => {
-                let (group, target) =
-                    (self.clients(&Audience::Group(*group)), display_name(target));
+                let group = self.clients(&Audience::Group(*group));
+                let target = display_name(target);
                 BlockingFinding {
                     cause: "safe_search",
                     title: format!("{name} is an alias of {target}."),
@@ -239,7 +244,8 @@ impl BlockingSubject {
                 remaining,
                 overridden,
             } => {
-                let (clients, left) = (self.clients(audience), age(*remaining));
+                let clients = self.clients(audience);
+                let left = age(*remaining);
                 let resume = block_command(
                     "resume",
                     None,
@@ -265,7 +271,8 @@ impl BlockingSubject {
     }
 
     fn offline(&self, audience: &Audience, remaining: Option<Duration>) -> BlockingFinding {
-        let (name, clients) = (&self.name, self.clients(audience));
+        let name = &self.name;
+        let clients = self.clients(audience);
         let time = remaining
             .map(|time| format!(" for another {}", age(time)))
             .unwrap_or_default();
@@ -385,8 +392,10 @@ impl BlockingSubject {
 
     /// Returns a sentence about the rule that would apply otherwise, with a leading space.
     fn otherwise(&self, overridden: Option<&MatchedRule>) -> String {
-        let sentence = overridden.map(|rule| self.sentence(rule, "would otherwise block the name"));
-        sentence.map(|text| format!(" {text}")).unwrap_or_default()
+        overridden
+            .map(|rule| self.sentence(rule, "would otherwise block the name"))
+            .map(|text| format!(" {text}"))
+            .unwrap_or_default()
     }
 
     fn phrase(&self, rule: &MatchedRule) -> String {
@@ -396,7 +405,8 @@ impl BlockingSubject {
                 None => format!("a rule in {}", (self.redact)(name)),
             },
             MatchedRule::Configured { name, position } => {
-                let (name, location) = (display_name(name), format_location(position));
+                let name = display_name(name);
+                let location = format_location(position);
                 format!("the rule for {name} at {location}")
             }
             MatchedRule::Runtime(rule) => {

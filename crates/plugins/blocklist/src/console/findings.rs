@@ -41,7 +41,7 @@ impl EffectWording<'_> {
             .examples(Judgment::Lost)
             .into_iter()
             .map(|findings| self.loss(&findings));
-        let mut sentences = Vec::from_iter(losses.take(MAX_EXAMPLES));
+        let mut sentences: Vec<_> = losses.take(MAX_EXAMPLES).collect();
         sentences.extend(self.rest(Judgment::Lost, "More restrictions end"));
         sentences.extend(self.advice());
         let unmet = self
@@ -120,7 +120,8 @@ impl EffectWording<'_> {
     /// Says who does not get the result for one name, and why.
     pub(super) fn failure(&self, findings: &[&Finding]) -> String {
         let first = findings[0];
-        let (mut causes, mut reasons) = (Vec::new(), Vec::new());
+        let mut causes = Vec::new();
+        let mut reasons = Vec::new();
         for finding in findings {
             // Many devices share a cause, and wording one can visit all devices.
             let cause = (
@@ -144,7 +145,8 @@ impl EffectWording<'_> {
         } else {
             self.scope(findings)
         };
-        let (name, reasons) = (self.subject(first), reasons.join(" "));
+        let name = self.subject(first);
+        let reasons = reasons.join(" ");
         let is_about_name = matches!(
             first.setting(),
             DecidingSetting::Rule(_)
@@ -230,7 +232,8 @@ impl EffectWording<'_> {
     }
 
     fn loss(&self, findings: &[&Finding]) -> String {
-        let (first, scope) = (findings[0], self.scope(findings));
+        let first = findings[0];
+        let scope = self.scope(findings);
         let restriction = match first.before.outcome {
             Outcome::SafeSearch => "safe search".to_owned(),
             _ => self.phrase(first.setting()),
@@ -351,14 +354,13 @@ impl EffectWording<'_> {
     fn audiences(&self, findings: &[&Finding]) -> Vec<Audience> {
         let devices = findings.iter().flat_map(|finding| finding.devices.iter());
         let found = BTreeSet::from_iter(devices.map(std::ptr::from_ref));
-        let (whole, is_client) = (
-            self.intent.audience().0,
-            matches!(self.intent, Intent::Client { .. }),
-        );
+        let whole = self.intent.audience().0;
+        let is_client = matches!(self.intent, Intent::Client { .. });
         if !is_client && found.len() == self.trial.devices().count() {
             return vec![whole];
         }
-        let (mut groups, mut incomplete) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        let mut incomplete = BTreeSet::new();
         for device in self.trial.devices() {
             match (
                 found.contains(&std::ptr::from_ref(device)),
@@ -393,11 +395,10 @@ pub(super) fn join_audiences<'a>(audiences: impl IntoIterator<Item = &'a Audienc
     let (groups, others): (Vec<&Audience>, Vec<_>) = audiences
         .into_iter()
         .partition(|audience| audience.group().is_some());
-    let groups = Vec::from_iter(
-        groups
-            .iter()
-            .filter_map(|audience| Some(audience.group()?.to_string())),
-    );
+    let groups: Vec<_> = groups
+        .iter()
+        .filter_map(|audience| Some(audience.group()?.to_string()))
+        .collect();
     let groups = match &groups[..] {
         [] => None,
         [only] => Some(format!("the group {only}")),
@@ -406,7 +407,11 @@ pub(super) fn join_audiences<'a>(audiences: impl IntoIterator<Item = &'a Audienc
             join_abridged(names, MAX_NAMED_AUDIENCES)
         )),
     };
-    let others = Vec::from_iter(others.iter().map(ToString::to_string));
+    let others: Vec<_> = others.iter().map(ToString::to_string).collect();
     let others = (!others.is_empty()).then(|| join_abridged(&others, MAX_NAMED_AUDIENCES));
-    Vec::from_iter(others.into_iter().chain(groups)).join(" and ")
+    others
+        .into_iter()
+        .chain(groups)
+        .collect::<Vec<_>>()
+        .join(" and ")
 }

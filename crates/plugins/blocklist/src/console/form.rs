@@ -121,7 +121,8 @@ impl BlockingConsole {
             fields.set("for", duration);
         }
         let Parsed(route) = fields.take::<FormHeader>()?.action;
-        let (mut name, mut done) = (String::new(), None::<ChangeReport>);
+        let mut name = String::new();
+        let mut done = None::<ChangeReport>;
         for mut fields in split_pasted(route.action, fields)? {
             name = convert_fields(route.action, &mut fields)?;
             let result = self.change_blocking(route, fields, request).await;
@@ -198,7 +199,11 @@ impl std::str::FromStr for &'static ActionRoute {
             .iter()
             .find(|route| route.name() == name)
             .ok_or_else(|| {
-                let known = Vec::from_iter(ROUTES.iter().map(ActionRoute::name)).join(", ");
+                let known = ROUTES
+                    .iter()
+                    .map(ActionRoute::name)
+                    .collect::<Vec<_>>()
+                    .join(", ");
                 format!("the action must be one of {known}")
             })
     }

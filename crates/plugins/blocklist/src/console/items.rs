@@ -360,7 +360,8 @@ impl NamedClientItem {
 
 impl GroupItem {
     pub(super) fn new(index: &HouseholdIndex, group: &IndexedGroup) -> Self {
-        let (now, settings) = (now(), &group.settings);
+        let now = now();
+        let settings = &group.settings;
         let state = group.offline.state(now);
         Self {
             name: settings.name.to_string(),

@@ -91,13 +91,12 @@ impl ClockTime {
 
 /// Returns each client that is offline or has extra time by itself, with its state.
 pub(super) fn exceptional_clients(index: &HouseholdIndex) -> Vec<(&ClientPattern, Outlook)> {
-    let mut patterns = Vec::from_iter(
-        index
-            .household
-            .exceptions()
-            .iter()
-            .filter_map(|exception| exception.pattern()),
-    );
+    let mut patterns: Vec<_> = index
+        .household
+        .exceptions()
+        .iter()
+        .filter_map(|exception| exception.pattern())
+        .collect();
     patterns.sort_unstable();
     patterns.dedup();
     let clients = patterns.into_iter().filter_map(|pattern| {
@@ -174,7 +173,9 @@ fn identity_of(household: &Household, pattern: &ClientPattern) -> Option<ClientI
         };
         return Some(named_client(
             stored.name,
-            &Vec::from_iter(own.into_iter().chain(stored.ids.iter().copied())),
+            &own.into_iter()
+                .chain(stored.ids.iter().copied())
+                .collect::<Vec<_>>(),
         ));
     }
     let unknown = ClientIdentity::unnamed(Ipv4Addr::UNSPECIFIED.into());

@@ -128,7 +128,8 @@ fn title(service: &BlocklistService) -> &'static str {
 
 /// Returns whether there are lists, but switches keep all of them from blocking.
 fn are_lists_off(service: &BlocklistService) -> bool {
-    let (index, lists) = (service.index(), service.lists());
+    let index = service.index();
+    let lists = service.lists();
     !lists.is_empty()
         && (lists.iter().all(|list| list.is_disabled)
             || index.groups().all(|group| !group.settings.filtering))
@@ -195,7 +196,8 @@ impl BlockingConsole {
             .page_layout(request)
             .with_title(title(&self.service));
         let is_authorized = frame.rights.is_authorized();
-        let (index, lists) = (self.service.index(), self.block_lists(is_authorized));
+        let index = self.service.index();
+        let lists = self.block_lists(is_authorized);
         frame.has_problem = lists.iter().any(|list| list.error.is_some());
         let search = frame.parameter("q").trim().to_lowercase();
         let is_found = |Rule {
@@ -305,12 +307,11 @@ impl RuleTable {
             .rules()
             .iter()
             .filter(|rule| is_wanted(rule));
-        let mut rows = Vec::from_iter(
-            wanted
-                .by_ref()
-                .take(MAX_RULES)
-                .map(|rule| RuleRow::new(index, rule, &rule.author)),
-        );
+        let mut rows: Vec<_> = wanted
+            .by_ref()
+            .take(MAX_RULES)
+            .map(|rule| RuleRow::new(index, rule, &rule.author))
+            .collect();
         rows.sort_unstable_by(|left, right| left.rule.cmp(&right.rule));
         Self {
             rows,

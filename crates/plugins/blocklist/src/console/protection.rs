@@ -119,7 +119,7 @@ fn sentence(start: &str, settings: &BTreeSet<GroupSetting>) -> String {
         .iter()
         .filter(|setting| matches!(setting, GroupSetting::Blocklist(_)))
         .count();
-    match Vec::from_iter(settings.iter().map(ToString::to_string)) {
+    match settings.iter().map(ToString::to_string).collect::<Vec<_>>() {
         parts if parts.is_empty() => String::new(),
         parts => format!(
             " {start} {}.",

@@ -23,14 +23,15 @@ impl BlocklistService {
         status.lists_missing = failing().filter(|list| list.last_success.is_none()).count();
         status.list_rules = lists.iter().map(|list| list.rules).sum();
         let pauses = self.pause_items();
-        let general = pauses.iter().find(|pause| pause.is_for_all());
-        status.blocking_paused_s = general.map(|pause| pause.remaining_s);
+        status.blocking_paused_s = pauses
+            .iter()
+            .find(|pause| pause.is_for_all())
+            .map(|pause| pause.remaining_s);
         status.client_pauses = pauses.iter().filter(|pause| !pause.is_for_all()).count();
         let index = self.index();
-        let offline = index
+        status.offline = index
             .groups()
-            .filter(|group| group.offline.state(now()).is_offline);
-        status.offline = offline
+            .filter(|group| group.offline.state(now()).is_offline)
             .map(|group| describe_offline(&GroupItem::new(&index, group)))
             .collect();
         status.groups_offline = status.offline.len();
@@ -44,7 +45,8 @@ impl BlocklistService {
 
     pub(super) fn state_item(&self) -> Result<BlockStateItem, RequestError> {
         self.ensure_configured()?;
-        let (index, pauses) = (self.index(), self.pause_items());
+        let index = self.index();
+        let pauses = self.pause_items();
         let group = index.household.group(default_name());
         let general = pauses.iter().find(|pause| pause.is_for_all());
         Ok(BlockStateItem {
@@ -64,7 +66,8 @@ impl BlocklistService {
     }
 
     pub(super) fn report(&self) -> BlockingReport {
-        let (index, mut lists) = (self.index(), self.enabled_lists());
+        let index = self.index();
+        let mut lists = self.enabled_lists();
         let catalog = index.catalog.iter().filter(|_| !index.services.is_empty());
         lists.extend(catalog.map(|running| ListStatus::of(&running.list)));
         let has_groups = index

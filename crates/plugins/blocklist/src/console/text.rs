@@ -132,9 +132,12 @@ pub(super) fn exact_duration(duration: Duration) -> String {
 }
 
 fn titled<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Vec<String> {
-    table(&Vec::from_iter(
-        [head.map(str::to_owned)].into_iter().chain(rows),
-    ))
+    table(
+        &[head.map(str::to_owned)]
+            .into_iter()
+            .chain(rows)
+            .collect::<Vec<_>>(),
+    )
 }
 
 fn joined(words: &[String]) -> String {
@@ -202,7 +205,7 @@ impl BlockListItem {
             self.always.then(|| "always".to_owned()),
             self.disabled.then(|| "disabled".to_owned()),
         ];
-        match Vec::from_iter(marks.into_iter().flatten()).join("; ") {
+        match marks.into_iter().flatten().collect::<Vec<_>>().join("; ") {
             marks if marks.is_empty() => self.source.clone(),
             marks => format!("{} ({marks})", self.source),
         }
@@ -240,9 +243,14 @@ impl BlockRuleItem {
     fn label_with_time(&self) -> String {
         let time = self
             .remaining_s
-            .map(|seconds| format!("for another {}", age(Duration::from_secs(seconds))));
-        let time = time.or_else(|| (!self.during.is_empty()).then(|| self.during.join("; ")));
-        match Vec::from_iter(time.into_iter().chain(self.mark().map(str::to_owned))).join("; ") {
+            .map(|seconds| format!("for another {}", age(Duration::from_secs(seconds))))
+            .or_else(|| (!self.during.is_empty()).then(|| self.during.join("; ")));
+        match time
+            .into_iter()
+            .chain(self.mark().map(str::to_owned))
+            .collect::<Vec<_>>()
+            .join("; ")
+        {
             marks if marks.is_empty() => self.label(),
             marks => format!("{} ({marks})", self.label()),
         }

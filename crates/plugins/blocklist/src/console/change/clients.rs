@@ -28,7 +28,10 @@ impl ChangeRequest {
             return Err(ChangeError::invalid("from", cause).into());
         }
         let words = parameters.ids.unwrap_or_default();
-        let words = Vec::from_iter(words.split([',', ' ']).filter(|word| !word.is_empty()));
+        let words: Vec<_> = words
+            .split([',', ' '])
+            .filter(|word| !word.is_empty())
+            .collect();
         let mut found = words
             .iter()
             .map(|word| self.find_id(word))
@@ -39,10 +42,10 @@ impl ChangeRequest {
         let (ids, mut notes): (Vec<_>, String) = found.into_iter().unzip();
         let former = self.before.household.client(from.unwrap_or(name));
         let directory = &self.console.view.clients;
-        let devices = Vec::from_iter(
-            ids.iter()
-                .flat_map(|id| known_clients(directory, &ClientPattern::Id(*id))),
-        );
+        let devices: Vec<_> = ids
+            .iter()
+            .flat_map(|id| known_clients(directory, &ClientPattern::Id(*id)))
+            .collect();
         let change = ClientChange {
             label,
             ids,
@@ -56,7 +59,13 @@ impl ChangeRequest {
         let client = self
             .store(move |draft| draft.set_client(name, change))
             .await?;
-        let ids = match Vec::from_iter(client.ids.iter().map(ToString::to_string)).join(", ") {
+        let ids = match client
+            .ids
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", ")
+        {
             ids if ids.is_empty() => ids,
             ids => format!(" ({ids})"),
         };
@@ -68,8 +77,8 @@ impl ChangeRequest {
         let dropped = former
             .filter(|former| former.group != default_name())
             .into_iter()
-            .flat_map(|former| &former.ids);
-        let dropped = dropped.filter(|id| !client.ids.contains(id));
+            .flat_map(|former| &former.ids)
+            .filter(|id| !client.ids.contains(id));
         let dropped = Vec::from_iter(dropped.map(ToString::to_string)).join(", ");
         if !dropped.is_empty() {
             notes += &format!(
@@ -77,16 +86,19 @@ impl ChangeRequest {
             );
         }
         // A device that gets the name may have been a part of another client's range.
-        let renamed = devices
+        let groups = devices
             .iter()
-            .filter(|device| directory.by_address(device.address).name == Some(name));
-        let groups = renamed.map(|device| self.before.group_of(Some(device)).settings.name);
-        let moved = former.filter(|former| !is_on(parameters.add) || former.group != client.group);
-        let mut groups = moved.map(|former| former.group).into_iter().chain(groups);
-        let former_group = groups
+            .filter(|device| directory.by_address(device.address).name == Some(name))
+            .map(|device| self.before.group_of(Some(device)).settings.name);
+        let former_group = former
+            .filter(|former| !is_on(parameters.add) || former.group != client.group)
+            .map(|former| former.group)
+            .into_iter()
+            .chain(groups)
             .find(|group| *group != default_name())
             .unwrap_or_else(default_name);
-        let (shown, group) = (client.shown_name(), client.group);
+        let shown = client.shown_name();
+        let group = client.group;
         let text = format!(
             "The client {shown}{ids} is in the group {group}.{}{notes}",
             self.describe_move(former_group, group)
@@ -115,7 +127,8 @@ impl ChangeRequest {
         }
         let mut report = ChangeReport::removed(existed, &format!("client {name}"));
         if let Some(former) = self.before.household.client(name) {
-            let (from, to) = (former.group, default_name());
+            let from = former.group;
+            let to = default_name();
             report.text += &self.describe_move(from, to);
             report.intent = Some(Intent::Client { name, from, to });
         }
@@ -123,10 +136,8 @@ impl ChangeRequest {
     }
 
     fn describe_move(&self, from: ClientName, to: ClientName) -> String {
-        let (after, has_lists) = (
-            self.service.index(),
-            !self.service.configured_lists().is_empty(),
-        );
+        let after = self.service.index();
+        let has_lists = !self.service.configured_lists().is_empty();
         describe_move(
             (&self.before.household, from),
             (&after.household, to),
@@ -137,10 +148,9 @@ impl ChangeRequest {
     /// Returns the ID that a word stands for, and a note like that of [`Self::router_named`].
     fn find_id(&self, word: &str) -> Result<(ClientId, String), ChangeError> {
         let as_written = |id| (id, String::new());
-        let found = ClientId::parse(word)
+        ClientId::parse(word)
             .map(as_written)
-            .or_else(|| self.router_named(word));
-        found
+            .or_else(|| self.router_named(word))
             .or_else(|| ClientId::parse_typed(word).map(as_written))
             .ok_or_else(|| {
                 let cause =
@@ -197,7 +207,8 @@ pub(super) fn host_bits_warning(word: &str) -> Option<Warning> {
         .parse::<IpNet>()
         .ok()
         .filter(|typed| typed.addr() != typed.network())?;
-    let (network, address) = (typed.trunc(), typed.addr());
+    let network = typed.trunc();
+    let address = typed.addr();
     Some(Warning::new(format!(
         "{word} selects the whole network {network}. For one device, write only {address}."
     )))

@@ -41,7 +41,8 @@ impl ChangeRequest {
         let Some(intent) = report.intent.take() else {
             return Ok(report);
         };
-        let (request, after) = (Arc::clone(self), self.service.index());
+        let request = Arc::clone(self);
+        let after = self.service.index();
         let (audience, lifts) = intent.audience();
         let client = match intent {
             Intent::Client { name, .. } => after.household.client(name).cloned(),
@@ -145,11 +146,10 @@ impl KnownDevices<'_> {
     /// Returns why an audience has no client.
     fn missing_clients(&self, audience: &Audience, lifts: bool) -> Option<Warning> {
         let has_device = |lifts| {
-            let mut real = self
-                .devices
+            self.devices
                 .iter()
-                .filter(|device| device.stands_for.is_none());
-            real.any(|device| device.is_in(audience, self.after, lifts))
+                .filter(|device| device.stands_for.is_none())
+                .any(|device| device.is_in(audience, self.after, lifts))
         };
         let household = &self.after.household;
         match audience {
@@ -191,12 +191,11 @@ impl KnownDevices<'_> {
     /// Returns why one of a client's IDs does not give a device its name.
     fn naming_obstacle(&self, client: &Client, console: &Console) -> Option<Warning> {
         let directory = &console.view.clients;
-        let seen = BTreeSet::from_iter(
-            directory
-                .list()
-                .into_iter()
-                .flat_map(|client| client.addresses),
-        );
+        let seen: BTreeSet<_> = directory
+            .list()
+            .into_iter()
+            .flat_map(|client| client.addresses)
+            .collect();
         client.ids.iter().find_map(|id| {
             let pattern = ClientPattern::Id(*id);
             let known = self.devices.iter().map(|device| device.after);

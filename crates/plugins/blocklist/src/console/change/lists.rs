@@ -80,7 +80,8 @@ impl ChangeRequest {
     ) -> ChangeResult<ChangeReport> {
         let name = self.list_name(name);
         self.refuse_configured(&name)?;
-        let (subject, loss) = (format!("list {name}"), self.describe_loss(&name));
+        let subject = format!("list {name}");
+        let loss = self.describe_loss(&name);
         let existed = self
             .store(move |draft| Ok(draft.remove_list(&name)))
             .await?;
@@ -92,10 +93,10 @@ impl ChangeRequest {
     /// Returns the name of the list whose URL is `text`, in full or as it is displayed, or else `text`.
     fn list_name(&self, text: String) -> String {
         let lists = self.before.household.lists();
-        let found = lists
+        lists
             .iter()
-            .find(|list| list.url.as_str() == text || list.location().to_string() == text);
-        found.map_or(text, |list| list.name.clone())
+            .find(|list| list.url.as_str() == text || list.location().to_string() == text)
+            .map_or(text, |list| list.name.clone())
     }
 
     pub(super) async fn switch_list(
@@ -148,7 +149,8 @@ impl ChangeRequest {
             applies,
         } = parameters;
         self.refuse_configured(&name)?;
-        let (assigned, applies) = (name.clone(), applies.is_none_or(|switch| switch.0));
+        let assigned = name.clone();
+        let applies = applies.is_none_or(|switch| switch.0);
         self.store(move |draft| draft.assign_list(&assigned, group, applies))
             .await?;
         let mut report = self.report_list(&name, "changed", Some(group)).await?;
@@ -237,7 +239,8 @@ impl ChangeRequest {
         };
         let first_attempt =
             tokio::time::timeout(DOWNLOAD_WAIT, list.first_attempt_done.cancelled());
-        let (is_late, status) = (first_attempt.await.is_err(), ListStatus::of(list));
+        let is_late = first_attempt.await.is_err();
+        let status = ListStatus::of(list);
         let settings = added.settings.clone();
         let verb = if settings.is_allowlist {
             "allows"
@@ -246,7 +249,7 @@ impl ChangeRequest {
         };
         let groups = match &settings.groups {
             GroupSelection::Only(names) => {
-                let groups = Vec::from_iter(names.iter().copied().map(Audience::Group));
+                let groups: Vec<_> = names.iter().copied().map(Audience::Group).collect();
                 format!("{} only", join_audiences(&groups))
             }
             GroupSelection::AllExcept(names) if names.is_empty() => {

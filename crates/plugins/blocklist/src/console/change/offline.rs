@@ -56,10 +56,8 @@ impl ChangeRequest {
         parameters: ClientStateParameters,
     ) -> ChangeResult<ChangeReport> {
         let device = self.requested_device(&parameters.name.0)?;
-        let (chosen, duration) = (
-            device.chosen.clone(),
-            parameters.duration.map(|Parsed(duration)| duration.0),
-        );
+        let chosen = device.chosen.clone();
+        let duration = parameters.duration.map(|Parsed(duration)| duration.0);
         self.store(move |draft| draft.take_client_offline(&chosen, duration))
             .await?;
         let audience = Audience::Clients(device.chosen.pattern.clone());
@@ -84,7 +82,8 @@ impl ChangeRequest {
 
     /// Finds the one device that a word stands for.
     fn requested_device(&self, typed: &TypedClient) -> Result<RequestedDevice, ChangeError> {
-        let (directory, household) = (&self.console.view.clients, &self.before.household);
+        let directory = &self.console.view.clients;
+        let household = &self.before.household;
         if !typed.pattern.is_single() {
             return Err(ChangeError::invalid(
                 "name",

@@ -23,7 +23,8 @@ impl ChangeRequest {
             warning,
             ..
         } = self.requested_clients(audience)?;
-        let (Parsed(duration), stored) = (pause.duration, audience.clone());
+        let Parsed(duration) = pause.duration;
+        let stored = audience.clone();
         self.store(move |draft| draft.pause(stored, duration.0))
             .await?;
         let length = exact_duration(duration.0);

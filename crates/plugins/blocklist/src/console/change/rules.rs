@@ -31,7 +31,8 @@ impl ChangeRequest {
         action: RuleAction,
         mut fields: Fields,
     ) -> ChangeResult<ChangeReport> {
-        let (names, audience): (NamesParameters, _) = (fields.take()?, fields.take()?);
+        let names: NamesParameters = fields.take()?;
+        let audience = fields.take()?;
         let empty_comment = fields.take_empty("comment").then(String::new);
         let mut options: RuleParameters = fields.finish()?;
         options.comment = options.comment.or(empty_comment);
@@ -61,7 +62,12 @@ impl ChangeRequest {
         let is_same = |other: &Rule| {
             (other.action, other.is_always, &other.time) == (action, rule.is_always, &rule.time)
         };
-        if let others @ [_, ..] = &Vec::from_iter(replaced.iter().filter(is_other).cloned())[..] {
+        if let others @ [_, ..] = &replaced
+            .iter()
+            .filter(is_other)
+            .cloned()
+            .collect::<Vec<_>>()[..]
+        {
             note = format!("{note} This replaces {}.", describe_all(others));
         } else if replaced.iter().any(is_same) {
             note += " This rule already existed.";
@@ -73,7 +79,9 @@ impl ChangeRequest {
             }
             _ => Vec::new(),
         };
-        let (kind, names, audience) = (action.as_str(), &rule.names, &rule.audience);
+        let kind = action.as_str();
+        let names = &rule.names;
+        let audience = &rule.audience;
         let mut report = ChangeReport {
             list: names.service().map(|_| CATALOG_NAME.to_owned()),
             undo,
@@ -102,7 +110,8 @@ impl ChangeRequest {
         audience: AudienceParameters,
         ForgetParameters { only, effect }: ForgetParameters,
     ) -> ChangeResult<ChangeReport> {
-        let (candidates, clients) = (names.for_stored_rule()?, self.requested_clients(audience)?);
+        let candidates = names.for_stored_rule()?;
+        let clients = self.requested_clients(audience)?;
         let subject = format!("for {} and {}", as_typed(&candidates[0]), clients.typed);
         let is_selected = move |rule: &Rule| {
             only.as_ref()
@@ -112,11 +121,10 @@ impl ChangeRequest {
                     .is_none_or(|Parsed(action)| *action == rule.action)
         };
         let removed = self.store(move |draft| {
-            let rules = candidates
+            let mut removed = candidates
                 .iter()
-                .flat_map(|names| [(names, &clients.typed), (names, &clients.durable)]);
-            let mut removed =
-                rules.map(|(names, audience)| draft.forget_rule(names, audience, is_selected));
+                .flat_map(|names| [(names, &clients.typed), (names, &clients.durable)])
+                .map(|(names, audience)| draft.forget_rule(names, audience, is_selected));
             Ok(removed
                 .find(|removed| !removed.is_empty())
                 .unwrap_or_default())
@@ -159,7 +167,7 @@ impl ChangeRequest {
             return Ok(None);
         }
         let nearest = id.nearest(catalog.services.all().iter().map(|service| &service.id));
-        let nearest = Vec::from_iter(nearest.iter().map(ToString::to_string));
+        let nearest: Vec<_> = nearest.iter().map(ToString::to_string).collect();
         let cause = format!(
             "there is no service {id}, and the nearest are {}",
             join_abridged(&nearest, nearest.len())
@@ -169,7 +177,8 @@ impl ChangeRequest {
 
     /// Says what a rule does that was stored with this `duration`.
     fn describe_rule(&self, rule: &Rule, duration: Option<Duration>) -> String {
-        let (index, names) = (self.service.index(), &rule.names);
+        let index = self.service.index();
+        let names = &rule.names;
         let subject = match names {
             NamePattern::Subdomains(_) => format!("{names} and its subdomains are"),
             NamePattern::Exact(_) => format!("{names}, without its subdomains, is"),
@@ -308,8 +317,7 @@ fn store_rule(
         // Such a rule lifts no offline time in any case, and so needs no mark.
         rule.is_always = rule.names.service().is_none();
     }
-    let mut rules = draft.household().rules().iter();
-    let same = rules.find(|other| {
+    let same = draft.household().rules().iter().find(|other| {
         other.is_for(&rule.names, &rule.audience)
             && (other.action, other.rank()) == (rule.action, rule.rank())
     });

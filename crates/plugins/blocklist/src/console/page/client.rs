@@ -71,12 +71,11 @@ pub(in crate::console) fn add_sections(
         frame,
         device,
         name,
-        ids: Vec::from_iter(
-            stored
-                .flat_map(|stored| &stored.ids)
-                .map(ToString::to_string),
-        )
-        .join(", "),
+        ids: stored
+            .flat_map(|stored| &stored.ids)
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", "),
         known: index
             .household
             .clients()
@@ -110,7 +109,8 @@ pub(in crate::console) fn add_sections(
 
 /// Returns the group of a client, and says if the client is offline or paused.
 pub(in crate::console) fn group_label(index: &HouseholdIndex, client: &ClientIdentity) -> String {
-    let (group, now) = (index.group_of(Some(client)), now());
+    let group = index.group_of(Some(client));
+    let now = now();
     let is_paused = index.household.pauses().iter().any(|pause| {
         now < pause.until
             && pause

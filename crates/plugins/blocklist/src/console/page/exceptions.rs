@@ -37,13 +37,15 @@ const MAX_ROWS: usize = 100;
 
 impl BlockingConsole {
     pub(super) async fn row_exceptions(&self, group: ClientName) -> RowExceptions {
-        let (view, service) = (Arc::clone(&self.console.view), self.service.clone());
+        let view = Arc::clone(&self.console.view);
+        let service = self.service.clone();
         let found = scan::run(move || {
             let index = service.index();
             let devices = known_devices(&view, &view.clients.known(), &index, None);
             let devices = with_filters(devices, &Intent::Group(group), &view, &service);
             let mut trial = Trial::new(&index, &index, devices, Moment::now());
-            let (mut exceptions, mut rows) = (RowExceptions::default(), rows_of(&index, group));
+            let mut exceptions = RowExceptions::default();
+            let mut rows = rows_of(&index, group);
             for intent in rows.by_ref().take(MAX_ROWS) {
                 exceptions.add(&mut trial, &intent, group);
             }
@@ -95,14 +97,12 @@ impl RowExceptions {
                     DecidingSetting::Pause(_) | DecidingSetting::Offline(_)
                 ),
             });
-        let (wording, row) = (
-            EffectWording {
-                trial,
-                intent,
-                effect: &effect,
-            },
-            row.or_default(),
-        );
+        let wording = EffectWording {
+            trial,
+            intent,
+            effect: &effect,
+        };
+        let row = row.or_default();
         for findings in wording.examples(Judgment::Unmet) {
             let text = wording.failure(&findings);
             if row.iter().all(|known| known.text != text) {

@@ -42,7 +42,8 @@ pub(super) struct OfflineSubject {
 const MAX_SUBJECTS: usize = 8;
 
 pub(in crate::console) fn lead(service: &BlocklistService, frame: &PageLayout) -> String {
-    let (index, is_authorized) = (service.index(), frame.rights.is_authorized());
+    let index = service.index();
+    let is_authorized = frame.rights.is_authorized();
     let mut subjects = if is_authorized {
         subjects(&index)
     } else {
@@ -73,7 +74,10 @@ fn subjects(index: &HouseholdIndex) -> Vec<OfflineSubject> {
             is_group: false,
             outlook,
         });
-    let mut subjects = Vec::from_iter(groups.map(OfflineSubject::of_group).chain(clients));
+    let mut subjects: Vec<_> = groups
+        .map(OfflineSubject::of_group)
+        .chain(clients)
+        .collect();
     subjects.sort_by_key(|subject| (!subject.outlook.is_offline, subject.outlook.until.is_none()));
     subjects
 }

@@ -78,7 +78,8 @@ pub(in crate::console) fn cards(index: &HouseholdIndex, frame: &PageLayout) -> S
 impl BlockingConsole {
     pub(in crate::console) async fn group_page(&self, request: &AdminRequest) -> AdminResponse {
         let frame = self.console.page_layout(request).below("clients");
-        let (index, name) = (self.service.index(), frame.parameter("name"));
+        let index = self.service.index();
+        let name = frame.parameter("name");
         let Some(group) = index
             .groups()
             .find(|group| group.settings.name.as_str() == name)
@@ -117,16 +118,18 @@ impl BlockingConsole {
             )
             .await;
         let exceptions = self.row_exceptions(group.settings.name).await;
-        let clients = index.household.clients_of(group.settings.name);
-        let clients = clients.map(|client| {
-            let identity = named_client(client.name, &client.ids);
-            OfflineSubject {
-                label: client.shown_name().to_owned(),
-                key: client.name.to_string(),
-                is_group: false,
-                outlook: Outlook::new(index.state_of(&identity, now()), group),
-            }
-        });
+        let clients = index
+            .household
+            .clients_of(group.settings.name)
+            .map(|client| {
+                let identity = named_client(client.name, &client.ids);
+                OfflineSubject {
+                    label: client.shown_name().to_owned(),
+                    key: client.name.to_string(),
+                    is_group: false,
+                    outlook: Outlook::new(index.state_of(&identity, now()), group),
+                }
+            });
         AdminResponse::Page(render(&GroupPage {
             subject: OfflineSubject::of_group(group),
             clients: clients.collect(),

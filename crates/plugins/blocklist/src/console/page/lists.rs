@@ -50,7 +50,8 @@ impl BlockingConsole {
 
     pub(super) fn list_page(&self, request: &AdminRequest) -> AdminResponse {
         let frame = self.console.page_layout(request).below("block");
-        let (name, redact) = (frame.parameter("name"), self.console.view.redact);
+        let name = frame.parameter("name");
+        let redact = self.console.view.redact;
         let Some(status) = self
             .service
             .lists()
@@ -71,8 +72,9 @@ impl CatalogPage {
     /// Returns the groups of this page to which a list does not apply yet.
     fn lacking(&self, list: &BlockListItem) -> Vec<String> {
         let added = self.household.list(&list.name);
-        let groups = self.household.groups().map(|group| group.name);
-        groups
+        self.household
+            .groups()
+            .map(|group| group.name)
             .filter(|group| self.group.is_empty() || group.as_str() == self.group)
             .filter(|group| added.is_some_and(|list| !list.applies_to(*group)))
             .map(|group| group.to_string())

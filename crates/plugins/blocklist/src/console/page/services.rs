@@ -44,16 +44,17 @@ impl BlockingConsole {
     /// Returns the services that match `search`. Without one, these are the common services and those
     /// that have a rule for the group, for which the catalog need not be downloaded.
     pub(super) async fn service_rows(&self, group: ClientName, search: String) -> ServiceRows {
-        let (mut ids, mut failure) = (Vec::new(), None);
+        let mut ids = Vec::new();
+        let mut failure = None;
         if !search.is_empty() {
             match self.service.catalog().await {
                 Ok(catalog) => {
                     let wanted = search.to_lowercase();
                     let found = catalog.services.all().iter().filter(|service| {
-                        let mut words = [service.id.as_str(), &service.name]
+                        [service.id.as_str(), &service.name]
                             .into_iter()
-                            .chain(service.group.as_deref());
-                        words.any(|word| word.to_lowercase().contains(&wanted))
+                            .chain(service.group.as_deref())
+                            .any(|word| word.to_lowercase().contains(&wanted))
                     });
                     ids.extend(found.take(MAX_FOUND).map(|service| service.id.clone()));
                     failure = ids.is_empty().then(|| {
@@ -115,11 +116,11 @@ impl ServiceRow {
     fn new(index: &HouseholdIndex, group: ClientName, id: &ServiceId, rules: &[&Rule]) -> Self {
         let rules = || rules.iter().filter(|rule| rule.names.service() == Some(id));
         let own = || rules().filter(|rule| rule.audience != Audience::All);
-        let in_effect = index
+        let winner = index
             .rules
             .of_service(id)
-            .filter(|rule| rule.audience.includes(None, &group, false));
-        let winner = in_effect.max_by_key(|rule| rule.audience.narrowness());
+            .filter(|rule| rule.audience.includes(None, &group, false))
+            .max_by_key(|rule| rule.audience.narrowness());
         let summaries = rules().filter_map(|rule| {
             let effect = capitalize(rule.action.effect());
             match &rule.time {

@@ -49,12 +49,11 @@ pub(super) fn obstacle(
     let (Intent::Rule(rule) | Intent::Removal(rule)) = intent else {
         return None;
     };
-    let (name, view) = (&example_name(&rule.names, index)?, &request.console.view);
+    let name = &example_name(&rule.names, index)?;
+    let view = &request.console.view;
     // An example says nothing about the other names of a service or a regular expression.
-    let (is_new, is_own_name) = (
-        matches!(intent, Intent::Rule(_)),
-        rule.names.name().is_some(),
-    );
+    let is_new = matches!(intent, Intent::Rule(_));
+    let is_own_name = rule.names.name().is_some();
     let should_pass = is_new == (rule.action == RuleAction::Allow)
         && index.household.is_within_time(rule, Moment::now());
     let cause_in = |device: &Device, (block, trace): (Option<usize>, QueryTrace)| {
@@ -72,12 +71,16 @@ pub(super) fn obstacle(
             is_blocked: true,
         }))
     };
-    let causes = Vec::from_iter(devices.iter().take(MAX_TRACED_DEVICES).map(|device| {
-        // It is enough if the rule decides at one listener.
-        let traces = trace(view, device, name).into_iter();
-        let causes = Option::<Vec<_>>::from_iter(traces.map(|trace| cause_in(device, trace)));
-        (device, causes.into_iter().flatten().next())
-    }));
+    let causes: Vec<_> = devices
+        .iter()
+        .take(MAX_TRACED_DEVICES)
+        .map(|device| {
+            // It is enough if the rule decides at one listener.
+            let traces = trace(view, device, name).into_iter();
+            let causes = Option::<Vec<_>>::from_iter(traces.map(|trace| cause_in(device, trace)));
+            (device, causes.into_iter().flatten().next())
+        })
+        .collect();
     let is_for_all = causes.iter().all(|(_, cause)| cause.is_some());
     let (scope, cause) = match is_for_all {
         true => (String::new(), causes.first()?.1.as_ref()?),
@@ -91,7 +94,8 @@ pub(super) fn obstacle(
         }),
         Cause::Answer(query) => {
             let reason = describe_block(&request.service, query, view.redact);
-            let (name, reason) = (display_name(name), Handle::current().block_on(reason)?);
+            let name = display_name(name);
+            let reason = Handle::current().block_on(reason)?;
             let warning = Warning::new(format!("{name} stays blocked{scope}. {reason}"));
             match is_for_all && is_own_name {
                 true => Obstacle::AnswerBlocked(warning),
@@ -113,13 +117,16 @@ fn affected<'a>(
         .filter(|(device, _)| !is_assumed(device) && device.filter.is_some());
     let spared = real.clone().filter(|(_, cause)| cause.is_none());
     let spared = BTreeSet::from_iter(spared.map(|(device, _)| device.group(index)));
-    let mut named = BTreeMap::from_iter(real.filter_map(|(device, cause)| {
-        let (group, cause) = (device.group(index), cause.as_ref()?);
-        match audience.pattern().is_none() && !spared.contains(&group) {
-            true => Some((Audience::Group(group), cause)),
-            false => matches!(cause, Cause::Answer(_)).then(|| (audience_of(device), cause)),
-        }
-    }));
+    let mut named: BTreeMap<_, _> = real
+        .filter_map(|(device, cause)| {
+            let group = device.group(index);
+            let cause = cause.as_ref()?;
+            match audience.pattern().is_none() && !spared.contains(&group) {
+                true => Some((Audience::Group(group), cause)),
+                false => matches!(cause, Cause::Answer(_)).then(|| (audience_of(device), cause)),
+            }
+        })
+        .collect();
     let first = *named.values().next()?;
     named.retain(|_, cause| discriminant(*cause) == discriminant(first));
     Some((format!(" for {}", join_audiences(named.keys())), first))
@@ -127,11 +134,9 @@ fn affected<'a>(
 
 /// Returns why a rule for a name cannot decide about a traced query.
 fn obstacle_in(action: RuleAction, name: &Name, trace: &QueryTrace) -> Option<Warning> {
-    let (shown, is_blocked, blocks) = (
-        display_name(name),
-        trace.blocked.is_some(),
-        action == RuleAction::Deny,
-    );
+    let shown = display_name(name);
+    let is_blocked = trace.blocked.is_some();
+    let blocks = action == RuleAction::Deny;
     let alias = trace.steps.iter().find(|step| {
         step.plugin != BlockedResponse::PLUGIN
             && matches!(step.outcome, TraceStepOutcome::Chases(_))
