@@ -108,7 +108,7 @@ impl Directive for BlocklistSettings {
             count(self.filter.allow.len(), "allowed name"),
             rebinding.map(|_| "rebinding protection".to_owned()),
         ];
-        let mut note = match Vec::from_iter(parts.into_iter().flatten()).join(", ") {
+        let mut note = match parts.into_iter().flatten().collect::<Vec<_>>().join(", ") {
             parts if parts.is_empty() => {
                 "filters forwarded names with run-time rules only".to_owned()
             }
@@ -119,7 +119,7 @@ impl Directive for BlocklistSettings {
             ("not for", &self.filter.except_clients),
         ] {
             if !clients.is_empty() {
-                let clients = Vec::from_iter(clients.iter().map(ToString::to_string));
+                let clients: Vec<_> = clients.iter().map(ToString::to_string).collect();
                 note.push_str(&format!("; {words} {}", clients.join(" ")));
             }
         }
@@ -133,13 +133,17 @@ impl Directive for BlocklistSettings {
             url @ ListLocation::Url(_) => url.to_string(),
         };
         let blocklists = self.filter.blocklists.iter().map(list);
-        let allowlists = self.filter.allowlists.iter();
-        let allowlists = allowlists.map(|it| format!("'allowlist {}'", list(it)));
-        let lines = [("allow", &self.filter.allow), ("deny", &self.filter.deny)].into_iter();
-        let lines = lines.flat_map(|(property, names)| {
-            let line = move |name: &Located<Name>| format!("'{property} {}'", name.value);
-            names.iter().map(line)
-        });
+        let allowlists = self
+            .filter
+            .allowlists
+            .iter()
+            .map(|it| format!("'allowlist {}'", list(it)));
+        let lines = [("allow", &self.filter.allow), ("deny", &self.filter.deny)]
+            .into_iter()
+            .flat_map(|(property, names)| {
+                let line = move |name: &Located<Name>| format!("'{property} {}'", name.value);
+                names.iter().map(line)
+            });
         DirectiveEffects {
             lists: blocklists.chain(allowlists).chain(lines).collect(),
             uses_clients: true,
@@ -186,10 +190,15 @@ pub(crate) fn block_filter(
     directives: &[Located<BlocklistSettings>],
     mut list: impl FnMut(&Located<ListLocation>, &BlocklistSettings) -> Arc<SharedList>,
 ) -> BlockFilter {
-    BlockFilter::new(Vec::from_iter(directives.iter().map(|directive| {
-        let list = |location: &_| list(location, directive);
-        FilterDirective::new(&directive.filter, &directive.position, list)
-    })))
+    BlockFilter::new(
+        directives
+            .iter()
+            .map(|directive| {
+                let list = |location: &_| list(location, directive);
+                FilterDirective::new(&directive.filter, &directive.position, list)
+            })
+            .collect::<Vec<_>>(),
+    )
 }
 
 fn read_directive(
@@ -315,8 +324,10 @@ fn read_lists(
 fn read_clients(words: &mut ArgumentCursor<'_>) -> Result<Vec<ClientPattern>, ConfigError> {
     let read = |words: &ArgumentCursor<'_>, token: &Token| {
         refuse_property(words, token)?;
-        let pattern = token.text.parse::<ClientPattern>();
-        pattern.map_err(|error| words.error_at(token, error.to_string()))
+        token
+            .text
+            .parse::<ClientPattern>()
+            .map_err(|error| words.error_at(token, error.to_string()))
     };
     let tokens = words.expect_rest()?;
     tokens.iter().map(|token| read(words, token)).collect()

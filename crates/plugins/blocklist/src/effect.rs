@@ -95,15 +95,18 @@ impl<'a> Trial<'a> {
         let patterns = [before, after]
             .into_iter()
             .flat_map(|index| index.household.client_patterns());
-        let (patterns, mut budget) = (BTreeSet::from_iter(patterns), Budget(MAX_WORK));
+        let patterns = BTreeSet::from_iter(patterns);
+        let mut budget = Budget(MAX_WORK);
         let mut classes = BTreeMap::<_, Vec<Device>>::new();
         // With too many patterns, each device is tried by itself until the budget is spent.
         let work = devices.len() * patterns.len();
         let can_join = work < MAX_WORK / 2 && budget.spend(work);
         for (position, device) in devices.into_iter().enumerate() {
             let selections = [device.before, device.after].map(|client| {
-                let patterns = patterns.iter().take_while(|_| can_join);
-                let matching = patterns.filter(|pattern| pattern.matches(&client));
+                let matching = patterns
+                    .iter()
+                    .take_while(|_| can_join)
+                    .filter(|pattern| pattern.matches(&client));
                 Vec::from_iter(matching.map(|pattern| (*pattern, pattern.matches_trusted(&client))))
             });
             let filters = device.filters([before, after], now.instant);
@@ -157,7 +160,8 @@ impl<'a> Trial<'a> {
             is_partial,
             ..Effect::default()
         };
-        let (mut tried, mut delay) = (BTreeSet::new(), Duration::ZERO);
+        let mut tried = BTreeSet::new();
+        let mut delay = Duration::ZERO;
         // A temporary setting can hide a weekly one until it ends.
         let last_end = self
             .before
@@ -175,11 +179,11 @@ impl<'a> Trial<'a> {
             let mut next_change = Duration::MAX;
             for (position, class) in self.classes.iter().enumerate() {
                 let filters = class[0].filters(indexes, moment.instant);
-                let changes = filters
+                next_change = filters
                     .iter()
                     .flatten()
-                    .filter_map(|filter| filter.unchanged_for);
-                next_change = changes.fold(next_change, Duration::min);
+                    .filter_map(|filter| filter.unchanged_for)
+                    .fold(next_change, Duration::min);
                 let states = filters
                     .iter()
                     .flatten()
@@ -205,7 +209,8 @@ impl<'a> Trial<'a> {
                     };
                     let judgment = intent.judge(&before, &after, is_due, delay.is_zero());
                     if let Some(judgment) = judgment {
-                        let (devices, name) = (Arc::clone(class), name.clone());
+                        let devices = Arc::clone(class);
+                        let name = name.clone();
                         effect.add(
                             position,
                             Finding {
@@ -286,14 +291,13 @@ impl Effect {
     /// Returns whether no device gets anything that was asked for, at the first time that matters.
     pub(crate) fn achieves_nothing(&self) -> bool {
         self.with(Judgment::Unmet).next().is_some_and(|first| {
-            let mut early = self
-                .findings
+            self.findings
                 .iter()
-                .take_while(|finding| finding.delay <= first.delay);
-            early.all(|finding| {
-                finding.judgment == Judgment::Unmet
-                    || finding.after.setting == DecidingSetting::Exemption
-            })
+                .take_while(|finding| finding.delay <= first.delay)
+                .all(|finding| {
+                    finding.judgment == Judgment::Unmet
+                        || finding.after.setting == DecidingSetting::Exemption
+                })
         })
     }
 

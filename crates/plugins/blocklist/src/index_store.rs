@@ -126,8 +126,10 @@ impl IndexStore {
 
     /// Follows the changes of other members and of the clock, and the ends of settings. Never returns.
     pub(crate) async fn follow(self: Arc<Self>) {
-        let (mut changes, problems) = (self.settings.subscribe(), ProblemReporter::new());
-        let (mut corrections, mut is_outdated) = (corrections(), true);
+        let mut changes = self.settings.subscribe();
+        let problems = ProblemReporter::new();
+        let mut corrections = corrections();
+        let mut is_outdated = true;
         loop {
             if is_outdated {
                 self.refresh().await;
@@ -157,7 +159,8 @@ impl IndexStore {
         if doubted.time.remembered.is_none() {
             return false;
         }
-        let (clock, instant) = (doubted.time.clock, doubted.instant);
+        let clock = doubted.time.clock;
+        let instant = doubted.instant;
         let believed = Moment {
             instant,
             time: clock.into(),
@@ -182,7 +185,8 @@ impl IndexStore {
         let Some(inputs) = &*active else {
             return false;
         };
-        let (previous, directory) = (self.current.load_full(), inputs.download.store.as_ref());
+        let previous = self.current.load_full();
+        let directory = inputs.download.store.as_ref();
         let index = self.build(inputs);
         self.is_restricted_by_doubt
             .store(self.depends_on_doubt(&index.household), Ordering::Relaxed);
@@ -202,7 +206,8 @@ impl IndexStore {
 
     /// Returns the index of the current settings, which may be the one in use. Blocks.
     fn build(&self, inputs: &IndexInputs) -> Arc<HouseholdIndex> {
-        let (now, previous) = (Moment::now(), self.current.load_full());
+        let now = Moment::now();
+        let previous = self.current.load_full();
         let household = Household::of(&self.settings.snapshot(), now.instant);
         let age = now
             .instant
@@ -251,15 +256,15 @@ impl IndexStore {
     }
 
     fn publish(&self, index: Arc<HouseholdIndex>) {
-        let named = index
+        let names = index
             .household
             .clients()
             .iter()
-            .filter(|client| !client.ids.is_empty());
-        let names = named.map(|client| ClientNameRule {
-            name: client.name,
-            ids: client.ids.clone(),
-        });
+            .filter(|client| !client.ids.is_empty())
+            .map(|client| ClientNameRule {
+                name: client.name,
+                ids: client.ids.clone(),
+            });
         self.clients.set_shared_names(names.collect());
         self.clients
             .set_restricted(restricted_clients(&index.household));
@@ -304,19 +309,21 @@ fn restricted_clients(household: &Household) -> Vec<ClientName> {
         .exceptions()
         .iter()
         .filter(|exception| exception.is_offline());
-    let patterns = denied
+    let named = denied
         .filter_map(|rule| rule.audience.pattern())
-        .chain(offline.filter_map(|exception| exception.pattern()));
-    let named = patterns.filter_map(|pattern| match pattern {
-        ClientPattern::Name(name) => ClientName::parse(name),
-        ClientPattern::Id(_) => None,
-    });
+        .chain(offline.filter_map(|exception| exception.pattern()))
+        .filter_map(|pattern| match pattern {
+            ClientPattern::Name(name) => ClientName::parse(name),
+            ClientPattern::Id(_) => None,
+        });
     let default = default_name();
     let grouped = household
         .clients()
         .iter()
         .filter(|client| client.group != default);
-    Vec::from_iter(BTreeSet::from_iter(
-        named.chain(grouped.map(|client| client.name)),
-    ))
+    Vec::from_iter(
+        named
+            .chain(grouped.map(|client| client.name))
+            .collect::<BTreeSet<_>>(),
+    )
 }

@@ -41,9 +41,10 @@ impl RulePreview {
         let mut filter = self.filter.for_client(&self.index, || client, now);
         filter.group = self.index.group(group)?;
         let rules = filter.check_name(&CheckedName::new(name.as_wire(), Rtype::A));
-        let allowing = rules.allowing().map(|rule| (rule, RuleAction::Allow));
-        let (verdict, action) =
-            allowing.or_else(|| Some((rules.blocking(false)?, RuleAction::Deny)))?;
+        let (verdict, action) = rules
+            .allowing()
+            .map(|rule| (rule, RuleAction::Allow))
+            .or_else(|| Some((rules.blocking(false)?, RuleAction::Deny)))?;
         match verdict.origin {
             RuleOrigin::Runtime(rule) => Some(rule.clone()),
             RuleOrigin::Configured(line) => Some(Rule::new(

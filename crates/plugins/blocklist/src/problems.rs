@@ -59,7 +59,8 @@ pub(crate) fn update_failed(
     error: &ListLoadError,
     last_success: Option<SystemTime>,
 ) -> Problem {
-    let (location, noun) = (&list.location, list.format.noun());
+    let location = &list.location;
+    let noun = list.format.noun();
     let subject = location.to_string();
     let problem = match last_success {
         None => {
@@ -99,10 +100,12 @@ pub(crate) fn catalog_remedy(path: &Path, error: &io::Error) -> Option<String> {
 
 /// Returns the problem if a list has at least nine skipped lines for each rule.
 pub(crate) fn mostly_skipped(location: &ListLocation, list: &ParsedList) -> Option<Problem> {
-    let (rules, skipped) = (list.rules.len(), list.skipped_lines);
+    let rules = list.rules.len();
+    let skipped = list.skipped_lines;
     let example = list.examples.first().filter(|_| skipped >= 9 * rules)?;
     let title = format!("Nearly all lines of the list {location} are skipped.");
-    let (number, reason) = (example.line.number, example.reason);
+    let number = example.line.number;
+    let reason = example.reason;
     let detail = format!("{skipped} lines block nothing. In line {number}, {reason}.");
     let problem = Problem::new(LIST_SKIPPED, location.to_string(), title)
         .with_plugin(BlockedResponse::PLUGIN)

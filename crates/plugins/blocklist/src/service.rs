@@ -134,23 +134,23 @@ impl BlocklistService {
             .ok_or("nothing is filtered")?;
         // A stored copy is enough, and an error is reported below.
         drop(timeout(DOWNLOAD_WAIT, list.first_attempt_done.cancelled()).await);
-        let rules = Some(list.rules.load_full()).filter(|rules| !rules.services.all().is_empty());
-        rules.ok_or_else(|| {
-            list.progress()
-                .error
-                .clone()
-                .unwrap_or_else(|| "it is still being downloaded".to_owned())
-        })
+        Some(list.rules.load_full())
+            .filter(|rules| !rules.services.all().is_empty())
+            .ok_or_else(|| {
+                list.progress()
+                    .error
+                    .clone()
+                    .unwrap_or_else(|| "it is still being downloaded".to_owned())
+            })
     }
 
     /// Returns the name, the location and the position of each list in the configuration.
     pub(crate) fn configured_lists(&self) -> Vec<(String, ListLocation, SourcePosition)> {
         let active = self.0.active.load();
-        let lists = active
+        active
             .lists
             .iter()
-            .map(|planned| (planned.list(), planned.position.clone()));
-        lists
+            .map(|planned| (planned.list(), planned.position.clone()))
             .map(|(list, position)| (list.name().to_string(), list.location.clone(), position))
             .collect()
     }

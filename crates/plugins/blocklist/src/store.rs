@@ -89,10 +89,13 @@ impl StoredCopy {
         let file = portolan_text::file::open(path)?;
         let metadata = file.metadata()?;
         let mut header = BufReader::new(file).take(MAX_HEADER_BYTES);
-        let (mut first, mut second) = (String::new(), String::new());
+        let mut first = String::new();
+        let mut second = String::new();
         let header_bytes = header.read_line(&mut first)? + header.read_line(&mut second)?;
-        let length = first.trim_end().strip_prefix(VERSION);
-        let length = length.ok_or_else(|| damaged("the format is unknown"))?;
+        let length = first
+            .trim_end()
+            .strip_prefix(VERSION)
+            .ok_or_else(|| damaged("the format is unknown"))?;
         if length.parse().ok() != metadata.len().checked_sub(header_bytes as u64) {
             return Err(damaged("the file is incomplete"));
         }

@@ -17,8 +17,10 @@ pub(crate) fn rule_set(format: ListFormat, text: &str) -> RuleSet {
         bytes: 1 << 20,
         patterns: MAX_PATTERNS,
     };
-    let list = format.parse(&mut text.as_bytes(), allowance, ListAuthor::Publisher);
-    list.unwrap().rules
+    format
+        .parse(&mut text.as_bytes(), allowance, ListAuthor::Publisher)
+        .unwrap()
+        .rules
 }
 
 /// Returns a list that has this text and no task.

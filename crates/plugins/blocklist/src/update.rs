@@ -90,11 +90,14 @@ impl ListUpdateContext {
 impl ListUpdater {
     /// Makes queries use a new version, whose size must already be in the list's share.
     fn install(&mut self, parsed: ParsedList, text: Option<ListText>) {
-        let (plugin, list) = (BlockedResponse::PLUGIN, self.list.location.to_string());
-        let (rules, skipped) = (parsed.rules.len(), parsed.skipped_lines);
+        let plugin = BlockedResponse::PLUGIN;
+        let list = self.list.location.to_string();
+        let rules = parsed.rules.len();
+        let skipped = parsed.skipped_lines;
         {
             let mut progress = self.list.progress();
-            (progress.text, progress.skipped_lines) = (text, skipped);
+            progress.text = text;
+            progress.skipped_lines = skipped;
             progress.first_skipped.clone_from(&parsed.examples);
         }
         let problem = problems::mostly_skipped(&self.list.location, &parsed);
@@ -108,7 +111,8 @@ impl ListUpdater {
         metrics.rules.set(gauge_value(rules));
         metrics.skipped_lines.set(gauge_value(skipped));
         for example in parsed.examples {
-            let (line, text) = (example.line.number, example.line.text);
+            let line = example.line.number;
+            let text = example.line.text;
             let reason = example.reason.to_string();
             tracing::info!(plugin, list, line, text, reason, "skipped a line of a list");
         }
@@ -128,7 +132,8 @@ impl ListUpdater {
     fn succeed(&mut self, time: SystemTime) {
         {
             let mut progress = self.list.progress();
-            (progress.last_success, progress.error) = (Some(time), None);
+            progress.last_success = Some(time);
+            progress.error = None;
         }
         let seconds = time
             .duration_since(SystemTime::UNIX_EPOCH)

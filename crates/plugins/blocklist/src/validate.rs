@@ -33,7 +33,8 @@ pub(crate) fn check_shared_lists(block: &ServerBlock, sink: &mut Diagnostics) {
             };
             // `Display` leaves out the query of a URL.
             let first = *first_of_url.entry(format!("{url:?}")).or_insert(directive);
-            let (store, server) = (&directive.store, directive.bootstrap_dns);
+            let store = &directive.store;
+            let server = directive.bootstrap_dns;
             let property = if store.is_some() && *store != first.store {
                 "store"
             } else if server.is_some() && server != first.bootstrap_dns {

@@ -133,7 +133,8 @@ async fn start(
     list: ListLocation,
     services: ListLocation,
 ) -> (BlocklistService, Arc<dyn ForwardPolicy>) {
-    let (registry, tasks) = (Registry::new(), Tasks::default());
+    let registry = Registry::new();
+    let tasks = Tasks::default();
     let metrics = ForwardMetrics::register(&registry).expect("the registry is new");
     let context = ForwardContext::new(&tasks, metrics);
     let upstreams = BlockUpstreams {

@@ -52,11 +52,10 @@ fn household(entries: &[(&str, &str)]) -> HouseholdIndex {
         .unwrap();
     runtime.block_on(async {
         settings.open().await;
-        let entries = Vec::from_iter(
-            entries
-                .iter()
-                .map(|&(key, value)| (key.to_owned(), value.to_owned())),
-        );
+        let entries: Vec<_> = entries
+            .iter()
+            .map(|&(key, value)| (key.to_owned(), value.to_owned()))
+            .collect();
         let update = settings.update("root", |_, edits| {
             for (key, value) in entries {
                 let lifetime = (value == "pause").then_some(Duration::from_hours(1));
@@ -143,7 +142,8 @@ fn a_run_time_rule_for_all_spares_only_excepted_clients() {
 
 #[test]
 fn the_first_of_equal_rules_chooses_the_response() {
-    let (first, second) = (["list b.a.test"], ["list *.test", "block_response refused"]);
+    let first = ["list b.a.test"];
+    let second = ["list *.test", "block_response refused"];
     let found = response_with(&[&first, &second], &[]);
     assert_eq!(found, Some(BlockResponseKind::NxDomain));
     let found = response_with(&[&second, &first], &[]);
@@ -196,7 +196,8 @@ fn badfilter_cancels_the_same_rule_in_lists_of_the_same_kind() {
 fn a_name_that_the_device_chose_can_only_restrict_it() {
     for source in [ClientNameSource::Configuration, ClientNameSource::Upstream] {
         let check = |properties: &[&str], settings: &[(&str, &str)]| {
-            let (filter, household) = (filter(&[properties]), household(settings));
+            let filter = filter(&[properties]);
+            let household = household(settings);
             let filter = filter.for_client(&household, || tablet(source), now);
             response(&filter).is_some() && filter.pause.is_none()
         };
@@ -227,7 +228,8 @@ fn a_pending_client_matters_only_if_names_or_mac_addresses_select() {
         ("clients tv", "block/pause/192.0.2.2", true),
         ("except_clients 02:00:00:00:00:07", "block/pause/", true),
     ] {
-        let (filter, household) = (filter(&[&[selection]]), household(&[(pause, "pause")]));
+        let filter = filter(&[&[selection]]);
+        let household = household(&[(pause, "pause")]);
         assert_eq!(
             filter.for_client(&household, client, now).is_pending,
             expected,
@@ -241,7 +243,8 @@ const TABLET_IN_KIDS: (&str, &str) = ("client/tablet", r#"{"ids":["192.0.2.1"],"
 /// Returns the kind of decision about `name` for the tablet, whose group has the settings `group`.
 fn decision(name: &str, group: &str, settings: &[(&str, &str)]) -> &'static str {
     let household = household(&[&[TABLET_IN_KIDS, ("group/kids", group)], settings].concat());
-    let (filter, name) = (filter(&[&["list ads.test"]]), name.parse::<Name>().unwrap());
+    let filter = filter(&[&["list ads.test"]]);
+    let name = name.parse::<Name>().unwrap();
     let filter = filter.for_client(&household, || tablet(ClientNameSource::Settings), now);
     let name = CheckedName::new(name.as_wire(), Rtype::A);
     match filter.decide(&name, &filter.check_name(&name)) {
@@ -313,10 +316,8 @@ fn only_its_own_allow_rules_reach_a_group_that_is_offline() {
 
 #[test]
 fn a_pause_lifts_lists_but_not_safe_search() {
-    let (group, pause) = (
-        r#"{"safe_search":true}"#,
-        [("block/pause/group:kids", "pause")],
-    );
+    let group = r#"{"safe_search":true}"#;
+    let pause = [("block/pause/group:kids", "pause")];
     assert_eq!(decision("ads.test", group, &pause), "pass");
     for name in [
         "www.google.com",

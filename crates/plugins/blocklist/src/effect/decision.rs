@@ -55,11 +55,10 @@ pub(crate) enum DecidingSetting {
 
 impl Decision {
     pub(super) fn of(filter: &ClientFilter<'_>, name: &CheckedName<'_>) -> Self {
-        let (rules, group) = (filter.check_name(name), &filter.group.settings);
-        let (marked, pause) = (
-            rules.blocking(true),
-            filter.pause.map(|pause| pause.audience.clone()),
-        );
+        let rules = filter.check_name(name);
+        let group = &filter.group.settings;
+        let marked = rules.blocking(true);
+        let pause = filter.pause.map(|pause| pause.audience.clone());
         let reason_to_pass = || match (rules.allowing(), &pause) {
             (Some(rule), _) => DecidingSetting::of(rule.origin, filter),
             (None, Some(pause)) if rules.strongest_block().is_some() => {

@@ -107,7 +107,8 @@ impl Intent {
 
     fn is_met_by(&self, decision: &Decision, is_now: bool) -> Option<bool> {
         let is_reached = decision.setting != DecidingSetting::NoDirective;
-        let (is_blocked, is_offline) = (decision.is_blocked(), decision.is_offline());
+        let is_blocked = decision.is_blocked();
+        let is_offline = decision.is_offline();
         match self {
             Self::Rule(rule) if is_offline && is_now && rule.action == RuleAction::Allow => {
                 Some(false)

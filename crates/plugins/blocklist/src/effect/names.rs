@@ -64,7 +64,8 @@ pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool
     if intent.is_only_for_now() {
         return (vec![ordinary_name()], false);
     }
-    let (before, after) = (trial.before, trial.after);
+    let before = trial.before;
+    let after = trial.after;
     let filters = trial
         .classes
         .iter()
@@ -95,8 +96,8 @@ pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool
         }
         Intent::List(list, _) => {
             let mut running = after.running_lists().map(|running| &running.list);
-            let running = running.find(|running| running.location == list.location());
             let rules = running
+                .find(|running| running.location == list.location())
                 .map(|list| list.rules.load_full())
                 .unwrap_or_default();
             let has_subdomains = filters.values().all(|filter| filter.matches_subdomains());
@@ -122,13 +123,12 @@ pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool
     let mut opposite = Vec::from_iter(lists.map(|(list, _)| list.rules.load_full()));
     opposite.retain(|rules| !rules.is_empty());
     let rules = match action {
-        Some(action) => Vec::from_iter(
-            after
-                .household
-                .rules()
-                .iter()
-                .filter(|rule| rule.action != action),
-        ),
+        Some(action) => after
+            .household
+            .rules()
+            .iter()
+            .filter(|rule| rule.action != action)
+            .collect::<Vec<_>>(),
         None => rules_for_clients(before),
     };
     choice.is_partial |= !choice.budget.spend(after.household.rules().len() / 4);
@@ -174,7 +174,7 @@ impl NameChoice<'_> {
         rules: impl Iterator<Item = &'n Name>,
         others: &[Arc<RuleSet>],
     ) {
-        let samples = Vec::from_iter(list.samples.iter());
+        let samples: Vec<_> = list.samples.iter().collect();
         self.add(samples.iter().cloned(), NAMES_PER_LIST);
         let mut rules = HashSet::from_iter(rules);
         self.budget.spend(rules.len() + samples.len() * SCOPE_WORK);
@@ -199,7 +199,8 @@ impl NameChoice<'_> {
             NamePattern::Subdomains(name) => self.add(with_subdomain(name), 2),
             NamePattern::Service(id) => {
                 let service = catalog.services.get(id).into_iter();
-                let mut names = Vec::from_iter(service.flat_map(|service| service.samples.iter()));
+                let mut names: Vec<_> =
+                    service.flat_map(|service| service.samples.iter()).collect();
                 // The first name is the example that people see, so it should be one that they know.
                 names.sort_by_key(|name| !name.labels().eq([id.as_str().as_bytes(), b"com"]));
                 self.add(names, MAX_NAMES);
@@ -219,10 +220,12 @@ impl NameChoice<'_> {
     fn add_below_exact_rules(&mut self, index: &HouseholdIndex) {
         let chosen = HashSet::from_iter(&self.names);
         let rules = index.household.rules().iter();
-        let below = Vec::from_iter(rules.filter_map(|rule| match &rule.names {
-            NamePattern::Exact(name) if chosen.contains(name) => name.wildcard_child(),
-            _ => None,
-        }));
+        let below: Vec<_> = rules
+            .filter_map(|rule| match &rule.names {
+                NamePattern::Exact(name) if chosen.contains(name) => name.wildcard_child(),
+                _ => None,
+            })
+            .collect();
         self.add(below, MAX_NAMES);
     }
 
@@ -290,11 +293,10 @@ pub(crate) fn service_of_site(name: &Name, catalog: &RuleSet) -> Option<ServiceI
     let listed = services_of(&site, catalog)
         .into_iter()
         .filter(|id| !of_parent.contains(id));
-    let common = COMMON_SERVICES
+    COMMON_SERVICES
         .iter()
         .map(|(id, _)| *id)
-        .filter(|id| site.label_count() == 2 && site.labels().next() == Some(id.as_bytes()));
-    common
+        .filter(|id| site.label_count() == 2 && site.labels().next() == Some(id.as_bytes()))
         .chain(listed.map(ServiceId::as_str))
         .next()?
         .parse()
@@ -326,9 +328,11 @@ fn added_lists(index: &HouseholdIndex) -> impl Iterator<Item = (&SharedList, Rul
 
 /// Returns the rules that a device may gain or lose with its name. Those for all clients go together.
 fn rules_for_clients(index: &HouseholdIndex) -> Vec<&Arc<Stored<Rule>>> {
-    let rules = index.household.rules().iter();
-    let (general, mut narrow): (Vec<_>, Vec<_>) =
-        rules.partition(|rule| rule.audience == Audience::All);
+    let (general, mut narrow): (Vec<_>, Vec<_>) = index
+        .household
+        .rules()
+        .iter()
+        .partition(|rule| rule.audience == Audience::All);
     narrow.extend(
         general
             .into_iter()

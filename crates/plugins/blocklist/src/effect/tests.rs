@@ -43,13 +43,11 @@ fn a_reply_warns_exactly_if_a_device_misses_the_result_or_loses_a_restriction() 
     };
     let mut replies = [0, 0];
     for seed in (0..houses).chain([EXACT_RULE_SEED]) {
-        let (mut random, now) = (
-            StdRng::seed_from_u64(seed),
-            Moment {
-                instant: now(),
-                time: START.into(),
-            },
-        );
+        let mut random = StdRng::seed_from_u64(seed);
+        let now = Moment {
+            instant: now(),
+            time: START.into(),
+        };
         let directives = Arc::new(filter(house::pick(&mut random, &COREFILES)));
         let empty = Household::of(&SettingsSnapshot::default(), now.instant);
         let set_up = empty.change(now, |draft| {
@@ -90,12 +88,14 @@ fn check(
     directives: &Arc<BlockFilter>,
     case: &str,
 ) -> bool {
-    let mut devices = Vec::from_iter((0..5).map(|number| Device {
-        before: house::identify(&before.household, number),
-        after: house::identify(&after.household, number),
-        stands_for: None,
-        filter: Some(Arc::clone(directives)),
-    }));
+    let mut devices: Vec<_> = (0..5)
+        .map(|number| Device {
+            before: house::identify(&before.household, number),
+            after: house::identify(&after.household, number),
+            stands_for: None,
+            filter: Some(Arc::clone(directives)),
+        })
+        .collect();
     let [unmet, lost] = oracle(intent, [before, after], &devices);
     devices.retain(|device| intent.concerns(device, after));
     let mut trial = Trial::new(before, after, devices, after.built);
@@ -140,10 +140,10 @@ fn oracle(
     indexes: [&HouseholdIndex; 2],
     devices: &[Device],
 ) -> [BTreeMap<IpAddr, String>; 2] {
-    let sites = SITES
+    let names = SITES
         .iter()
-        .flat_map(|site| [(*site).to_owned(), format!("x.{site}")]);
-    let names = sites.chain(["other.test", "www.google.com"].map(str::to_owned));
+        .flat_map(|site| [(*site).to_owned(), format!("x.{site}")])
+        .chain(["other.test", "www.google.com"].map(str::to_owned));
     let names = Vec::from_iter(names.map(|name| name.parse::<Name>().unwrap()));
     let [mut unmet, mut lost] = [BTreeMap::new(), BTreeMap::new()];
     for step in 0..64 {

@@ -61,7 +61,7 @@ impl<'a> Timeline<'a> {
                 self.later = Some(index.reindexed(household, moment));
                 if have_rules_changed {
                     self.rules_hash = FixedState::default()
-                        .hash_one(Vec::from_iter(rules.iter().map(Arc::as_ptr)));
+                        .hash_one(rules.iter().map(Arc::as_ptr).collect::<Vec<_>>());
                 }
             }
         }

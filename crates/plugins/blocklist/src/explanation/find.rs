@@ -20,7 +20,8 @@ pub(crate) async fn explain(
     query: &BlockExplainQuery,
     reads: &ListReadQueue,
 ) -> Option<BlockExplanation> {
-    let (index, now) = (policy.index.load_full(), now());
+    let index = policy.index.load_full();
+    let now = now();
     let identify = || policy.clients.by_address(query.client);
     let filter = policy.filter.for_client(&index, identify, || now);
     let (rules, decision) = {
@@ -29,7 +30,8 @@ pub(crate) async fn explain(
         let decision = filter.decide(&name, &rules);
         (rules, decision)
     };
-    let (group, pause) = (filter.group.settings.name, filter.pause);
+    let group = filter.group.settings.name;
+    let pause = filter.pause;
     match decision {
         QueryDecision::Offline => {
             return Some(BlockExplanation::Offline {

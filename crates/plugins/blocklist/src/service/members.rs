@@ -21,7 +21,8 @@ const NAMES_TOPIC: &str = "cached-names/1";
 impl BlocklistService {
     pub(super) fn answer_members(&self, requests: &MemberRequests) {
         // The service owns the handlers.
-        let (for_refresh, for_names) = (Arc::downgrade(&self.0), Arc::downgrade(&self.0));
+        let for_refresh = Arc::downgrade(&self.0);
+        let for_names = Arc::downgrade(&self.0);
         requests.register(REFRESH_TOPIC, move |_| {
             ready(upgrade(&for_refresh).map(|service| json(&service.refresh()).into_bytes()))
         });
@@ -37,11 +38,13 @@ impl BlocklistService {
 
     fn cached_names(&self) -> Vec<String> {
         let active = self.0.active.load();
-        let names = active
+        active
             .policies
             .values()
-            .flat_map(|policy| policy.upstreams.resolver.cached_names(MAX_NAMES));
-        names.take(MAX_NAMES).map(|name| name.to_string()).collect()
+            .flat_map(|policy| policy.upstreams.resolver.cached_names(MAX_NAMES))
+            .take(MAX_NAMES)
+            .map(|name| name.to_string())
+            .collect()
     }
 }
 

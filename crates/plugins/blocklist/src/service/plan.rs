@@ -95,7 +95,12 @@ impl BlocklistService {
             plan.prepared.store(Some(Arc::clone(&index)));
         }
         let added = index.running_lists();
-        let lists = Vec::from_iter(plan.lists.iter().map(|it| &it.running).chain(added));
+        let lists: Vec<_> = plan
+            .lists
+            .iter()
+            .map(|it| &it.running)
+            .chain(added)
+            .collect();
         let loaded = async {
             for running in lists {
                 running.list.local_read_done.cancelled().await;

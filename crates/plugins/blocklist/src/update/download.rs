@@ -126,8 +126,9 @@ impl ListDownload<'_> {
         &self,
         connections: &Tasks,
     ) -> Result<Option<Response<Incoming>>, ListLoadError> {
-        let response = timeout(DOWNLOAD_TIMEOUT, self.follow_redirects(connections)).await;
-        let response = response.map_err(|_| failure(TOO_SLOW))??;
+        let response = timeout(DOWNLOAD_TIMEOUT, self.follow_redirects(connections))
+            .await
+            .map_err(|_| failure(TOO_SLOW))??;
         let is_conditional = self.validators != HttpValidators::default();
         match response.status() {
             StatusCode::OK => Ok(Some(response)),
@@ -187,8 +188,10 @@ impl ListDownload<'_> {
             request = request.header(IF_MODIFIED_SINCE, date);
         }
         let request = request.body(String::new()).map_err(failure)?;
-        let response = client.send(request).await;
-        response.map_err(|error| failure(format!("no response from {server}: {error}")))
+        client
+            .send(request)
+            .await
+            .map_err(|error| failure(format!("no response from {server}: {error}")))
     }
 
     async fn receive(
@@ -203,7 +206,8 @@ impl ListDownload<'_> {
         let has_length = response.body().size_hint().exact().is_some()
             || response.headers().contains_key(TRANSFER_ENCODING);
         let (sender, pieces) = mpsc::channel(MAX_QUEUED_PIECES);
-        let (store, allowance) = (self.store.map(PathBuf::from), self.share.allowance());
+        let store = self.store.map(PathBuf::from);
+        let allowance = self.share.allowance();
         let format = self.format;
         let parser = spawn_blocking(move || {
             let mut body = BodyReader {
@@ -292,8 +296,10 @@ async fn send_body(
 impl Read for BodyReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.current.as_ref().is_some_and(Bytes::is_empty) {
-            let piece = self.pieces.blocking_recv();
-            self.current = piece.ok_or(ErrorKind::ConnectionAborted)?;
+            self.current = self
+                .pieces
+                .blocking_recv()
+                .ok_or(ErrorKind::ConnectionAborted)?;
             self.copy
                 .append(self.current.as_deref().unwrap_or_default());
         }

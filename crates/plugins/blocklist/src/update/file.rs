@@ -24,7 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Reads the file whenever it changes. Never returns.
 pub(super) async fn follow(mut updater: ListUpdater, path: PathBuf) {
     let mut watch = FileWriteWatch::new(&path).await;
-    let (mut known, mut retry_at) = (None, None);
+    let mut known = None;
+    let mut retry_at = None;
     loop {
         let is_due = retry_at.is_some_and(|time| time <= Instant::now());
         let attempt = read_if_changed(&updater, &path, known.filter(|_| !is_due));
@@ -55,7 +56,8 @@ async fn read_if_changed(
     if known == Some(before) {
         return None;
     }
-    let (file, allowance) = (path.to_owned(), updater.share.allowance());
+    let file = path.to_owned();
+    let allowance = updater.share.allowance();
     let format = updater.list.format;
     let read = move || {
         format.parse(

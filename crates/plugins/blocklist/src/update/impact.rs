@@ -51,7 +51,8 @@ pub(super) fn excessive(names: &[Name], old: &RuleSet, new: &RuleSet) -> Option<
     for rule in domains.values().flatten() {
         *by_rule.entry(*rule).or_default() += 1;
     }
-    let (asked, blocked) = (domains.len(), by_rule.values().sum::<usize>());
+    let asked = domains.len();
+    let blocked = by_rule.values().sum::<usize>();
     let (rule, domains) = by_rule.into_iter().max_by_key(|(_, domains)| *domains)?;
     let rule = (domains >= MIN_EXAMPLE_DOMAINS).then_some(rule);
     let max_percent = if old.is_empty() {
@@ -75,8 +76,9 @@ pub(super) fn are_conclusive(names: &[Name], old: &RuleSet) -> bool {
 }
 
 fn domain_of(name: &Name) -> Name {
-    let domain = name.ancestors().find(|above| above.label_count() == 2);
-    domain.unwrap_or_else(|| name.clone())
+    name.ancestors()
+        .find(|above| above.label_count() == 2)
+        .unwrap_or_else(|| name.clone())
 }
 
 fn blocking_rule(rules: &RuleSet, name: &Name) -> Option<RuleId> {

@@ -141,9 +141,11 @@ impl UrlFollower {
     }
 
     async fn read_stored_copy(&mut self, path: PathBuf) -> Result<(), ListLoadError> {
-        let (updater, text) = (&mut self.updater, ListText::Stored(path.clone()));
+        let updater = &mut self.updater;
+        let text = ListText::Stored(path.clone());
         let allowance = updater.share.allowance();
-        let (file, format) = (path.clone(), updater.list.format);
+        let file = path.clone();
+        let format = updater.list.format;
         let read = move || {
             let mut copy = StoredCopy::open_intact(&path)?;
             format
@@ -343,7 +345,8 @@ impl UrlFollower {
             let Some(mirror) = mirrors.next() else {
                 return Some(first_failure.unwrap_or(version));
             };
-            let (plugin, list) = (BlockedResponse::PLUGIN, &self.updater.list.location);
+            let plugin = BlockedResponse::PLUGIN;
+            let list = &self.updater.list.location;
             tracing::info!(plugin, %list, %error, mirror = mirror.host(), "trying a mirror");
             first_failure.get_or_insert(version);
             url = mirror;
@@ -357,10 +360,8 @@ impl UrlFollower {
         settings: &DownloadSettings,
     ) -> Result<DownloadedList, ListLoadError> {
         let list = &self.updater.list;
-        let (old, resolver) = (
-            list.rules.load_full(),
-            settings.hosts.upstreams.resolver.clone(),
-        );
+        let old = list.rules.load_full();
+        let resolver = settings.hosts.upstreams.resolver.clone();
         let is_allowlist = list.is_allowlist.load(Ordering::Relaxed);
         if downloaded.list.rules.is_empty() && !self.may_be_empty() {
             return Err(ListLoadError::NoRules);
@@ -369,7 +370,8 @@ impl UrlFollower {
         }
         // A standby has no clients, but must come to the same result.
         let mut names = names_of_members(&self.updater.context.member_requests).await;
-        let (rules, mut refusals) = (downloaded.list.rules.len(), self.refusals.current);
+        let rules = downloaded.list.rules.len();
+        let mut refusals = self.refusals.current;
         let check = spawn_blocking(move || {
             names.extend(resolver.cached_names(impact::MAX_NAMES));
             // After a restart, the cache is too empty to judge the same version again, or its daily successor.
@@ -435,11 +437,14 @@ impl UrlFollower {
             }
         }
         updater.share.resize(list.rules.size())?;
-        let committed = spawn_blocking(|| copy.commit()).await;
-        let committed = committed.map_err(io::Error::from).flatten();
-        let failure = path.as_deref().zip(committed.as_ref().err());
-        let problem =
-            failure.map(|(path, error)| problems::not_stored(&updater.list.location, path, error));
+        let committed = spawn_blocking(|| copy.commit())
+            .await
+            .map_err(io::Error::from)
+            .flatten();
+        let problem = path
+            .as_deref()
+            .zip(committed.as_ref().err())
+            .map(|(path, error)| problems::not_stored(&updater.list.location, path, error));
         updater.problems.replace(LIST_NOT_STORED, problem);
         self.stored_at = path.filter(|_| committed.is_ok());
         updater.install(list, committed.ok().flatten());

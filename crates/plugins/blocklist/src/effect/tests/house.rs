@@ -63,14 +63,20 @@ pub(super) fn names_of(list: &ListLocation) -> &'static [&'static str] {
 }
 
 pub(super) fn index(household: Household, now: Moment) -> HouseholdIndex {
-    let lines = |names: &[&str]| Vec::from_iter(names.iter().map(|name| format!("||{name}^")));
+    let lines = |names: &[&str]| {
+        names
+            .iter()
+            .map(|name| format!("||{name}^"))
+            .collect::<Vec<_>>()
+    };
     let mut index = HouseholdIndex::new(Arc::new(household), now, None, |location| {
         let text = lines(names_of(location)).join("\n");
         testing::list(location, ListFormat::Rules, &text)
     });
     let catalog =
         serde_json::json!({"blocked_services": [{"id": "clips", "rules": lines(&SERVICE)}]});
-    let (location, text) = (ListLocation::File("services".into()), catalog.to_string());
+    let location = ListLocation::File("services".into());
+    let text = catalog.to_string();
     index.catalog = Some(testing::list(&location, ListFormat::Services, &text));
     index
 }
@@ -99,10 +105,8 @@ pub(super) fn set_up(draft: &mut Draft) -> Result<(), ChangeError> {
         )?;
     }
     for (client, number) in CLIENTS.into_iter().zip(0..3) {
-        let (ids, group) = (
-            vec![id(number)],
-            Some(name(GROUPS[usize::from(number).max(1)])),
-        );
+        let ids = vec![id(number)];
+        let group = Some(name(GROUPS[usize::from(number).max(1)]));
         draft.set_client(
             name(client),
             ClientChange {
@@ -120,7 +124,8 @@ pub(super) fn request(
     draft: &mut Draft,
     random: &mut StdRng,
 ) -> Result<Option<Intent>, ChangeError> {
-    let (group, client) = (name(pick(random, &GROUPS)), name(pick(random, &CLIENTS)));
+    let group = name(pick(random, &GROUPS));
+    let client = name(pick(random, &CLIENTS));
     let audience = pick(
         random,
         &[
@@ -239,7 +244,8 @@ fn change_list(
     random: &mut StdRng,
     group: ClientName,
 ) -> Result<Option<Intent>, ChangeError> {
-    let ((list, _), mut audience) = (pick(random, &LISTS), Audience::All);
+    let (list, _) = pick(random, &LISTS);
+    let mut audience = Audience::All;
     match random.random_range(0..5) {
         0 => drop(draft.mark_list(list, random.random())?),
         1 => {

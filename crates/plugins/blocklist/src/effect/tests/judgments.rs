@@ -83,7 +83,8 @@ fn list(is_allowlist: bool, groups: GroupSelection) -> List {
         Ok::<_, ChangeError>(draft.household().list(&name).cloned())
     });
     let mut list = added.unwrap().report.unwrap();
-    (list.is_allowlist, list.groups) = (is_allowlist, groups);
+    list.is_allowlist = is_allowlist;
+    list.groups = groups;
     list
 }
 
