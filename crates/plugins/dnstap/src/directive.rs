@@ -156,7 +156,8 @@ fn read_arguments(
             .ok_or_else(wrong)
     };
     // CoreDNS has a queue in front of its buffer. Here the buffer is the only limit.
-    let (mebibytes, _queue) = (number()?, number()?);
+    let mebibytes = number()?;
+    let _queue = number()?;
     words.end()?;
     Ok(DnstapSettings {
         endpoint,

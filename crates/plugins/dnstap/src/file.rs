@@ -26,7 +26,8 @@ impl DnstapFile {
             .create(true)
             .mode(0o600)
             .open(path)?;
-        let (start, mut found) = (ControlFrame::Start.encode(), Vec::new());
+        let start = ControlFrame::Start.encode();
+        let mut found = Vec::new();
         let is_file = file.metadata()?.is_file();
         if is_file {
             (&file).take(start.len() as u64).read_to_end(&mut found)?;

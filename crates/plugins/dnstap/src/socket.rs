@@ -42,7 +42,8 @@ impl CollectorConnection {
     /// Reads a control frame, and fails unless it has the given type.
     async fn expect(&mut self, control: ControlFrame) -> io::Result<()> {
         let wrong = || io::Error::other("the collector does not use the Frame Streams protocol");
-        let (escape, length) = (self.0.read_u32().await?, self.0.read_u32().await?);
+        let escape = self.0.read_u32().await?;
+        let length = self.0.read_u32().await?;
         if escape != 0 || length > MAX_CONTROL {
             return Err(wrong());
         }
