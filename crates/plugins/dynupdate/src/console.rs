@@ -47,12 +47,14 @@ impl RoutePlugin for DynupdateConsole {
     /// Exporting a zone needs no login, because the list of records shows its records too.
     fn routes(&self, console: &Console) -> Vec<AdminRoute> {
         let recover = handler(console, async |console, request| {
-            let response = recover::recover_zone(&console, &request).await;
-            response.unwrap_or_else(RequestError::into_response)
+            recover::recover_zone(&console, &request)
+                .await
+                .unwrap_or_else(RequestError::into_response)
         });
         let export = async |console: Console, request| {
-            let response = export::export_zone(&console, &request).await;
-            response.unwrap_or_else(RequestError::into_response)
+            export::export_zone(&console, &request)
+                .await
+                .unwrap_or_else(RequestError::into_response)
         };
         vec![
             get("/api/v1/zones/{zone}/export", console, export),

@@ -166,9 +166,11 @@ fn read_properties(
         zones,
         ..DynupdateSettings::default()
     };
-    let (mut connection, mut connection_property) = (ConnectionSettings::default(), None);
+    let mut connection = ConnectionSettings::default();
+    let mut connection_property = None;
     scope.properties(directive, |words, scope| {
-        let (property, limits) = (words.current().clone(), &mut settings.limits);
+        let property = words.current().clone();
+        let limits = &mut settings.limits;
         match property.text.as_str() {
             "allow" => settings.rules.push(read_rule(words, &settings.zones)?),
             "file" if settings.seed.is_some() => return Err(words.error("file is given twice")),
@@ -210,11 +212,14 @@ fn read_properties(
 }
 
 fn read_rule(words: &mut ArgumentCursor<'_>, zones: &[Name]) -> Result<AllowRule, ConfigError> {
-    let (key, names) = (words.expect()?, words.expect()?);
+    let key = words.expect()?;
+    let names = words.expect()?;
     let tokens = words.expect_rest()?;
-    let listed = tokens.iter().filter(|token| token.text != "*");
-    let types = listed.map(|token| read_type(words, token));
-    let types: Vec<Rtype> = types.collect::<Result<_, _>>()?;
+    let types: Vec<Rtype> = tokens
+        .iter()
+        .filter(|token| token.text != "*")
+        .map(|token| read_type(words, token))
+        .collect::<Result<_, _>>()?;
     Ok(AllowRule {
         key: Located::new(read_name(words, key, &key.text)?, &key.position),
         names: read_names(words, names, zones)?,
@@ -311,8 +316,9 @@ fn read_count(words: &mut ArgumentCursor<'_>, max: usize) -> Result<usize, Confi
 }
 
 fn read_size(words: &mut ArgumentCursor<'_>) -> Result<usize, ConfigError> {
-    let size = usize::try_from(words.size()?).ok();
-    size.filter(|it| (1..=MAX_OCTETS).contains(it))
+    usize::try_from(words.size()?)
+        .ok()
+        .filter(|it| (1..=MAX_OCTETS).contains(it))
         .ok_or_else(|| {
             let text = &words.current().text;
             words.error(format!("max_bytes must be from 1 to 256MiB: {text}"))

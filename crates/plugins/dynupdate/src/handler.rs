@@ -40,14 +40,18 @@ impl DynamicZones {
 
     /// Returns the closest zone that contains `name`.
     fn enclosing(&self, name: &Name) -> Option<&DynamicZone> {
-        let zones = self.zones.iter().filter(|it| name.is_within(it.apex()));
-        zones.max_by_key(|it| it.apex().label_count())
+        self.zones
+            .iter()
+            .filter(|it| name.is_within(it.apex()))
+            .max_by_key(|it| it.apex().label_count())
     }
 
     /// Returns the zone that the zone section names (RFC 2136 section 3.1.2).
     fn named_by(&self, message: &UpdateMessage) -> Option<&DynamicZone> {
-        let zone = self.zones.iter().find(|it| *it.apex() == message.zone);
-        zone.filter(|_| message.zone_class == Class::IN)
+        self.zones
+            .iter()
+            .find(|it| *it.apex() == message.zone)
+            .filter(|_| message.zone_class == Class::IN)
     }
 
     /// Refuses an update that is not signed, or that names no dynamic zone.
@@ -55,8 +59,9 @@ impl DynamicZones {
         let message = &request.message;
         let first = message.updates.iter().chain(&message.prerequisites).next();
         let subject: Option<(Name, Rtype)> = first.map(|it| (it.owner.clone(), it.rtype));
-        let meant = first.and_then(|it| self.enclosing(&it.owner));
-        let meant = meant.or_else(|| self.enclosing(&message.zone));
+        let meant = first
+            .and_then(|it| self.enclosing(&it.owner))
+            .or_else(|| self.enclosing(&message.zone));
         let refusal = match self.named_by(message) {
             Some(zone) => {
                 zone.shared.metrics.count_update(Rcode::REFUSED);
@@ -115,7 +120,8 @@ impl UpdateHandler for DynamicZones {
         };
         let checked = prescan::check_update(&request.message, &rights, zone.settings.limits);
         let origin = ChangeOrigin::now(author(&request), Some(request.client.ip()));
-        let (zone, update) = (zone.clone(), ChangeRequest::Update(request.message));
+        let zone = zone.clone();
+        let update = ChangeRequest::Update(request.message);
         Box::pin(async move {
             match zone.submit(update, origin, checked).await {
                 Ok(_changes) => UpdateResponse {

@@ -71,14 +71,13 @@ impl Plugin for DynupdatePlugin {
     }
 
     async fn ready(&self, plan: &Self::Plan, deadlines: LoadDeadlines) -> anyhow::Result<()> {
-        let loaded = self
-            .service
+        self.service
             .wait_until_loaded(&plan.zones, deadlines.network)
-            .await;
-        loaded.map_err(|error| {
-            let location = ConfigLocation::at(PLUGIN, &error.position).to_string();
-            anyhow::Error::new(error).context(location)
-        })
+            .await
+            .map_err(|error| {
+                let location = ConfigLocation::at(PLUGIN, &error.position).to_string();
+                anyhow::Error::new(error).context(location)
+            })
     }
 
     fn activate(&mut self, plan: &mut Self::Plan, _: &Tasks) {

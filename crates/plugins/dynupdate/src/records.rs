@@ -97,8 +97,10 @@ impl ZoneRecords {
             let sets = records.tree.rrsets(name).iter();
             Vec::from_iter(sets.map(|set| with_serial(set, Some(0))))
         };
-        let mut changed = self.tree.changed_names(&other.tree).into_iter();
-        changed.all(|name| unnumbered(self, &name) == unnumbered(other, &name))
+        self.tree
+            .changed_names(&other.tree)
+            .into_iter()
+            .all(|name| unnumbered(self, &name) == unnumbered(other, &name))
     }
 
     /// Applies a change, and returns the names and types of the RRsets that it has removed.
@@ -113,7 +115,8 @@ impl ZoneRecords {
                 self.origins.insert(name, set.rtype(), &set.origin);
             }
         }
-        (self.serial, self.serial_base) = (change.serial, change.serial_base);
+        self.serial = change.serial;
+        self.serial_base = change.serial_base;
         let plain = |sets: &[DynamicRrset]| sets.iter().map(|set| set.rrset.clone()).collect();
         let names = change.names.iter();
         self.set_names(names.map(|(name, sets)| (name.clone(), plain(sets))))
@@ -139,8 +142,10 @@ impl ZoneRecords {
         let mut removed = Vec::new();
         let changed = names.filter(|(name, sets)| {
             let old = self.tree.rrsets(name);
-            let gone = old.iter().map(Rrset::rtype);
-            let gone = gone.filter(|rtype| sets.iter().all(|set| set.rtype() != *rtype));
+            let gone = old
+                .iter()
+                .map(Rrset::rtype)
+                .filter(|rtype| sets.iter().all(|set| set.rtype() != *rtype));
             removed.extend(gone.map(|rtype| (name.clone(), rtype)));
             old != sets
         });
@@ -170,7 +175,8 @@ impl ZoneTotals {
 
     /// Returns the totals after `new` has replaced `old` at a name.
     pub(crate) fn replacing(self, name: &Name, old: &[DynamicRrset], new: &[DynamicRrset]) -> Self {
-        let (old, new) = (Self::of(name, old), Self::of(name, new));
+        let old = Self::of(name, old);
+        let new = Self::of(name, new);
         Self {
             records: (self.records + new.records).saturating_sub(old.records),
             bytes: (self.bytes + new.bytes).saturating_sub(old.bytes),

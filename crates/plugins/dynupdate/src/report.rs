@@ -20,7 +20,8 @@ pub(crate) fn accepted(zone: &SharedZone, origin: &Arc<ChangeOrigin>, changes: &
     zone.metrics.count_update(Rcode::NOERROR);
     let key = problems::key_in_zone(&zone.apex, &origin.author);
     zone.refused_keys.on_success(key, now());
-    let (apex, author) = (&zone.apex, origin.author.as_str());
+    let apex = &zone.apex;
+    let author = origin.author.as_str();
     let client = origin.client.map(tracing::field::display);
     if changes.is_empty() {
         tracing::debug!(plugin = PLUGIN, zone = %apex, author, client, "update changed nothing");

@@ -39,7 +39,9 @@ impl KeyRights<'_> {
         if self.own_rules().any(|it| it.covers(self.apex, name, rtype)) {
             return Ok(());
         }
-        let (key, owner, type_name) = (relative(self.key), relative(name), type_name(rtype));
+        let key = relative(self.key);
+        let owner = relative(name);
+        let type_name = type_name(rtype);
         let reason = match rtype {
             Rtype::ANY => format!("key {key} may not delete all RRsets of {owner}"),
             _ => format!("key {key} may not change {owner} {type_name}"),
@@ -59,7 +61,8 @@ impl KeyRights<'_> {
         if self.own_rules().next().is_some() {
             return Ok(());
         }
-        let (key, zone) = (relative(self.key), relative(self.apex));
+        let key = relative(self.key);
+        let zone = relative(self.apex);
         let reason = format!("key {key} may not update {zone}");
         let hint = format!("Add a line to dynupdate: allow {key} NAME TYPE");
         Err(Refusal::new(RefusalKind::NotPermitted, reason).with_hint(hint))

@@ -171,8 +171,11 @@ impl DynupdateService {
     /// Makes `plan` the active configuration.
     pub fn activate(&mut self, plan: &DynupdatePlan) {
         for PlannedZone { writer, .. } in &plan.0 {
-            let mut users = plan.0.iter().filter(|it| Arc::ptr_eq(&it.writer, writer));
-            let path = users.find_map(|it| seed_path(&it.settings));
+            let path = plan
+                .0
+                .iter()
+                .filter(|it| Arc::ptr_eq(&it.writer, writer))
+                .find_map(|it| seed_path(&it.settings));
             let replace = |seed: &mut _| std::mem::replace(seed, path.clone()) != path;
             writer.zone.seed.send_if_modified(replace);
         }
@@ -199,9 +202,10 @@ impl DynupdateService {
         let predecessors: Vec<_> = same().map(|it| it.ended.clone()).collect();
         let (queue, jobs) = mpsc::channel(MAX_WAITING_UPDATES);
         let (recoveries, recovery_requests) = mpsc::channel(1);
-        let etcd = key.etcd.as_ref();
-        let etcd =
-            etcd.map(|it| EtcdStore::new(apex, it, self.state_directory.clone(), &self.tasks));
+        let etcd = key
+            .etcd
+            .as_ref()
+            .map(|it| EtcdStore::new(apex, it, self.state_directory.clone(), &self.tasks));
         let serials = etcd.as_ref().map(EtcdStore::serials);
         let zone = Arc::new(SharedZone {
             apex: apex.clone(),
@@ -224,7 +228,8 @@ impl DynupdateService {
         if let Some(previous) = self.previous_zone(&key) {
             zone.inherit(&previous);
         }
-        let (tasks, ended) = (self.tasks.child(), CancellationToken::new());
+        let tasks = self.tasks.child();
+        let ended = CancellationToken::new();
         let store: Box<dyn ZoneStore> = match etcd {
             Some(etcd) => Box::new(etcd),
             None => Box::new(EmbeddedStore::new(
@@ -236,7 +241,8 @@ impl DynupdateService {
         };
         let writer = ZoneWriter::new(Arc::clone(&zone), store, jobs, recovery_requests);
         let run = writer.run(tasks.token().clone());
-        let (files, on_end) = (self.files.clone(), ended.clone().drop_guard());
+        let files = self.files.clone();
+        let on_end = ended.clone().drop_guard();
         self.tasks.spawn_to_end(async move {
             // An earlier writer of the zone may still be committing its last updates.
             for predecessor in predecessors {
@@ -259,11 +265,14 @@ impl DynupdateService {
 
     /// Returns the active zone that differs from `key` only in how it connects to etcd.
     fn previous_zone(&self, key: &ZoneKey) -> Option<Arc<SharedZone>> {
-        let mut active = self.writers.iter().filter(|it| it.was_active);
-        let lease = active.find_map(|it| {
-            let is_same = it.key.apex == key.apex && it.key.location == key.location;
-            it.lease.upgrade().filter(|_| is_same)
-        });
+        let lease = self
+            .writers
+            .iter()
+            .filter(|it| it.was_active)
+            .find_map(|it| {
+                let is_same = it.key.apex == key.apex && it.key.location == key.location;
+                it.lease.upgrade().filter(|_| is_same)
+            });
         lease.map(|it| Arc::clone(&it.zone))
     }
 
@@ -294,7 +303,8 @@ impl DynupdatePlan {
         };
         for writer in writers.filter(|it| !*it.zone.is_loaded.borrow() && !has_failed(&it.zone)) {
             // Queries are answered from memory, so a store that fails later does not matter.
-            let (loaded, reachable) = (writer.zone.is_loaded.subscribe(), watch::channel(true).1);
+            let loaded = writer.zone.is_loaded.subscribe();
+            let reachable = watch::channel(true).1;
             gate.hold(PLUGIN, &loaded, true, reachable, &writer.tasks);
         }
     }
@@ -303,19 +313,25 @@ impl DynupdatePlan {
 impl PlannedZones {
     /// Returns the feeds through which the zones of the block receive their dynamic records.
     pub fn feeds(&self) -> Vec<Arc<ZoneFeed>> {
-        let zones = self.0.iter().map(|planned| &planned.writer.zone);
-        zones.map(|zone| Arc::clone(&zone.feed)).collect()
+        self.0
+            .iter()
+            .map(|planned| &planned.writer.zone)
+            .map(|zone| Arc::clone(&zone.feed))
+            .collect()
     }
 
     /// Connects the zones to the other sources of the block. Returns `None` if there are no zones.
     pub fn connect(self, sources: BlockSources) -> Option<Arc<DynamicZones>> {
         let sources = Arc::new(sources);
-        let zones = self.0.into_iter().map(|planned| DynamicZone {
-            shared: Arc::clone(&planned.writer.zone),
-            settings: planned.settings,
-            sources: Arc::clone(&sources),
-        });
-        let zones: Vec<DynamicZone> = zones.collect();
+        let zones: Vec<DynamicZone> = self
+            .0
+            .into_iter()
+            .map(|planned| DynamicZone {
+                shared: Arc::clone(&planned.writer.zone),
+                settings: planned.settings,
+                sources: Arc::clone(&sources),
+            })
+            .collect();
         (!zones.is_empty()).then(|| Arc::new(DynamicZones::new(zones)))
     }
 }

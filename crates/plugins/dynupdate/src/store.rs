@@ -236,6 +236,7 @@ impl StoreError {
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StoreError> {
-    let result = tokio::task::spawn_blocking(work).await;
-    result.map_err(|error| StoreError::new(error.to_string(), "Restart the server."))
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|error| StoreError::new(error.to_string(), "Restart the server."))
 }

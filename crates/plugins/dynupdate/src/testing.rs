@@ -41,8 +41,10 @@ pub(crate) fn record(line: &str) -> ReplyRecord {
 pub(crate) fn message(text: &str) -> UpdateMessage {
     let (prerequisites, updates) = text.split_once("=>").unwrap_or(("", text));
     let records = |text: &str| {
-        let lines = text.split(';').filter(|line| !line.trim().is_empty());
-        lines.map(record).collect()
+        text.split(';')
+            .filter(|line| !line.trim().is_empty())
+            .map(record)
+            .collect()
     };
     UpdateMessage {
         zone: apex(),
@@ -55,7 +57,8 @@ pub(crate) fn message(text: &str) -> UpdateMessage {
 /// Formats records as `TTL TYPE VALUE`, separated by semicolons.
 pub(crate) fn text(sets: &[DynamicRrset]) -> String {
     let lines = sets.iter().flat_map(|set| {
-        let (ttl, rtype) = (set.rrset.ttl(), set.rtype());
+        let ttl = set.rrset.ttl();
+        let rtype = set.rtype();
         let values = set.rrset.borrowed().rdata();
         values.map(move |it| format!("{ttl} {} {}", type_name(rtype), value_text(rtype, it)))
     });

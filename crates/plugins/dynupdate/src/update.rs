@@ -171,14 +171,18 @@ impl<'a> BatchPlanner<'a> {
             restored.raise_serials(&mut self.change);
         }
         self.change.names.extend(outcome.names);
-        (self.totals, self.stored_bytes) = (totals, stored_bytes);
+        self.totals = totals;
+        self.stored_bytes = stored_bytes;
         Ok(Some(outcome.changes))
     }
 
     /// Returns the RRsets of a name after the requests so far.
     fn rrsets(&self, name: &Name) -> Vec<DynamicRrset> {
-        let changed = self.change.names.get(name).cloned();
-        changed.unwrap_or_else(|| self.records.rrsets(name))
+        self.change
+            .names
+            .get(name)
+            .cloned()
+            .unwrap_or_else(|| self.records.rrsets(name))
     }
 
     fn totals_with(&self, names: &BTreeMap<Name, Vec<DynamicRrset>>) -> ZoneTotals {
@@ -212,7 +216,8 @@ impl<'a> BatchPlanner<'a> {
         &self,
         names: &BTreeMap<Name, Vec<DynamicRrset>>,
     ) -> Result<Option<usize>, Refusal> {
-        let (max_names, max_bytes) = (self.store.max_names, self.store.max_bytes);
+        let max_names = self.store.max_names;
+        let max_bytes = self.store.max_bytes;
         let sizes = names.iter().map(|(name, it)| stored_size(name, it));
         let bytes = sizes.sum::<usize>() + names.len() * self.store.name_overhead;
         let reason = if names.len() > max_names {
@@ -232,10 +237,12 @@ impl ChangeRequest {
     /// Returns the name and type of the first change, or else of the first prerequisite.
     pub(crate) fn subject(&self) -> Option<(Name, Rtype)> {
         match self {
-            Self::Update(message) => {
-                let first = message.updates.iter().chain(&message.prerequisites).next();
-                first.map(|record| (record.owner.clone(), record.rtype))
-            }
+            Self::Update(message) => message
+                .updates
+                .iter()
+                .chain(&message.prerequisites)
+                .next()
+                .map(|record| (record.owner.clone(), record.rtype)),
             Self::Edit(edit) => Some((edit.name.clone(), edit.rtype)),
             Self::Restore(_) => None,
         }

@@ -84,7 +84,8 @@ impl ZoneWriter {
         if stop.run_until_cancelled(self.open()).await.is_none() {
             return;
         }
-        let (mut jobs, mut watch_from) = (Vec::new(), None);
+        let mut jobs = Vec::new();
+        let mut watch_from = None;
         loop {
             let store = &mut self.store;
             let changed = async move {
@@ -178,7 +179,8 @@ impl ZoneWriter {
                 deadline,
             };
             if self.commit(commit).await? {
-                let (zone, records) = (&self.zone.apex, records.totals.records);
+                let zone = &self.zone.apex;
+                let records = records.totals.records;
                 tracing::info!(plugin = PLUGIN, %zone, records, "seed file applied");
                 break;
             }
@@ -247,7 +249,8 @@ impl ZoneWriter {
         self.catch_up(deadline).await?;
         // An update before the seed would create the zone, and the seed would never be used.
         self.seed().await?;
-        let (zone, properties) = (Arc::clone(&self.zone), self.store.properties());
+        let zone = Arc::clone(&self.zone);
+        let properties = self.store.properties();
         let invalid = self.store.invalid_names();
         let planned = blocking(move || plan(&zone.records(), properties, invalid, &changes));
         let (results, change) = planned.await?;
@@ -311,15 +314,17 @@ impl ZoneWriter {
     fn apply(&mut self, content: StoredContent, is_from_elsewhere: bool) {
         self.changed_at = self.changed_at.max(wall_time());
         if self.store.properties().is_shared {
-            let sets = content.names().flat_map(|(_, sets)| sets);
-            self.changed_at = sets
+            self.changed_at = content
+                .names()
+                .flat_map(|(_, sets)| sets)
                 .map(|set| set.origin.time)
                 .fold(self.changed_at, Ord::max);
         }
         let mut records = self.zone.records.write();
         let totals_before = records.totals;
         let removed = content.apply_to(&mut records);
-        let (totals, metrics) = (records.totals, &self.zone.metrics);
+        let totals = records.totals;
+        let metrics = &self.zone.metrics;
         drop(records);
         for (name, rtype) in removed.into_iter().filter(|_| is_from_elsewhere) {
             self.zone.history().add_deletion(DeletedRrset {

@@ -81,7 +81,8 @@ impl DynamicZone {
     ///
     /// Returns the reason why nothing was changed.
     pub async fn edit(&self, edit: RecordEdit) -> Result<EditOutcome, Refusal> {
-        let (name, rtype) = (edit.name.clone(), edit.rtype);
+        let name = edit.name.clone();
+        let rtype = edit.rtype;
         let origin = ChangeOrigin::now(edit.author.clone(), edit.client);
         let checked = prescan::check_edit(self.apex(), &edit, self.settings.limits);
         let changes = self
@@ -189,13 +190,15 @@ impl DynamicZone {
         &self,
         change: &Arc<PendingChange>,
     ) -> Result<oneshot::Receiver<Result<Vec<RrsetChange>, Refusal>>, Refusal> {
-        let permit = Arc::clone(&self.shared.permits).try_acquire_owned();
-        let permit = permit.map_err(|_| {
-            let reason = format!("{MAX_WAITING_UPDATES} updates are already waiting");
-            Refusal::new(RefusalKind::NotReady, reason)
-        })?;
-        let loaded = timeout(UPDATE_TIMEOUT, self.wait_until_loaded()).await;
-        loaded.map_err(|_| Refusal::new(RefusalKind::NotReady, "the zone is still loading"))?;
+        let permit = Arc::clone(&self.shared.permits)
+            .try_acquire_owned()
+            .map_err(|_| {
+                let reason = format!("{MAX_WAITING_UPDATES} updates are already waiting");
+                Refusal::new(RefusalKind::NotReady, reason)
+            })?;
+        timeout(UPDATE_TIMEOUT, self.wait_until_loaded())
+            .await
+            .map_err(|_| Refusal::new(RefusalKind::NotReady, "the zone is still loading"))?;
         let (reply, receiver) = oneshot::channel();
         let job = WriterJob {
             change: Arc::clone(change),

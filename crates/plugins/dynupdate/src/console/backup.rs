@@ -70,12 +70,12 @@ impl ZonesPart {
     }
 
     fn no_such_zone(&self, apex: &Name, saved: &BackupZone) -> RequestError {
-        let same = Vec::from_iter(
-            self.0
-                .iter()
-                .filter(|it| it.handle.apex() == apex)
-                .map(StoredZone::label),
-        );
+        let same: Vec<_> = self
+            .0
+            .iter()
+            .filter(|it| it.handle.apex() == apex)
+            .map(StoredZone::label)
+            .collect();
         let wanted = label(apex, saved.store.as_deref());
         if same.contains(&wanted) {
             return invalid_entry(&wanted, "the file has this zone twice");
@@ -135,7 +135,8 @@ impl BackupPart for ZonesPart {
     ) -> Result<Vec<Box<dyn RestoreStep>>, RequestError> {
         let author = request.identity.author().map(|it| it.to_string());
         let origin = ChangeOrigin::now(author.unwrap_or_default(), request.client);
-        let (mut others, mut steps) = (Vec::from_iter(&self.0), Vec::new());
+        let mut others = Vec::from_iter(&self.0);
+        let mut steps = Vec::new();
         for saved in &backup.zones {
             let apex = domain_name(&saved.name)
                 .map_err(|_| invalid_entry(&saved.name, "this is not the name of a zone"))?;
@@ -148,7 +149,8 @@ impl BackupPart for ZonesPart {
             }
         }
         if let Some(zone) = others.iter().find(|zone| self.is_emptied_by(backup, zone)) {
-            let (label, apex) = (zone.label(), display_name(zone.handle.apex()));
+            let label = zone.label();
+            let apex = display_name(zone.handle.apex());
             let detail = format!(
                 "the file lacks {label}, which shares a damaged database with a zone that it has: use a \
                  backup with both, or first run portolan record recover {apex} --accept-loss"
@@ -156,7 +158,7 @@ impl BackupPart for ZonesPart {
             return Err(failure(409, detail));
         }
         if !others.is_empty() {
-            let labels = Vec::from_iter(others.into_iter().map(StoredZone::label));
+            let labels: Vec<_> = others.into_iter().map(StoredZone::label).collect();
             let labels = join_abridged(&labels, MAX_LISTED_ZONES);
             report.notes.push(format!(
                 "The dynamic records of {labels} are not in the file, and stay as they are."
@@ -171,12 +173,12 @@ impl BackupPart for ZonesPart {
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
             let is_saved = |zone: &&StoredZone| backup.zones.iter().any(|saved| zone.is(saved));
-            let damaged = Vec::from_iter(
-                self.0
-                    .iter()
-                    .filter(|zone| zone.handle.shared.is_damaged())
-                    .filter(is_saved),
-            );
+            let damaged: Vec<_> = self
+                .0
+                .iter()
+                .filter(|zone| zone.handle.shared.is_damaged())
+                .filter(is_saved)
+                .collect();
             for StoredZone { handle, .. } in &damaged {
                 let zone = ListedDynamicZone {
                     handle,
@@ -187,8 +189,9 @@ impl BackupPart for ZonesPart {
                 if let Some(refusal) = recovered.err().filter(|_| handle.shared.is_damaged()) {
                     return Err(zone.failure(refusal));
                 }
-                let loaded = timeout(UPDATE_TIMEOUT, handle.shared.wait_until_loaded()).await;
-                loaded.map_err(|_| not_loaded(handle.apex()))?;
+                timeout(UPDATE_TIMEOUT, handle.shared.wait_until_loaded())
+                    .await
+                    .map_err(|_| not_loaded(handle.apex()))?;
             }
             Ok(!damaged.is_empty())
         })
@@ -219,11 +222,9 @@ impl StoredZone {
         origin: &Arc<ChangeOrigin>,
         report: &mut RestoreReport,
     ) -> Result<Vec<Box<dyn RestoreStep>>, RequestError> {
-        let (apex, label, is_damaged) = (
-            self.handle.apex(),
-            self.label(),
-            self.handle.shared.is_damaged(),
-        );
+        let apex = self.handle.apex();
+        let label = self.label();
+        let is_damaged = self.handle.shared.is_damaged();
         if is_damaged {
             report.notes.push(format!("The database of {label} is damaged, so a restore keeps its file under another name."));
         }

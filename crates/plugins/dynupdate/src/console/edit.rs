@@ -54,7 +54,8 @@ impl ListedDynamicZone<'_> {
         view: &ServerView,
         edit: RecordEdit,
     ) -> Result<RecordChangeReport, RequestError> {
-        let (name, rtype) = (edit.name.clone(), edit.rtype);
+        let name = edit.name.clone();
+        let rtype = edit.rtype;
         let needs_rrset = matches!(
             edit.condition,
             VersionCondition::Exists | VersionCondition::OneOf(_)

@@ -111,30 +111,39 @@ impl DynamicQuery<'_> {
     /// Returns the closest wildcard with records for the query, unless the name has its own.
     fn wildcard(&self) -> Option<Name> {
         let has_answer = |owner: &Name| {
-            let mut types = [self.rtype, Rtype::CNAME].into_iter();
-            types.any(|rtype| self.served.rrset(owner, rtype).is_some())
+            [self.rtype, Rtype::CNAME]
+                .into_iter()
+                .any(|rtype| self.served.rrset(owner, rtype).is_some())
         };
         if has_answer(self.name) || self.rtype == Rtype::ANY {
             return None;
         }
-        let above = self.name.parent()?.ancestors();
-        let above = above.take_while(|it| it.is_within(self.served.apex()));
-        above.filter_map(|it| it.wildcard_child()).find(has_answer)
+        self.name
+            .parent()?
+            .ancestors()
+            .take_while(|it| it.is_within(self.served.apex()))
+            .filter_map(|it| it.wildcard_child())
+            .find(has_answer)
     }
 
     /// Lists the dynamic records in the step of the zone's `dynupdate` directive.
     fn fill_step(&self, explanation: &mut QueryExplanation, rows: Vec<RecordItem>) {
         let written = format_location(self.zone.handle.position());
-        let mut steps = explanation.steps.iter_mut();
-        let step = steps.find(|it| it.step == PLUGIN && it.written.as_ref() == Some(&written));
+        let step = explanation
+            .steps
+            .iter_mut()
+            .find(|it| it.step == PLUGIN && it.written.as_ref() == Some(&written));
         let Some(step) = step else {
             return;
         };
-        let served = rows.iter().filter(|row| row.reason.is_none());
-        let served = served.take(MAX_LINES).map(|row| {
-            let RecordItem { rtype, value, .. } = row;
-            format!("{rtype} {value:.80}, TTL {} s", row.ttl)
-        });
+        let served = rows
+            .iter()
+            .filter(|row| row.reason.is_none())
+            .take(MAX_LINES)
+            .map(|row| {
+                let RecordItem { rtype, value, .. } = row;
+                format!("{rtype} {value:.80}, TTL {} s", row.ttl)
+            });
         let served = Vec::from_iter(served).join("\n");
         let total = count(self.zone.handle.status().records, "dynamic record");
         let (result, text) = match (step.result == "answers", served.is_empty()) {
@@ -146,7 +155,9 @@ impl DynamicQuery<'_> {
             }
             (false, true) => ("not_reached", "has this name, but is shadowed".to_owned()),
         };
-        (step.result, step.text, step.rows) = (result.to_owned(), text, rows);
+        step.result = result.to_owned();
+        step.text = text;
+        step.rows = rows;
     }
 
     /// Names the author of a dynamic record that keeps a wildcard from matching (RFC 4592 §2.2.2).
@@ -162,10 +173,13 @@ impl DynamicQuery<'_> {
         let text = &explanation.text;
         explanation.text = format!("{text} {} is dynamic: {change}.", deeper.name);
         let wildcard = domain_name(deeper.wildcard.as_ref()?).ok()?;
-        let mut types = [self.rtype, Rtype::CNAME].into_iter();
-        let covering = types.find_map(|rtype| self.served.rrset(&wildcard, rtype))?;
-        let values = covering.rdata().take(MAX_LINES);
-        let values = values.map(|rdata| shell_word(&value_text(covering.rtype(), rdata)));
+        let covering = [self.rtype, Rtype::CNAME]
+            .into_iter()
+            .find_map(|rtype| self.served.rrset(&wildcard, rtype))?;
+        let values = covering
+            .rdata()
+            .take(MAX_LINES)
+            .map(|rdata| shell_word(&value_text(covering.rtype(), rdata)));
         explanation.remedy = Some(format!(
             "Delete {} if it is no longer needed, or give the name its own record: portolan \
              record add {} {} {}",
@@ -184,8 +198,9 @@ impl DynamicQuery<'_> {
         let sets = handle.rrsets(self.name);
         let mut deletions = handle.deletions();
         deletions.retain(|it| it.name == *self.name);
-        let changes = sets.iter().map(|it| it.origin.time);
-        let changed = changes
+        let changed = sets
+            .iter()
+            .map(|it| it.origin.time)
             .chain(deletions.iter().map(|it| it.origin.time))
             .max();
         let refusals = handle.refusals();
@@ -256,8 +271,9 @@ fn add_cause(explanation: &mut QueryExplanation, found: SecondaryAnswerCause, ma
         if explanation.rcode.as_deref() == Some("NXDOMAIN") {
             explanation.title = format!("{name} does not exist.");
         }
-        (explanation.cause, explanation.text, explanation.remedy) =
-            (found.cause, found.text, found.remedy);
+        explanation.cause = found.cause;
+        explanation.text = found.text;
+        explanation.remedy = found.remedy;
     } else {
         explanation.near.push(found);
     }

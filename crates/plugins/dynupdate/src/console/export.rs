@@ -23,9 +23,11 @@ pub(super) async fn export_zone(
     let zone = ListedDynamicZone::requested(&layout, request)?;
     let apex = zone.handle.apex().clone();
     zone.ensure_loaded()?;
-    let mut blocks = zone.blocks.iter();
-    let served = blocks.find_map(|block| block.zones.enclosing(&apex)?.content.ok());
-    let served = served.ok_or_else(|| not_loaded(&apex))?;
+    let served = zone
+        .blocks
+        .iter()
+        .find_map(|block| block.zones.enclosing(&apex)?.content.ok())
+        .ok_or_else(|| not_loaded(&apex))?;
     let handle = zone.handle.clone();
     let text = scan::run(move || zone_file(&served, &handle.snapshot()));
     let text = text
@@ -37,7 +39,8 @@ pub(super) async fn export_zone(
 /// Writes the SOA and apex NS records as they are served, and then the dynamic records. The records
 /// of other sources are left out, because a seed file would turn them into permanent ones.
 fn zone_file(served: &Zone, dynamic: &ZoneRecords) -> String {
-    let (apex, mut text) = (served.apex(), String::new());
+    let apex = served.apex();
+    let mut text = String::new();
     let frame = [Rtype::SOA, Rtype::NS];
     for set in frame.iter().filter_map(|rtype| served.rrset(apex, *rtype)) {
         write_rrset(&mut text, apex, set);
@@ -54,7 +57,8 @@ fn zone_file(served: &Zone, dynamic: &ZoneRecords) -> String {
 pub(super) fn write_rrset(text: &mut String, owner: &Name, set: RrsetRef<'_>) {
     // Unlike a displayed name, a value escapes every character that zone files treat specially.
     let owner = value_text(Rtype::PTR, owner.as_wire());
-    let (ttl, rtype) = (set.ttl(), type_name(set.rtype()));
+    let ttl = set.ttl();
+    let rtype = type_name(set.rtype());
     for rdata in set.rdata() {
         let value = exact_value(set.rtype(), rdata);
         // Writing to a string does not fail.

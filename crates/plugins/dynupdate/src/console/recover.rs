@@ -37,16 +37,20 @@ pub(super) async fn recover_zone(
     let config = console.view.active_config.load().clone();
     let apex = requested_apex(request)?;
     // Of several views with separate records, this means one whose store has failed.
-    let mut zones = ListedDynamicZone::all(&config).into_iter();
-    let failed = zones.find(|it| *it.handle.apex() == apex && it.handle.status().error.is_some());
-    let zone = failed.map_or_else(|| ListedDynamicZone::requested(&config, request), Ok)?;
+    let zone = ListedDynamicZone::all(&config)
+        .into_iter()
+        .find(|it| *it.handle.apex() == apex && it.handle.status().error.is_some())
+        .map_or_else(|| ListedDynamicZone::requested(&config, request), Ok)?;
     let body: ZoneRecovery = parse_body(&request.body, r#"{"accept_loss":false}"#)?;
     let choice = match body.accept_loss {
         true => RecoveryChoice::AcceptLoss,
         false => RecoveryChoice::PutBack,
     };
-    let records = zone.handle.recover(choice).await;
-    let records = records.map_err(|refusal| zone.failure(refusal))?;
+    let records = zone
+        .handle
+        .recover(choice)
+        .await
+        .map_err(|refusal| zone.failure(refusal))?;
     let apex = display_name(zone.handle.apex());
     let text = format!("{apex} accepts updates again. Dynamic records: {records}.");
     Ok(AdminResponse::Json(json(&ZoneRecoveryReport {

@@ -37,7 +37,8 @@ impl<'l> ListedDynamicZone<'l> {
         let mut all: Vec<(_, Self)> = Vec::new();
         for block in &layout.blocks {
             for handle in block.states.get::<DynamicZone>() {
-                let (key, blocks) = (key(handle), vec![block]);
+                let key = key(handle);
+                let blocks = vec![block];
                 match all.iter_mut().find(|(known, _)| *known == key) {
                     Some((_, known)) => known.blocks.push(block),
                     None => all.push((key, Self { handle, blocks })),
@@ -87,15 +88,15 @@ impl<'l> ListedDynamicZone<'l> {
     ) -> Result<Self, RequestError> {
         let apex = requested_apex(request)?;
         let zone = Self::enclosing(layout, &apex)?;
-        let zone = zone.filter(|zone| *zone.handle.apex() == apex);
-        zone.ok_or_else(|| {
-            no_zone(
-                &Self::apexes(layout),
-                &apex,
-                "is not",
-                "add dynupdate for it if no other server has names in it",
-            )
-        })
+        zone.filter(|zone| *zone.handle.apex() == apex)
+            .ok_or_else(|| {
+                no_zone(
+                    &Self::apexes(layout),
+                    &apex,
+                    "is not",
+                    "add dynupdate for it if no other server has names in it",
+                )
+            })
     }
 
     /// Fails while the records are unknown, so that the zone does not appear to be empty.
@@ -172,8 +173,10 @@ impl<'l> ListedDynamicZone<'l> {
         let values = value_texts(&set.rrset);
         let count = values.iter().filter(|value| has_text(value)).count();
         page.offer(name.as_wire(), count, || {
-            let rows = rows().into_iter();
-            rows.filter(|row| has_text(&row.value)).collect()
+            rows()
+                .into_iter()
+                .filter(|row| has_text(&row.value))
+                .collect()
         });
     }
 

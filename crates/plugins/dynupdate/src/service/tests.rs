@@ -117,7 +117,7 @@ async fn the_database_survives_a_restart_and_wins_over_the_seed() {
         (published.records.rrsets(&name("a")).len(), published.serial),
         (1, Some(8))
     );
-    let records = Vec::from_iter(first.zone().snapshot().iter());
+    let records: Vec<_> = first.zone().snapshot().iter().collect();
     first.stop().await;
     let database = state.path().join("dynupdate/lan.test.redb");
     assert!(database.exists());
@@ -219,10 +219,8 @@ async fn zones_share_a_database_that_no_other_server_may_open() {
 #[tokio::test]
 async fn a_reload_keeps_the_writer_or_waits_for_the_previous_one() {
     let directory = TempDir::new().unwrap();
-    let (stored, sources) = (
-        settings(Some(&directory.path().join("db"))),
-        BlockSources::default,
-    );
+    let stored = settings(Some(&directory.path().join("db")));
+    let sources = BlockSources::default;
     let mut service = TestService::start(None, settings(None)).await.unwrap();
     assert_eq!(service.send("a 60 IN TXT memory").await, Rcode::NOERROR);
     service.reload(settings(None), sources()).await.unwrap();
@@ -242,8 +240,11 @@ async fn a_reload_keeps_the_writer_or_waits_for_the_previous_one() {
 async fn at_most_256_updates_wait_and_they_share_a_commit() {
     let service = TestService::start(None, settings(None)).await.unwrap();
     // The runtime has one thread, so all updates are queued before the first commit ends.
-    let updates = (0..300).map(|n| service.send(&format!("n{n} 60 IN TXT x")));
-    let rcodes = updates.collect::<JoinSet<_>>().join_all().await;
+    let rcodes = (0..300)
+        .map(|n| service.send(&format!("n{n} 60 IN TXT x")))
+        .collect::<JoinSet<_>>()
+        .join_all()
+        .await;
     let count = |rcode| rcodes.iter().filter(|it| **it == rcode).count();
     assert_eq!((count(Rcode::NOERROR), count(Rcode::SERVFAIL)), (256, 44));
     assert_eq!(service.zone().status().records, 256);
@@ -283,7 +284,8 @@ async fn the_last_256_refusals_and_deletions_are_kept() {
             Rcode::NOERROR
         );
     }
-    let (refusals, deletions) = (service.zone().refusals(), service.zone().deletions());
+    let refusals = service.zone().refusals();
+    let deletions = service.zone().deletions();
     assert_eq!(
         (refusals.len(), deletions.len()),
         (MAX_REFUSALS, MAX_DELETIONS)

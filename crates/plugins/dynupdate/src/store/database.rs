@@ -81,9 +81,8 @@ impl RecordDatabase {
             for row in table.range(keys)? {
                 let (key, json) = row?;
                 let name = Name::from_wire(key.value().1).map_err(DatabaseError::damaged)?;
-                let sets = decode_rrsets(json.value(), name == *apex);
-                let sets =
-                    sets.map_err(|cause| DatabaseError::damaged(format!("{name}: {cause}")))?;
+                let sets = decode_rrsets(json.value(), name == *apex)
+                    .map_err(|cause| DatabaseError::damaged(format!("{name}: {cause}")))?;
                 batch.names.insert(name, sets);
                 if batch.names.len() == BATCH_NAMES {
                     records.apply(&batch);

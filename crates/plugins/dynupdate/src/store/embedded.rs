@@ -121,7 +121,8 @@ impl EmbeddedStore {
         let Some(file) = self.file.clone() else {
             return Ok(None);
         };
-        let (apex, openings_at_last_read) = (self.zone.apex.clone(), self.openings_at_last_read);
+        let apex = self.zone.apex.clone();
+        let openings_at_last_read = self.openings_at_last_read;
         let read = move || {
             file.with("open", |database| {
                 database.check()?;
@@ -158,7 +159,8 @@ impl ZoneStore for EmbeddedStore {
                 self.problems.raise(problems::not_stored(&self.zone.apex));
                 return Ok(None);
             };
-            let (files, opened) = (self.files.clone(), path.clone());
+            let files = self.files.clone();
+            let opened = path.clone();
             self.file = Some(blocking(move || files.open(opened)).await??);
             match self.refresh().await {
                 // `changed` reports the error.
@@ -177,8 +179,9 @@ impl ZoneStore for EmbeddedStore {
             if let Some(file) = self.file.clone() {
                 let apex = self.zone.apex.clone();
                 let write = move || file.with("write", |it| it.commit(&apex, &commit.content));
-                let written = blocking(write).await?;
-                written.map_err(|error| error.with_kind(StoreErrorKind::Write))?;
+                blocking(write)
+                    .await?
+                    .map_err(|error| error.with_kind(StoreErrorKind::Write))?;
             }
             Ok(CommitOutcome::Done)
         })
@@ -238,8 +241,9 @@ impl DatabaseFiles {
         if is_new {
             self.known.report_if_deleted(&path);
         }
-        let database = is_new.then(|| RecordDatabase::open_or_create(&path));
-        let database = database.transpose();
+        let database = is_new
+            .then(|| RecordDatabase::open_or_create(&path))
+            .transpose();
         let file = Arc::new(DatabaseFile {
             path: path.clone(),
             database: Mutex::new(database.map_err(|it| store_error("open", &path, &it))?),

@@ -56,8 +56,10 @@ pub(crate) fn decode_rrsets(json: &[u8], is_apex: bool) -> Result<Vec<DynamicRrs
     if stored.is_empty() {
         return Err("it contains no RRset".to_owned());
     }
-    let sets = stored.into_iter().map(decode_rrset);
-    let sets: Vec<DynamicRrset> = sets.collect::<Result<_, _>>()?;
+    let sets: Vec<DynamicRrset> = stored
+        .into_iter()
+        .map(decode_rrset)
+        .collect::<Result<_, _>>()?;
     validate(&sets, is_apex).map(|()| sets)
 }
 
@@ -65,7 +67,8 @@ pub(crate) fn decode_rrsets(json: &[u8], is_apex: bool) -> Result<Vec<DynamicRrs
 /// read, so a store never accepts what it would reject later.
 pub(crate) fn validate(sets: &[DynamicRrset], is_apex: bool) -> Result<(), String> {
     for DynamicRrset { rrset, .. } in sets {
-        let (rtype, records) = (rrset.rtype(), rrset.borrowed());
+        let rtype = rrset.rtype();
+        let records = rrset.borrowed();
         if is_meta(rtype)
             || records.as_wire().len() > Rrset::MAX_WIRE
             || (is_singleton(rtype) && rrset.len() > 1)
@@ -101,8 +104,10 @@ pub(crate) fn stored_size(name: &Name, sets: &[DynamicRrset]) -> usize {
 
 fn decode_rrset(stored: StoredRrset) -> Result<DynamicRrset, String> {
     let rtype = Rtype(stored.rtype);
-    let values = stored.values.iter().map(|it| STANDARD.decode(it));
-    let values: Vec<Vec<u8>> = values
+    let values: Vec<Vec<u8>> = stored
+        .values
+        .iter()
+        .map(|it| STANDARD.decode(it))
         .collect::<Result<_, _>>()
         .map_err(|_| invalid(rtype))?;
     let size: usize = values.iter().map(|it| it.len() + RECORD_OVERHEAD).sum();

@@ -77,7 +77,8 @@ impl<'a> ZoneDraft<'a> {
 
     /// Applies one record of the update section.
     pub(super) fn update(&mut self, record: &ReplyRecord) -> Result<(), Refusal> {
-        let (name, rtype) = (&record.owner, record.rtype);
+        let name = &record.owner;
+        let rtype = record.rtype;
         let result = match record.class {
             Class::ANY if rtype == Rtype::ANY => self.delete_name(name),
             Class::ANY => self.delete_rrset(name, rtype),
@@ -95,14 +96,13 @@ impl<'a> ZoneDraft<'a> {
 
     /// Applies an edit.
     pub(super) fn edit(&mut self, edit: &RecordEdit) -> Result<(), Refusal> {
-        let (name, rtype) = (&edit.name, edit.rtype);
+        let name = &edit.name;
+        let rtype = edit.rtype;
         let is_invalid = self.batch.invalid.contains(name);
         let draft = self.name(name)?;
         let current = draft.before.iter().find(|it| it.rtype() == rtype);
-        let (current_ttl, holds) = (
-            current.map(|it| it.rrset.ttl()),
-            edit.condition.holds(current),
-        );
+        let current_ttl = current.map(|it| it.rrset.ttl());
+        let holds = edit.condition.holds(current);
         let refuse = |kind, state: &str| {
             let reason = format!("{} {state}", describe(name, rtype));
             Err(Refusal::new(kind, reason).about(name, rtype))
@@ -141,12 +141,14 @@ impl<'a> ZoneDraft<'a> {
 
     /// Compares the draft with the records that it started from.
     pub(super) fn finish(self) -> Result<DraftOutcome, Refusal> {
-        let (mut names, mut changes) = (BTreeMap::new(), Vec::new());
+        let mut names = BTreeMap::new();
+        let mut changes = Vec::new();
         for (name, mut draft) in self.names {
             for set in &draft.before {
                 draft.sets.entry(set.rtype()).or_default();
             }
-            let (mut sets, earlier_changes) = (Vec::new(), changes.len());
+            let mut sets = Vec::new();
+            let earlier_changes = changes.len();
             for (rtype, set) in draft.sets {
                 let before = draft.before.iter().find(|it| it.rtype() == rtype).cloned();
                 let is_unchanged = match &before {
@@ -257,7 +259,8 @@ impl<'a> ZoneDraft<'a> {
     /// Deletes one record (section 3.4.2.4).
     fn delete_value(&mut self, name: &Name, rtype: Rtype, rdata: &[u8]) -> Result<(), Refusal> {
         let is_apex_record = self.check_apex_record(name, rtype)?;
-        let (draft, canonical) = (self.name(name)?, canonical_rdata(rtype, rdata));
+        let draft = self.name(name)?;
+        let canonical = canonical_rdata(rtype, rdata);
         let values = &mut draft.sets.entry(rtype).or_default().values;
         if is_apex_record && values.len() == 1 && values.contains_key(&canonical) {
             return Err(conflict(name, rtype, KEEPS_APEX_RECORDS));
@@ -265,8 +268,12 @@ impl<'a> ZoneDraft<'a> {
         if values.remove(&canonical).is_some() {
             return Ok(());
         }
-        let others = draft.others.sets().iter().filter(|it| it.rtype() == rtype);
-        let mut others = others.flat_map(|set| set.borrowed().rdata());
+        let mut others = draft
+            .others
+            .sets()
+            .iter()
+            .filter(|it| it.rtype() == rtype)
+            .flat_map(|set| set.borrowed().rdata());
         match others.any(|other| canonical_rdata(rtype, other) == canonical) {
             true => Err(other_source(name, rtype)),
             false => Ok(()),
@@ -297,11 +304,15 @@ impl<'a> ZoneDraft<'a> {
             let reason = format!("the zone {} is not loaded", relative(self.batch.apex));
             Refusal::new(RefusalKind::NotReady, reason)
         })?;
-        let before = self.batch.rrsets(name).into_iter().map(|set| DynamicRrset {
-            rrset: with_serial(&set.rrset, self.batch.change.serial),
-            origin: set.origin,
-        });
-        let before: Vec<DynamicRrset> = before.collect();
+        let before: Vec<DynamicRrset> = self
+            .batch
+            .rrsets(name)
+            .into_iter()
+            .map(|set| DynamicRrset {
+                rrset: with_serial(&set.rrset, self.batch.change.serial),
+                origin: set.origin,
+            })
+            .collect();
         let sets = before
             .iter()
             .map(|it| (it.rtype(), RrsetDraft::from_rrset(&it.rrset)));
@@ -316,8 +327,10 @@ impl<'a> ZoneDraft<'a> {
 impl NameDraft {
     /// Iterates over the types that have dynamic records now.
     fn types(&self) -> impl Iterator<Item = Rtype> {
-        let existing = self.sets.iter().filter(|(_, set)| !set.values.is_empty());
-        existing.map(|(rtype, _)| *rtype)
+        self.sets
+            .iter()
+            .filter(|(_, set)| !set.values.is_empty())
+            .map(|(rtype, _)| *rtype)
     }
 
     fn has_other(&self, rtype: Rtype) -> bool {

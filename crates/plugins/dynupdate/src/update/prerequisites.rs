@@ -17,7 +17,8 @@ use crate::rights::relative;
 pub(super) fn check(draft: &mut ZoneDraft<'_>, records: &[ReplyRecord]) -> Result<(), Refusal> {
     let mut expected: BTreeMap<(&Name, Rtype), BTreeSet<Vec<u8>>> = BTreeMap::new();
     for record in records {
-        let (name, rtype) = (&record.owner, record.rtype);
+        let name = &record.owner;
+        let rtype = record.rtype;
         if record.ttl != 0 {
             return Err(malformed(record, "must have the TTL 0"));
         }
@@ -37,9 +38,12 @@ pub(super) fn check(draft: &mut ZoneDraft<'_>, records: &[ReplyRecord]) -> Resul
     // Section 3.2.3: the sets must be equal. TTLs are not compared.
     for ((name, rtype), values) in expected {
         let served = draft.served(name)?;
-        let sets = served.iter().filter(|set| set.rtype() == rtype);
-        let actual = sets.flat_map(|set| set.borrowed().rdata());
-        let actual: BTreeSet<Vec<u8>> = actual.map(|it| canonical_rdata(rtype, it)).collect();
+        let actual: BTreeSet<Vec<u8>> = served
+            .iter()
+            .filter(|set| set.rtype() == rtype)
+            .flat_map(|set| set.borrowed().rdata())
+            .map(|it| canonical_rdata(rtype, it))
+            .collect();
         if actual != values {
             let state = match actual.is_empty() {
                 true => "does not exist",
@@ -54,7 +58,8 @@ pub(super) fn check(draft: &mut ZoneDraft<'_>, records: &[ReplyRecord]) -> Resul
 
 /// Checks that a name or an RRset exists (section 3.2.1), or that it does not (section 3.2.2).
 fn check_existence(draft: &mut ZoneDraft<'_>, record: &ReplyRecord) -> Result<(), Refusal> {
-    let (name, rtype) = (&record.owner, record.rtype);
+    let name = &record.owner;
+    let rtype = record.rtype;
     let is_name = rtype == Rtype::ANY;
     let exists = (draft.served(name)?.iter()).any(|set| is_name || set.rtype() == rtype);
     let (rcode, state) = match (exists, is_name) {
@@ -77,7 +82,8 @@ fn failed(rcode: Rcode, fact: &str) -> Refusal {
 }
 
 fn malformed(record: &ReplyRecord, rule: &str) -> Refusal {
-    let (name, rtype) = (&record.owner, record.rtype);
+    let name = &record.owner;
+    let rtype = record.rtype;
     let reason = format!("the prerequisite for {} {rule}", describe(name, rtype));
     Refusal::new(RefusalKind::Malformed, reason).about(name, rtype)
 }

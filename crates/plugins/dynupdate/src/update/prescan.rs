@@ -16,8 +16,9 @@ pub(crate) fn check_update(
     rights: &KeyRights<'_>,
     limits: ZoneLimits,
 ) -> Result<(), Refusal> {
-    let prerequisites = message.prerequisites.iter();
-    let with_values = prerequisites
+    let with_values = message
+        .prerequisites
+        .iter()
         .filter(|it| it.class == Class::IN)
         .chain((message.updates.iter()).filter(|it| matches!(it.class, Class::IN | Class::NONE)));
     for record in with_values.filter(|it| !is_meta(it.rtype)) {
@@ -44,7 +45,8 @@ pub(crate) fn check_edit(
     edit: &RecordEdit,
     limits: ZoneLimits,
 ) -> Result<(), Refusal> {
-    let (name, rtype) = (&edit.name, edit.rtype);
+    let name = &edit.name;
+    let rtype = edit.rtype;
     check_within(apex, name, rtype)?;
     let (ttl, added, removed) = match &edit.action {
         EditAction::Set { ttl, values } => (Some(*ttl), &values[..], &[][..]),
@@ -95,7 +97,8 @@ pub(crate) fn describe(name: &Name, rtype: Rtype) -> String {
 
 /// Checks one record of the update section (RFC 2136 section 3.4.1).
 fn check_form(apex: &Name, record: &ReplyRecord) -> Result<(), Refusal> {
-    let (name, rtype) = (&record.owner, record.rtype);
+    let name = &record.owner;
+    let rtype = record.rtype;
     check_within(apex, name, rtype)?;
     let deletes_name = record.class == Class::ANY && rtype == Rtype::ANY;
     let fault = match record.class {

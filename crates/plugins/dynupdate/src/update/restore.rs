@@ -23,13 +23,20 @@ pub(crate) struct RestoredNames {
 
 impl RestoredNames {
     pub(super) fn outcome(&self, batch: &BatchPlanner<'_>) -> DraftOutcome {
-        let (mut names, mut changes) = (BTreeMap::new(), Vec::new());
+        let mut names = BTreeMap::new();
+        let mut changes = Vec::new();
         let raises_serial = is_ahead(self.serial, batch.change.serial)
             || is_ahead(self.serial_base, batch.change.serial_base);
         for (name, wanted) in &self.names {
-            let (old, mut sets) = (batch.rrsets(name), Vec::new());
+            let old = batch.rrsets(name);
+            let mut sets = Vec::new();
             let earlier_changes = changes.len();
-            for rtype in BTreeSet::from_iter(old.iter().chain(wanted).map(DynamicRrset::rtype)) {
+            for rtype in old
+                .iter()
+                .chain(wanted)
+                .map(DynamicRrset::rtype)
+                .collect::<BTreeSet<_>>()
+            {
                 let [before, after] =
                     [&old, wanted].map(|sets| sets.iter().find(|it| it.rtype() == rtype).cloned());
                 if has_same_records(before.as_slice(), after.as_slice()) {

@@ -61,8 +61,10 @@ impl TestZone {
             served_serial: None,
         };
         let mut planner = BatchPlanner::new(&self.records, self.store, BTreeSet::new());
-        let results = requests.iter().map_while(|it| planner.add(it, &context));
-        let results = results.collect();
+        let results = requests
+            .iter()
+            .map_while(|it| planner.add(it, &context))
+            .collect();
         if let Some((change, totals)) = planner.finish() {
             self.records.apply(&change);
             assert_eq!(self.records.totals, totals);
@@ -82,7 +84,7 @@ impl TestZone {
 
     #[track_caller]
     fn expect(&mut self, update: &str, rcode: Rcode) {
-        let before = (Vec::from_iter(self.records.iter()), self.records.serial);
+        let before = (self.records.iter().collect::<Vec<_>>(), self.records.serial);
         let result = self.send(message(update));
         let actual = result
             .as_ref()
@@ -319,7 +321,8 @@ fn an_rrset_must_fit_into_a_response() {
 #[test]
 fn the_updates_of_a_batch_see_each_other_and_respect_the_limits_of_the_store() {
     let mut zone = TestZone::seeded();
-    (zone.store.is_shared, zone.store.max_names) = (true, 2);
+    zone.store.is_shared = true;
+    zone.store.max_names = 2;
     let claim = |owner| format!("{owner} 0 NONE ANY => {owner} 1 IN TXT x");
     let large = "x 1 IN TXT x; y 1 IN TXT x; z 1 IN TXT x".to_owned();
     let updates = [claim("a"), claim("a"), large, claim("b"), claim("c")];
@@ -339,10 +342,14 @@ fn the_updates_of_a_batch_see_each_other_and_respect_the_limits_of_the_store() {
 fn an_edit_may_replace_the_only_name_server_but_not_remove_it() {
     let mut zone = TestZone::seeded();
     let name_servers = |zone: &TestZone| -> Vec<Vec<u8>> {
-        let sets = zone.records.tree().rrsets(&apex()).iter();
-        let sets = sets.filter(|set| set.rtype() == Rtype::NS);
-        let values = sets.flat_map(|set| set.borrowed().rdata());
-        values.map(<[u8]>::to_vec).collect()
+        zone.records
+            .tree()
+            .rrsets(&apex())
+            .iter()
+            .filter(|set| set.rtype() == Rtype::NS)
+            .flat_map(|set| set.borrowed().rdata())
+            .map(<[u8]>::to_vec)
+            .collect()
     };
     let old = name_servers(&zone);
     for (is_replaced, result) in [(false, Err(RefusalKind::Conflict)), (true, Ok(()))] {

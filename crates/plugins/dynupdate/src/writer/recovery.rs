@@ -139,18 +139,29 @@ impl ZoneWriter {
             }
             RecoveryChoice::PutBack => self.served_with_later_changes(&stored),
             RecoveryChoice::AcceptLoss if stored.serial.is_none() && stored.tree().is_empty() => {
-                let seed = self.read_seed().await.map_err(refusal)?;
-                seed.unwrap_or_else(|| stored.clone())
+                self.read_seed()
+                    .await
+                    .map_err(refusal)?
+                    .unwrap_or_else(|| stored.clone())
             }
             RecoveryChoice::AcceptLoss => stored.clone(),
         };
-        let (served, properties) = (self.zone.records().clone(), self.store.properties());
-        let serials = [&records, &served, &stored].map(|it| it.serial);
-        let serial = serials.into_iter().flatten().reduce(newest);
+        let served = self.zone.records().clone();
+        let properties = self.store.properties();
+        let serial = [&records, &served, &stored]
+            .map(|it| it.serial)
+            .into_iter()
+            .flatten()
+            .reduce(newest);
         let serial = properties.next_serial(serial, wrapping_seconds());
-        let bases = [&records, &served, &stored].map(|it| it.serial_base);
-        let serial_base = bases.into_iter().flatten().reduce(newest).or(Some(serial));
-        (records.serial, records.serial_base) = (Some(serial), serial_base);
+        let serial_base = [&records, &served, &stored]
+            .map(|it| it.serial_base)
+            .into_iter()
+            .flatten()
+            .reduce(newest)
+            .or(Some(serial));
+        records.serial = Some(serial);
+        records.serial_base = serial_base;
         let totals = records.totals;
         let content = match records.has_same_records(&stored) && !stored.tree().is_empty() {
             true => StoredContent::Names(Arc::new(ZoneChange {
@@ -171,7 +182,8 @@ impl ZoneWriter {
             let reason = "another host has changed the zone meanwhile";
             return Err(conflict(reason).with_hint("Run portolan status, and try again."));
         }
-        let (zone, records) = (&self.zone.apex, totals.records);
+        let zone = &self.zone.apex;
+        let records = totals.records;
         let accepts_loss = choice == RecoveryChoice::AcceptLoss;
         tracing::info!(plugin = PLUGIN, %zone, records, accepts_loss, "zone recovered");
         Ok(records)
@@ -214,7 +226,7 @@ impl ZoneWriter {
             let is_later = |set: &&DynamicRrset| {
                 set.origin.time > self.changed_at && set.origin.author != SEED_AUTHOR
             };
-            let mut merged = Vec::from_iter(sets.iter().filter(is_later).cloned());
+            let mut merged: Vec<_> = sets.iter().filter(is_later).cloned().collect();
             if merged.is_empty() {
                 return None;
             }

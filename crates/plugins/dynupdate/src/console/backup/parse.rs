@@ -38,7 +38,8 @@ pub(super) fn names(
     if lines.len() > limits.max_records {
         return Err(too_large("max_records", limits.max_records));
     }
-    let (mut records, mut bytes) = (Vec::new(), 0);
+    let mut records = Vec::new();
+    let mut bytes = 0;
     for line in lines {
         let record = record(apex, line).map_err(|cause| invalid_entry(line, cause))?;
         bytes += record.owner.as_wire().len() + RECORD_OVERHEAD + record.rdata.len();

@@ -46,7 +46,9 @@ pub(super) fn step(
 
 impl RestoreStep for SerialStep {
     fn apply(&self) -> BoxFuture<'_, Result<(), RequestError>> {
-        let (served, apex, serial) = (Arc::clone(&self.served), self.apex.clone(), self.serial);
+        let served = Arc::clone(&self.served);
+        let apex = self.apex.clone();
+        let serial = self.serial;
         Box::pin(async move {
             // The task fails only if the runtime is shutting down.
             drop(blocking(move || served.pass_serial(&apex, serial)).await);

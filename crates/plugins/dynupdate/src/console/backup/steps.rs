@@ -34,7 +34,8 @@ pub(super) fn split(
     origin: &Arc<ChangeOrigin>,
 ) -> Result<Vec<Box<dyn RestoreStep>>, RequestError> {
     let store = zone.shared.store_properties;
-    let (mut commits, mut bytes) = (Vec::<SavedNames>::new(), 0);
+    let mut commits = Vec::<SavedNames>::new();
+    let mut bytes = 0;
     for (name, sets) in changed {
         // The commit that undoes this one must fit as well.
         let sizes =

@@ -124,10 +124,8 @@ impl EtcdStore {
         if revision.is_some() || attempts == 1 {
             return Ok(revision);
         }
-        let (key, deadline) = (
-            &self.keys.head,
-            deadline.max(Instant::now() + ATTEMPT_TIMEOUT),
-        );
+        let key = &self.keys.head;
+        let deadline = deadline.max(Instant::now() + ATTEMPT_TIMEOUT);
         let read = self.retry(deadline, |client| async move { client.get(key).await });
         let entry = read.await?.entry;
         let Some(entry) = entry.filter(|it| it.mod_revision != self.seen.revision) else {
@@ -195,7 +193,8 @@ impl EtcdStore {
         let mut part = conditions.clone();
         let mut bytes = part.bytes();
         for (name, sets) in commit.content.names().filter(|(_, sets)| !sets.is_empty()) {
-            let (key, value) = (keys.key_of(&name), encode_rrsets(&sets));
+            let key = keys.key_of(&name);
+            let value = encode_rrsets(&sets);
             let size = key.len() + value.len() + WRITE_OVERHEAD;
             if part.writes() == Transaction::MAX_WRITES || bytes + size > Transaction::MAX_BYTES {
                 let full = std::mem::replace(&mut part, conditions.clone());

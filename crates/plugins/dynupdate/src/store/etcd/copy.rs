@@ -244,7 +244,8 @@ mod tests {
 
     #[test]
     fn the_names_of_a_seed_appear_together_with_the_head() {
-        let (mut copy, mut records) = (ZoneCopy::empty(&keys()), ZoneRecords::new(keys().apex));
+        let mut copy = ZoneCopy::empty(&keys());
+        let mut records = ZoneRecords::new(keys().apex);
         write(&mut copy, "incomplete", Some(""));
         write(&mut copy, "names/a.org", Some(A));
         assert_eq!(take(&mut copy, &mut records), (None, 0));
@@ -266,7 +267,8 @@ mod tests {
             ("names/a.net", A),
             ("names/org", &alias),
         ] {
-            let (mut copy, mut records) = (ZoneCopy::empty(&keys()), ZoneRecords::new(keys().apex));
+            let mut copy = ZoneCopy::empty(&keys());
+            let mut records = ZoneRecords::new(keys().apex);
             write(&mut copy, "head", Some(r#"{"serial":7}"#));
             write(&mut copy, "names/b.org", Some(A));
             write(&mut copy, key, Some(value));

@@ -155,10 +155,10 @@ fn encode_name(name: &Name) -> String {
             format!("%{byte:02x}")
         }
     };
-    let labels = name
-        .labels()
-        .map(|label| label.iter().map(encode).collect());
-    labels.collect::<Vec<String>>().join(".")
+    name.labels()
+        .map(|label| label.iter().map(encode).collect())
+        .collect::<Vec<String>>()
+        .join(".")
 }
 
 fn decode_name(text: &str) -> Option<Name> {
@@ -203,7 +203,8 @@ mod tests {
     fn a_head_tells_which_of_two_competing_commits_was_made() {
         let next = |head: &ZoneHead, id| head.next(1, ZoneTotals::default(), id);
         let base = next(&ZoneHead::default(), 0);
-        let (winner, loser) = (next(&base, 1), next(&base, 2));
+        let winner = next(&base, 1);
+        let loser = next(&base, 2);
         let mut head = winner.clone();
         for _ in 0..MAX_RECENT_COMMITS {
             assert_eq!(head.includes(&winner), Some(true));

@@ -52,8 +52,12 @@ impl ZoneMarker {
         state_directory: StateDirectory,
         tasks: Tasks,
     ) -> Self {
-        let letters = settings.path.chars().filter(char::is_ascii_alphanumeric);
-        let letters: String = letters.take(MAX_PATH_CHARACTERS).collect();
+        let letters: String = settings
+            .path
+            .chars()
+            .filter(char::is_ascii_alphanumeric)
+            .take(MAX_PATH_CHARACTERS)
+            .collect();
         let file = |root| default_path(root, apex).with_extension(format!("{letters}.etcd"));
         Self {
             path: state_directory.path().map(file),
@@ -87,11 +91,13 @@ impl ZoneMarker {
         let Some(path) = self.path.clone().filter(|_| !was_set) else {
             return;
         };
-        let (store, state_directory) = (self.store.clone(), self.state_directory.clone());
+        let store = self.store.clone();
+        let state_directory = self.state_directory.clone();
         self.tasks.spawn(async move {
             state_directory.wait_for_final_user().await;
             let write = || {
-                let (store, path) = (store.clone(), path.clone());
+                let store = store.clone();
+                let path = path.clone();
                 blocking(move || store.write(&path))
             };
             if let Ok(Err(error)) = write().await {

@@ -65,11 +65,14 @@ impl EtcdSerials {
     }
 
     async fn issue(&self, request: &SerialRequest) -> Result<u32, EtcdError> {
-        let (key, mut waits) = (self.keys.serial_of(&request.apex), 0);
+        let key = self.keys.serial_of(&request.apex);
+        let mut waits = 0;
         loop {
             let entry = self.client.get(&key).await?.entry;
-            let last = entry.as_ref().map(|it| serde_json::from_slice(&it.value));
-            let mut last: Option<IssuedSerial> = last.and_then(Result::ok);
+            let mut last: Option<IssuedSerial> = entry
+                .as_ref()
+                .map(|it| serde_json::from_slice(&it.value))
+                .and_then(Result::ok);
             if !request.has_file
                 && let Some(stored) = self.stored_serial().await?
                 && last
