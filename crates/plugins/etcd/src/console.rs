@@ -98,11 +98,12 @@ fn sources(config: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
 
 /// Returns the states of all copies. One that several directives share appears once.
 fn statuses(config: &ActiveConfigSnapshot) -> Vec<EtcdStatus> {
-    let directives = config
+    let mut statuses: Vec<EtcdStatus> = config
         .blocks
         .iter()
-        .flat_map(|block| block.states.get::<RunningEtcd>());
-    let mut statuses: Vec<EtcdStatus> = directives.map(|etcd| etcd.status()).collect();
+        .flat_map(|block| block.states.get::<RunningEtcd>())
+        .map(|etcd| etcd.status())
+        .collect();
     statuses.sort_by(|a, b| (&a.name, a.is_current()).cmp(&(&b.name, b.is_current())));
     statuses.dedup_by(|later, first| later.name == first.name);
     statuses

@@ -43,8 +43,10 @@ impl KeyCopy {
 
     /// Removes and returns the entry of a key.
     pub(crate) fn delete(&mut self, position: &EntryPosition) -> Option<Arc<Entry>> {
-        let removed = self.valid.remove(position);
-        let removed = removed.or_else(|| self.skipped.remove(position))?;
+        let removed = self
+            .valid
+            .remove(position)
+            .or_else(|| self.skipped.remove(position))?;
         for index in self.indexes_of(&removed.service) {
             index.remove(position);
         }
@@ -53,9 +55,11 @@ impl KeyCopy {
 
     /// Returns a list that contains all entries that can contribute to an answer of this type.
     pub(crate) fn candidates(&self, qtype: Rtype) -> &SortedEntries {
-        let mut indexes = INDEXED_TYPES.iter().zip(&self.by_type);
-        let found = indexes.find(|(rtype, _)| **rtype == qtype);
-        found.map_or(&self.valid, |(_, index)| index)
+        INDEXED_TYPES
+            .iter()
+            .zip(&self.by_type)
+            .find(|(rtype, _)| **rtype == qtype)
+            .map_or(&self.valid, |(_, index)| index)
     }
 
     /// Returns the wildcard at the closest encloser of a name that has no keys (RFC 4592 §3.3.1).
@@ -70,8 +74,10 @@ impl KeyCopy {
     }
 
     fn indexes_of(&mut self, service: &Service) -> impl Iterator<Item = &mut SortedEntries> {
-        let indexes = INDEXED_TYPES.iter().zip(&mut self.by_type);
-        indexes.filter_map(|(rtype, index)| contributes(service, *rtype).then_some(index))
+        INDEXED_TYPES
+            .iter()
+            .zip(&mut self.by_type)
+            .filter_map(|(rtype, index)| contributes(service, *rtype).then_some(index))
     }
 }
 

@@ -114,14 +114,18 @@ impl EtcdDirective {
 
     /// Returns the closest zone of the directive that contains `name`.
     pub fn zone_of(&self, name: &Name) -> Option<&Name> {
-        let zones = self.zones.iter().filter(|zone| name.is_within(zone));
-        zones.max_by_key(|zone| zone.as_wire().len())
+        self.zones
+            .iter()
+            .filter(|zone| name.is_within(zone))
+            .max_by_key(|zone| zone.as_wire().len())
     }
 
     /// Returns the closest zone of the directive that contains the name of a query.
     pub(crate) fn zone_of_query(&self, qname: &Qname) -> Option<&Name> {
-        let zones = self.zones.iter().filter(|zone| qname.is_within(zone));
-        zones.max_by_key(|zone| zone.as_wire().len())
+        self.zones
+            .iter()
+            .filter(|zone| qname.is_within(zone))
+            .max_by_key(|zone| zone.as_wire().len())
     }
 }
 
@@ -132,7 +136,8 @@ fn read(scope: &mut DirectiveParseContext<'_>, directive: &RawDirective) -> Etcd
     let mut etcd = EtcdDirective::new(scope.sink.ok_or_record(zones).unwrap_or_default());
     etcd.zones.sort();
     etcd.zones.dedup();
-    let (mut min, mut max) = (None, None);
+    let mut min = None;
+    let mut max = None;
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "path" => etcd.prefix = prefix_of(&words.expect()?.text),

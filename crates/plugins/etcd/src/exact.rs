@@ -31,8 +31,10 @@ pub(crate) struct ExactZoneSettings {
 
 impl ExactZoneSettings {
     pub(crate) fn new(directive: &EtcdDirective, apex: &Name) -> Self {
-        let zones = directive.zones.iter();
-        let children = zones.filter(|zone| *zone != apex && zone.is_within(apex));
+        let children = directive
+            .zones
+            .iter()
+            .filter(|zone| *zone != apex && zone.is_within(apex));
         Self {
             apex: apex.clone(),
             children: children.cloned().collect(),
@@ -52,8 +54,8 @@ impl ExactZoneSettings {
         };
         let sets = builder.all(entries, *owner == self.apex);
         sets.iter().for_each(|set| builder.warn_of_conflict(set));
-        let encoded = sets.iter().map(|set| set.to_wire());
-        encoded
+        sets.iter()
+            .map(|set| set.to_wire())
             .map(|it| RrsetRef::from_wire(&it).to_rrset())
             .collect()
     }
@@ -72,8 +74,10 @@ impl ExactZone {
         for entry in copy.valid.subtree(&path_of(apex)) {
             owners.entry(entry.owner()).or_default().push(entry);
         }
-        let owners = owners.iter().filter(|(it, _)| self.settings.contains(it));
-        let names = owners.map(|(it, entries)| (it.clone(), self.settings.rrsets(it, entries)));
+        let names = owners
+            .iter()
+            .filter(|(it, _)| self.settings.contains(it))
+            .map(|(it, entries)| (it.clone(), self.settings.rrsets(it, entries)));
         self.publish(RecordTree::new(apex.clone()).with_names(names));
     }
 
@@ -82,9 +86,10 @@ impl ExactZone {
         let Some(current) = self.feed.content() else {
             return self.replace(copy);
         };
-        let owners = owners.iter().filter(|owner| self.settings.contains(owner));
-        let names = owners.map(|it| (it.clone(), self.settings.rrsets(it, &entries_of(copy, it))));
-        let changed: Vec<_> = names
+        let changed: Vec<_> = owners
+            .iter()
+            .filter(|owner| self.settings.contains(owner))
+            .map(|it| (it.clone(), self.settings.rrsets(it, &entries_of(copy, it))))
             .filter(|(name, sets)| current.records.rrsets(name) != sets)
             .collect();
         if !changed.is_empty() {

@@ -99,7 +99,8 @@ impl EtcdStatus {
 
 impl EtcdSource {
     pub(crate) fn status(&self) -> EtcdStatus {
-        let (mirror, copy) = (self.mirror.status(), self.current());
+        let mirror = self.mirror.status();
+        let copy = self.current();
         let copy = copy.as_deref();
         EtcdStatus {
             name: self.name().to_owned(),
@@ -136,8 +137,10 @@ impl RunningEtcd {
             explanation.exists = !entries.is_empty();
             let sets = self.builder(&owner).all(&entries, owner == *apex);
             let is_used = |set: &RecordSet<'_>| set.rtype == qtype || set.rtype == Rtype::CNAME;
-            let sets = sets.into_iter().filter(is_used);
-            sets.flat_map(|set| set.entries).collect()
+            sets.into_iter()
+                .filter(is_used)
+                .flat_map(|set| set.entries)
+                .collect()
         } else {
             let mut resolver = Resolver::new(&copy, &self.directive, MAX_EXAMINED_PER_QUERY);
             let answer = resolver.answer(apex, name, qtype);
@@ -172,7 +175,8 @@ impl RunningEtcd {
                 continue;
             };
             for set in self.builder(name).all(entries, name == apex) {
-                let (rtype, ttl) = (set.rtype, set.ttl);
+                let rtype = set.rtype;
+                let ttl = set.ttl;
                 for (rdata, entry) in &set.values {
                     let key = entry.map(Entry::key).unwrap_or_default();
                     let key = &String::from_utf8_lossy(key);
@@ -202,14 +206,17 @@ impl RunningEtcd {
 /// Returns the name that answers for `name` with `exact`, which may be a wildcard, and its entries.
 fn exact_entries<'c>(copy: &'c KeyCopy, apex: &Name, name: &Name) -> (Name, Vec<&'c Entry>) {
     let exists = copy.valid.subtree(&path_of(name)).next().is_some();
-    let wildcard = copy.wildcard(apex, name).filter(|_| !exists);
-    let owner = wildcard.unwrap_or_else(|| name.clone());
+    let owner = copy
+        .wildcard(apex, name)
+        .filter(|_| !exists)
+        .unwrap_or_else(|| name.clone());
     let entries = entries_of(copy, &owner);
     (owner, entries)
 }
 
 fn describe(entry: &Entry, queried: &Name) -> EtcdKey {
-    let (owner, lease) = (entry.owner(), entry.lease.as_deref());
+    let owner = entry.owner();
+    let lease = entry.lease.as_deref();
     let granted = lease.map(|lease| lease.granted.load(Ordering::Relaxed));
     EtcdKey {
         key: entry.key_text(),

@@ -67,9 +67,10 @@ pub(crate) fn key_of(prefix: &str, name: &Name) -> String {
 
 /// Removes `count` leading labels from a name, unless that would remove all of them.
 pub(crate) fn strip(name: &Name, count: u8) -> Name {
-    let stripped = name.ancestors().nth(count.into());
-    let stripped = stripped.filter(|it| !it.is_root());
-    stripped.unwrap_or_else(|| name.clone())
+    name.ancestors()
+        .nth(count.into())
+        .filter(|it| !it.is_root())
+        .unwrap_or_else(|| name.clone())
 }
 
 /// Prepends labels in wire form to a name. Returns `None` if the result is too long.

@@ -83,8 +83,11 @@ impl RecordBuilder<'_> {
             Rtype::AAAA,
             Rtype::SRV,
         ];
-        let sets = types.into_iter().map(|rtype| self.of_type(rtype, entries));
-        sets.filter(|set| !set.values.is_empty()).collect()
+        types
+            .into_iter()
+            .map(|rtype| self.of_type(rtype, entries))
+            .filter(|set| !set.values.is_empty())
+            .collect()
     }
 
     /// Returns the CNAME record if the shallowest entries with a `host` make the owner an alias.
@@ -109,7 +112,9 @@ impl RecordBuilder<'_> {
         if let (Some(used), Some(ignored)) = (alias.entries.first(), alias.ignored_alias)
             && !ignored.is_conflict_logged.swap(true, Ordering::Relaxed)
         {
-            let (name, used, key) = (self.owner, used.key_text(), ignored.key_text());
+            let name = self.owner;
+            let used = used.key_text();
+            let key = ignored.key_text();
             tracing::warn!(plugin = PLUGIN, %name, key, used, "ignored a second alias");
         }
     }
@@ -156,7 +161,8 @@ impl RecordBuilder<'_> {
             (Rtype::A | Rtype::AAAA, _) => service.address(rtype).map(Cow::from),
             (Rtype::TXT, _) => service.text.as_deref().map(Cow::from),
             (Rtype::MX, _) if service.is_mail => {
-                let (preference, target) = (service.priority.to_be_bytes(), self.target(entry)?);
+                let preference = service.priority.to_be_bytes();
+                let target = self.target(entry)?;
                 Some([&preference, target.as_wire()].concat().into())
             }
             (Rtype::PTR, Some(Host::Name(name))) if is_reverse(self.owner) => {
@@ -189,8 +195,8 @@ impl RecordBuilder<'_> {
             let weight: u64 = entries.iter().map(|it| u64::from(it.service.weight)).sum();
             let percent = totals
                 .get(&priority)
-                .and_then(|it| (weight * 100).checked_div(*it));
-            let percent = percent.and_then(|it| u16::try_from(it).ok());
+                .and_then(|it| (weight * 100).checked_div(*it))
+                .and_then(|it| u16::try_from(it).ok());
             let numbers = [priority, percent.unwrap_or(0).max(1), port].map(u16::to_be_bytes);
             let rdata = [numbers.as_flattened(), target.as_wire()].concat();
             for entry in entries {

@@ -147,8 +147,10 @@ impl RunningEtcd {
         if self.directive.is_exact {
             return None;
         }
-        let layers = layers.iter().cloned();
-        let (earlier, later) = layers.partition(|it| EARLIER_DIRECTIVES.contains(&it.plugin));
+        let (earlier, later) = layers
+            .iter()
+            .cloned()
+            .partition(|it| EARLIER_DIRECTIVES.contains(&it.plugin));
         Some(Arc::new(EtcdStage {
             directive: self.directive.value.clone(),
             source: Arc::clone(&self.source),

@@ -56,7 +56,8 @@ struct CopyUpdater {
 impl EtcdSource {
     /// Starts to read and watch the path of a directive.
     pub(crate) fn start(directive: &EtcdDirective, tasks: &Tasks) -> Self {
-        let (prefix, connection) = (&directive.prefix, directive.connection.clone());
+        let prefix = &directive.prefix;
+        let connection = directive.connection.clone();
         let name = format!("{prefix} at {}", connection.urls().join(", "));
         let writer = Arc::new(CopyWriter::new(prefix, name));
         let client = EtcdClient::new(&connection, tasks);
@@ -150,7 +151,8 @@ async fn look_up_leases(client: EtcdClient, writer: Arc<CopyWriter>, changed: Ar
             changed.notified().await;
             continue;
         }
-        let (mut resolved, mut pause) = (BTreeSet::new(), LEASE_BATCH_PAUSE);
+        let mut resolved = BTreeSet::new();
+        let mut pause = LEASE_BATCH_PAUSE;
         for (index, lease) in batch.iter().enumerate() {
             match client.granted_seconds(lease.id).await {
                 Ok(Some(seconds)) => {

@@ -42,7 +42,8 @@ impl QueryStage for EtcdStage {
     }
 
     fn answer_simple(&self, simple: &SimpleStageQuery<'_>, out: &mut Vec<u8>) -> SimpleStageResult {
-        let (qname, qtype) = (simple.qname(), simple.qtype());
+        let qname = simple.qname();
+        let qtype = simple.qtype();
         let Some(apex) = self.zone_for(qname, qtype) else {
             return SimpleStageResult::Next;
         };
@@ -79,7 +80,8 @@ impl QueryStage for EtcdStage {
     }
 
     fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
-        let (qname, qtype) = (&request.query.qname, request.query.qtype);
+        let qname = &request.query.qname;
+        let qtype = request.query.qtype;
         let apex = self.zone_for(qname, qtype);
         let Some(apex) = apex.filter(|_| request.query.qclass == Class::IN) else {
             return QueryStageResult::Next;
@@ -118,8 +120,10 @@ impl EtcdStage {
     }
 
     fn falls_through(&self, name: &Name) -> bool {
-        let fallthrough = self.directive.fallthrough.as_ref();
-        fallthrough.is_some_and(|it| it.covers(name))
+        self.directive
+            .fallthrough
+            .as_ref()
+            .is_some_and(|it| it.covers(name))
     }
 
     /// Returns whether one of `layers` answers a query.

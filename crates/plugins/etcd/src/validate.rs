@@ -20,8 +20,10 @@ pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
     precedence.check(directives, sink);
     for etcd in directives.iter().filter(|it| !it.is_exact) {
         for zone in &etcd.zones {
-            let apexes = block.configured_zones().filter(|it| zone.is_within(it));
-            let closest = apexes.max_by_key(|apex| apex.label_count());
+            let closest = block
+                .configured_zones()
+                .filter(|it| zone.is_within(it))
+                .max_by_key(|apex| apex.label_count());
             if let Some(apex) = closest.filter(|apex| !falls_through(block, apex, zone)) {
                 let message = format!(
                     "the zone {apex} of this block answers first, so the keys for {zone} are never \
@@ -43,8 +45,9 @@ fn falls_through(block: &ServerBlock, apex: &Name, zone: &Name) -> bool {
     let gateways = block
         .answering_gateways()
         .map(|it| (&it.zones, &it.fallthrough));
-    let directives = files.chain(secondaries).chain(gateways);
-    directives
+    files
+        .chain(secondaries)
+        .chain(gateways)
         .filter(|(zones, _)| zones.contains(apex))
         .flat_map(|(_, fallthrough)| fallthrough.iter().flat_map(|it| &it.zones))
         .any(|passed| passed.is_within(zone) || zone.is_within(passed))

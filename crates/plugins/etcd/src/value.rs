@@ -79,8 +79,9 @@ impl Service {
             return Err(ValueError::NotAnObject);
         };
         let field = |name: &'static str| {
-            let mut fields = fields.iter();
-            let found = fields.find(|(key, it)| key.eq_ignore_ascii_case(name) && !it.is_null());
+            let found = fields
+                .iter()
+                .find(|(key, it)| key.eq_ignore_ascii_case(name) && !it.is_null());
             Field {
                 name,
                 value: found.map(|(_, value)| value),
@@ -161,12 +162,14 @@ impl<'v> Field<'v> {
     }
 
     fn flag(&self) -> Result<bool, ValueError> {
-        let flag = self.value.map_or(Some(false), Value::as_bool);
-        flag.ok_or_else(|| self.wrong_type("true or false"))
+        self.value
+            .map_or(Some(false), Value::as_bool)
+            .ok_or_else(|| self.wrong_type("true or false"))
     }
 
     fn number<N: Into<u32> + TryFrom<u64>>(&self, max: N) -> Result<Option<N>, ValueError> {
-        let (field, max) = (self.name, max.into());
+        let field = self.name;
+        let max = max.into();
         let number = match self.value {
             None => return Ok(None),
             Some(Value::Number(number)) => number.as_u64(),
@@ -175,9 +178,9 @@ impl<'v> Field<'v> {
         if number == Some(0) {
             return Ok(None);
         }
-        let number = number.filter(|it| *it <= u64::from(max));
-        let number = number.and_then(|it| N::try_from(it).ok());
         number
+            .filter(|it| *it <= u64::from(max))
+            .and_then(|it| N::try_from(it).ok())
             .map(Some)
             .ok_or(ValueError::OutOfRange { field, max })
     }

@@ -92,11 +92,11 @@ impl<'c> Resolver<'c> {
         };
         Lookup::Found(match qtype {
             Rtype::A | Rtype::AAAA => self.addresses(apex, name, qtype, &entries),
-            Rtype::ANY => {
-                let mut sets = ANY_TYPES.iter().map(|it| builder.of_type(*it, &entries));
-                let first = sets.find(|set| !set.values.is_empty());
-                first.unwrap_or_else(|| builder.empty(qtype))
-            }
+            Rtype::ANY => ANY_TYPES
+                .iter()
+                .map(|it| builder.of_type(*it, &entries))
+                .find(|set| !set.values.is_empty())
+                .unwrap_or_else(|| builder.empty(qtype)),
             _ => builder.of_type(qtype, &entries),
         })
     }
@@ -208,7 +208,8 @@ impl<'c> Resolver<'c> {
         entries: &[&'c Entry],
         name: &Name,
     ) {
-        let (limits, mut visited) = (self.directive.lease_ttl, BTreeSet::new());
+        let limits = self.directive.lease_ttl;
+        let mut visited = BTreeSet::new();
         let link = |entry: &'c Entry, ttl: u32| {
             Some((entry.service.host_name()?, ttl.min(entry.ttl(limits))))
         };

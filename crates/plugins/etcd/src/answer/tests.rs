@@ -14,11 +14,11 @@ fn ask(copy: &KeyCopy, qname: &str, qtype: Rtype) -> (AnswerEnd, Vec<String>) {
     let apex = directive.zone_of(&qname).unwrap();
     let mut resolver = Resolver::new(copy, &directive, MAX_EXAMINED_PER_QUERY);
     let Answer { reply, end, .. } = resolver.answer(apex, &qname, qtype);
-    let records = reply
+    let texts = reply
         .records
         .iter()
-        .filter(|it| it.section == Section::Answer);
-    let texts = records.map(|it| format!("{} {}", it.rtype, value_text(it.rtype, &it.rdata)));
+        .filter(|it| it.section == Section::Answer)
+        .map(|it| format!("{} {}", it.rtype, value_text(it.rtype, &it.rdata)));
     (end, texts.collect())
 }
 

@@ -23,8 +23,9 @@ pub(super) fn explain(explanation: &mut QueryExplanation, query: &ExplainContext
         collected, trace, ..
     } = *query;
     let Some(block) = query.block() else { return };
-    let directives = block.states.get::<RunningEtcd>();
-    let found = directives
+    let found = block
+        .states
+        .get::<RunningEtcd>()
         .filter_map(|it| Some((it, it.explain(&trace.effective_name, trace.effective_type)?)));
     // Of several directives, the first one that has the name answers.
     let Some((etcd, keys)) = found.min_by_key(|(_, keys)| !keys.exists) else {
@@ -35,7 +36,11 @@ pub(super) fn explain(explanation: &mut QueryExplanation, query: &ExplainContext
         let (cause, text, remedy) = describe(&keys, &status, trace.effective_type);
         let sentences = [Some(text), outage(&status)];
         explanation.cause = cause.to_owned();
-        explanation.text = Vec::from_iter(sentences.into_iter().flatten()).join(" ");
+        explanation.text = sentences
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
+            .join(" ");
         explanation.remedy = remedy;
         let step = explanation.steps.iter_mut().find(|it| it.step == PLUGIN);
         if let Some(step) = step.filter(|_| !keys.used.is_empty()) {
@@ -59,10 +64,14 @@ fn is_decisive(
     collected: &CollectedQueryFacts,
     trace: &QueryTrace,
 ) -> bool {
-    let (name, facts) = (&trace.effective_name, &collected.facts);
+    let name = &trace.effective_name;
+    let facts = &collected.facts;
     if !etcd.directive().is_exact {
-        let notes = trace.steps.iter().filter(|note| note.plugin == PLUGIN);
-        let mut outcomes = notes.map(|note| &note.outcome);
+        let mut outcomes = trace
+            .steps
+            .iter()
+            .filter(|note| note.plugin == PLUGIN)
+            .map(|note| &note.outcome);
         let answers = |it: &TraceStepOutcome| {
             matches!(it, TraceStepOutcome::Decides | TraceStepOutcome::Chases(_))
         };

@@ -41,8 +41,11 @@ impl SortedEntries {
         let mut chunks = self.chunks.iter().skip(chunk);
         let first = chunks.next().and_then(|it| it.get(index..));
         let later = chunks.flat_map(|it| it.iter());
-        let entries = first.unwrap_or_default().iter().chain(later);
-        entries.map(|entry| &**entry)
+        first
+            .unwrap_or_default()
+            .iter()
+            .chain(later)
+            .map(|entry| &**entry)
     }
 
     /// Returns the greatest number of leading labels that `path` shares with any entry.
@@ -56,8 +59,9 @@ impl SortedEntries {
     }
 
     pub(crate) fn get(&self, position: &EntryPosition) -> Option<&Entry> {
-        let first = self.iter_from(|entry| entry.position < *position).next();
-        first.filter(|entry| entry.position == *position)
+        self.iter_from(|entry| entry.position < *position)
+            .next()
+            .filter(|entry| entry.position == *position)
     }
 
     /// Adds an entry whose position is not in the list.
@@ -104,8 +108,9 @@ impl SortedEntries {
     /// the end of the last chunk.
     fn locate(&self, is_before: impl Fn(&Entry) -> bool) -> (usize, usize) {
         let chunks = &self.chunks;
-        let at = chunks.partition_point(|chunk| chunk.last().is_some_and(|it| is_before(it)));
-        let at = at.min(chunks.len().saturating_sub(1));
+        let at = chunks
+            .partition_point(|chunk| chunk.last().is_some_and(|it| is_before(it)))
+            .min(chunks.len().saturating_sub(1));
         let chunk = chunks.get(at);
         let index = chunk.map_or(0, |chunk| chunk.partition_point(|it| is_before(it)));
         (at, index)
@@ -125,7 +130,8 @@ mod tests {
 
     #[test]
     fn the_list_matches_a_sorted_set_through_growth_and_shrinking() {
-        let (mut list, mut model) = (SortedEntries::default(), BTreeSet::new());
+        let mut list = SortedEntries::default();
+        let mut model = BTreeSet::new();
         for step in 0..9_000 {
             let entry = numbered(step * 7_919 % 3_000);
             let was_present = model.remove(&entry.position);

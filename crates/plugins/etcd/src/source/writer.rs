@@ -75,7 +75,8 @@ impl CopyWriter {
     pub(super) fn apply(&self, revision: i64, changes: Vec<KeyChange>) {
         let zones = self.zones.lock();
         let mut copy = Arc::unwrap_or_clone(self.current.load_full().unwrap_or_default());
-        let (mut owners, mut logged) = (BTreeSet::new(), 0);
+        let mut owners = BTreeSet::new();
+        let mut logged = 0;
         for change in changes {
             let removed = match change {
                 KeyChange::Put(key) => {
@@ -102,8 +103,12 @@ impl CopyWriter {
             return;
         };
         let is_affected = |it: &&Entry| it.lease.as_ref().is_some_and(|it| ids.contains(&it.id));
-        let entries = copy.valid.iter().filter(is_affected);
-        let owners: BTreeSet<Name> = entries.map(Entry::owner).collect();
+        let owners: BTreeSet<Name> = copy
+            .valid
+            .iter()
+            .filter(is_affected)
+            .map(Entry::owner)
+            .collect();
         for zone in zones.iter().filter_map(Weak::upgrade) {
             zone.update(&copy, &owners);
         }
@@ -151,7 +156,8 @@ fn log_if_skipped(entry: &Entry, old: &KeyCopy, logged: &mut usize) {
     let before = old.skipped.get(&entry.position);
     if *logged < MAX_LOGGED_KEYS && before.is_none_or(|it| it.skip_reason != entry.skip_reason) {
         *logged += 1;
-        let (key, problem) = (entry.key_text(), problems::BAD_KEYS.code);
+        let key = entry.key_text();
+        let problem = problems::BAD_KEYS.code;
         let hint = problems::BAD_KEYS_REMEDY;
         warn!(plugin = PLUGIN, key, reason, problem, hint, "skipped a key");
     }
