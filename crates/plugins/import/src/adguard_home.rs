@@ -39,10 +39,9 @@ const MAX_INTERVAL: Duration = Duration::from_hours(10 * 365 * 24);
 /// Returns whether a file has one of the top-level keys of AdGuard Home.
 pub(super) fn recognizes(file: &[u8]) -> bool {
     let text = decode_config_text(file.get(..MAX_FILE_BYTES).unwrap_or(file).to_vec());
-    let keys = text
-        .split(['\n', '\r'])
-        .filter_map(|line| line.split_once(':'));
-    keys.map(|(key, _)| key.trim_matches(['"', '\'']))
+    text.split(['\n', '\r'])
+        .filter_map(|line| line.split_once(':'))
+        .map(|(key, _)| key.trim_matches(['"', '\'']))
         .any(|key| matches!(key, "schema_version" | "dns" | "auth_attempts"))
 }
 
@@ -100,11 +99,11 @@ impl FromStr for Interval {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let days = text
+        let duration = text
             .parse::<u16>()
             .ok()
-            .map(|days| Duration::from_hours(24 * u64::from(days)));
-        let duration = days.or_else(|| SignedDuration::parse(text).ok()?.non_negative());
+            .map(|days| Duration::from_hours(24 * u64::from(days)))
+            .or_else(|| SignedDuration::parse(text).ok()?.non_negative());
         duration
             .map(|duration| Self(duration.min(MAX_INTERVAL)))
             .ok_or(())

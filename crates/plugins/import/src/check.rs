@@ -128,8 +128,10 @@ impl Trial<'_> {
     fn check_records(&self, notes: &mut ImportNotes) {
         for records in self.draft.records.all() {
             let subject = format_args!("record {}", dotted(&records.name));
-            let below = records.name.parent().filter(|_| records.name.is_wildcard());
-            let name = below
+            let name = records
+                .name
+                .parent()
+                .filter(|_| records.name.is_wildcard())
                 .and_then(|domain| samples(&domain).pop())
                 .unwrap_or_else(|| records.name.clone());
             let trace = self.records.look_up(&name, Rtype::A);
@@ -178,14 +180,14 @@ impl Trial<'_> {
             return notes.has_no_effect(subject, "local records answer for all addresses in the domain; remove them with portolan record delete");
         }
         let clients = self.clients(&Audience::All);
-        let queries = clients
+        let denials = clients
             .iter()
-            .flat_map(|client| names.iter().map(move |name| (client, name)));
-        let denials = queries.map(|(&(client, group), name)| {
-            self.rules
-                .winner(client, group, name)
-                .filter(|rule| rule.action == RuleAction::Deny)
-        });
+            .flat_map(|client| names.iter().map(move |name| (client, name)))
+            .map(|(&(client, group), name)| {
+                self.rules
+                    .winner(client, group, name)
+                    .filter(|rule| rule.action == RuleAction::Deny)
+            });
         if let Some(rule) = denials
             .collect::<Option<Vec<_>>>()
             .and_then(|mut rules| rules.pop())

@@ -75,8 +75,8 @@ fn run(
 ) -> anyhow::Result<u8> {
     let setup = read(input, limit)
         .and_then(|file| import(&file))
-        .and_then(SetupDraft::finish_and_check);
-    let setup = setup.with_context(|| format!("cannot import {}", input.display()))?;
+        .and_then(SetupDraft::finish_and_check)
+        .with_context(|| format!("cannot import {}", input.display()))?;
     if let Some(output) = output {
         let is_input = |path| input.canonicalize().is_ok_and(|input| input == path);
         ensure!(

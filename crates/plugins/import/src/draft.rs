@@ -177,8 +177,9 @@ impl SetupDraft {
             "the limit of {MAX_LISTS} lists is reached; use fewer, larger lists"
         );
         let mut list = List::new(one_line(&source.name, MAX_LIST_NAME_LENGTH), url);
-        (list.is_allowlist, list.groups, list.is_disabled) =
-            (source.is_allowlist, source.groups, source.is_disabled);
+        list.is_allowlist = source.is_allowlist;
+        list.groups = source.groups;
+        list.is_disabled = source.is_disabled;
         list.adapt_to(self.groups.keys().copied());
         list.check()
             .map_err(|cause| anyhow!("{cause}; name it after '{directive}' in the Corefile"))?;
@@ -201,7 +202,11 @@ impl SetupDraft {
         program: &str,
         differences: impl IntoIterator<Item = Option<&'a str>>,
     ) {
-        let differences = Vec::from_iter(differences.into_iter().flatten()).join("; ");
+        let differences = differences
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
+            .join("; ");
         let advice =
             format_args!("{differences}; the manual's page on migrating has the small differences");
         self.notes.differs(
@@ -295,7 +300,7 @@ impl SetupDraft {
 
     /// Iterates over the lists, each with a name of its own.
     fn named_lists(&self) -> impl Iterator<Item = List> {
-        let locations = Vec::from_iter(self.lists.iter().map(List::location));
+        let locations: Vec<_> = self.lists.iter().map(List::location).collect();
         let mut taken = BTreeSet::new();
         self.lists.iter().cloned().filter_map(move |mut list| {
             let name = match list.name.trim() {
@@ -322,7 +327,7 @@ pub(super) fn check_client_count(count: usize) -> anyhow::Result<()> {
 
 /// Makes a name such as `annas-phone` from `Anna's Phone`. One without letters starts with `kind`.
 fn unique_name<T>(label: &str, kind: &str, taken: &BTreeMap<ClientName, T>) -> ClientName {
-    let label = String::from_iter(label.chars().take(MAX_NAME_LENGTH));
+    let label: String = label.chars().take(MAX_NAME_LENGTH).collect();
     let name = match ClientName::simplified(&label) {
         Some(name) if check_new_name(name).is_ok() && label.contains(char::is_alphabetic) => {
             name.to_string()

@@ -50,19 +50,24 @@ pub fn fuzz_pi_hole(input: &[u8]) -> bool {
 fn check(setup: &ImportedSetup) {
     let backup = Backup::from_settings(&setup.settings);
     assert_eq!(backup.settings.len(), setup.settings.len());
-    let saved = Vec::from_iter(backup.settings.iter().map(|setting| {
-        let (key, value) = (&*setting.key, &*setting.value);
-        assert!(
-            key.len() <= MAX_KEY_BYTES && value.len() <= MAX_VALUE_BYTES,
-            "{key}"
-        );
-        assert!(!key.contains(char::is_control), "{key}");
-        SavedSetting {
-            key,
-            value,
-            ends: None,
-        }
-    }));
+    let saved: Vec<_> = backup
+        .settings
+        .iter()
+        .map(|setting| {
+            let key = &*setting.key;
+            let value = &*setting.value;
+            assert!(
+                key.len() <= MAX_KEY_BYTES && value.len() <= MAX_VALUE_BYTES,
+                "{key}"
+            );
+            assert!(!key.contains(char::is_control), "{key}");
+            SavedSetting {
+                key,
+                value,
+                ends: None,
+            }
+        })
+        .collect();
     let checked = backup::check(&saved, now()).expect("a restore accepts an import");
     assert_eq!(checked.notes, [""; 0]);
     for note in &setup.notes {

@@ -91,8 +91,9 @@ impl ConfigNode<'_> {
 
 /// Iterates over the lines that are neither empty nor comments.
 pub(super) fn content_lines(text: &str) -> impl Iterator<Item = &str> {
-    let lines = text.lines().map(str::trim);
-    lines.filter(|line| !line.is_empty() && !line.starts_with(['#', '!']))
+    text.lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with(['#', '!']))
 }
 
 /// Parses YAML, and expands its aliases. All scalars become text.

@@ -82,7 +82,7 @@ impl ImportNotes {
             };
             let more =
                 (subjects.len() > shown).then(|| format!("and {} more", subjects.len() - shown));
-            let subjects = Vec::from_iter(subjects.into_iter().take(shown).chain(more));
+            let subjects: Vec<_> = subjects.into_iter().take(shown).chain(more).collect();
             lines.push((
                 importance,
                 format!("{heading}: {}: {advice}", subjects.join("; ")),
@@ -121,8 +121,9 @@ impl ImportNotes {
 
 /// Returns the first `length` characters of a text, with spaces for control characters.
 pub(super) fn one_line(text: &str, length: usize) -> String {
-    let characters = text.trim().chars().take(length);
-    characters
+    text.trim()
+        .chars()
+        .take(length)
         .map(|it| if it.is_control() { ' ' } else { it })
         .collect()
 }

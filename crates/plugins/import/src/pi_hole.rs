@@ -53,7 +53,9 @@ fn import_rules(database: &GravityDatabase, groups: &CombinedGroups, draft: &mut
         .iter()
         .filter(|entry| !domains::allows(entry.kind));
     let blocking = lists.chain(denials).filter(|entry| entry.is_enabled);
-    let blocking_ids = BTreeSet::from_iter(blocking.flat_map(|entry| entry.groups.iter().copied()));
+    let blocking_ids: BTreeSet<_> = blocking
+        .flat_map(|entry| entry.groups.iter().copied())
+        .collect();
     let blocking_groups = groups.containing(&Vec::from_iter(blocking_ids));
     for entry in &database.domains {
         let subject = format_args!("rule {}", entry.text);

@@ -55,7 +55,8 @@ fn adjust_rank(
     rank: SourceRank,
     comparisons: &mut usize,
 ) -> anyhow::Result<()> {
-    let (mut by_name, mut expressions) = (SuffixMap::default(), Vec::new());
+    let mut by_name = SuffixMap::default();
+    let mut expressions = Vec::new();
     for rule in draft
         .rules
         .all()
@@ -147,7 +148,8 @@ fn adjust(
         }
         return;
     };
-    let (rules, source) = (&mut draft.rules, &strong.source);
+    let rules = &mut draft.rules;
+    let source = &strong.source;
     let wins_ties = source.rank.action() == RuleAction::Allow
         || shared.narrowness() > weak.audience.narrowness();
     let is_preserved = match (overlap, weak.names.name()) {
@@ -182,10 +184,8 @@ fn adjust(
         _ => false,
     };
     if !is_preserved {
-        let (action, opposite) = (
-            source.rank.action().as_str(),
-            weak.source.rank.action().as_str(),
-        );
+        let action = source.rank.action().as_str();
+        let opposite = weak.source.rank.action().as_str();
         let advice = format_args!(
             "one of your {opposite} rules now wins if it matches the same name; where that matters, run portolan block {action} NAME"
         );
@@ -210,7 +210,8 @@ fn overlap(strong: &NamePattern, regex: Option<&RegexSet>, weak: &NamePattern) -
             NameOverlap::All
         }
         (NamePattern::Regex(text), NamePattern::Subdomains(name)) => {
-            let (name, suffix) = (dotted(name), literal_suffix(text));
+            let name = dotted(name);
+            let suffix = literal_suffix(text);
             if !may_end_alike(&format!(".{name}"), &suffix) {
                 NameOverlap::None
             } else if !suffix.is_empty()

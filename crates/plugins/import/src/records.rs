@@ -76,12 +76,11 @@ impl ImportedRecords {
     /// Returns the addresses of a name, as text.
     pub(super) fn addresses(&self, name: &str) -> Option<Vec<String>> {
         let records = self.names.get(&host_name(name).ok()?)?;
-        let addresses = Vec::from_iter(
-            records
-                .iter()
-                .flat_map(CustomRrset::addresses)
-                .map(|address| address.to_string()),
-        );
+        let addresses: Vec<_> = records
+            .iter()
+            .flat_map(CustomRrset::addresses)
+            .map(|address| address.to_string())
+            .collect();
         (!addresses.is_empty()).then_some(addresses)
     }
 
@@ -105,8 +104,8 @@ impl ImportedRecords {
         name: &Name,
         is_boundary: impl Fn(&Name) -> bool,
     ) -> Option<Name> {
-        let domains = name.ancestors().take_while(|domain| !is_boundary(domain));
-        domains
+        name.ancestors()
+            .take_while(|domain| !is_boundary(domain))
             .filter_map(|domain| domain.parent()?.wildcard_child())
             .find(|wildcard| self.has(wildcard))
     }
@@ -131,12 +130,13 @@ impl ImportedRecords {
         is_boundary: impl Fn(&Name) -> bool,
         notes: &mut ImportNotes,
     ) {
-        for name in Vec::from_iter(
-            self.names
-                .keys()
-                .filter(|name| !name.is_wildcard())
-                .cloned(),
-        ) {
+        for name in self
+            .names
+            .keys()
+            .filter(|name| !name.is_wildcard())
+            .cloned()
+            .collect::<Vec<_>>()
+        {
             if let Some(wildcard) = self.wildcard_above(&name, &is_boundary) {
                 notes.check(
                     format_args!("record {} below {}", dotted(&wildcard), dotted(&name)),
@@ -158,14 +158,17 @@ impl ImportedRecords {
 /// Splits a line of a hosts file into its address and its names.
 pub(super) fn hosts_line(line: &str) -> Option<(IpAddr, Vec<&str>)> {
     let mut words = line.split('#').next()?.split_whitespace();
-    let (address, names) = (words.next()?.parse().ok()?, Vec::from_iter(words));
+    let address = words.next()?.parse().ok()?;
+    let names = Vec::from_iter(words);
     (!names.is_empty()).then_some((address, names))
 }
 
 /// Parses a host name, which may be a wildcard.
 pub(super) fn host_name(text: &str) -> anyhow::Result<Name> {
-    let name = Name::from_host(text).ok().filter(|name| !name.is_root());
-    name.with_context(|| format!("{text:?} is not a host name; correct it, and import again"))
+    Name::from_host(text)
+        .ok()
+        .filter(|name| !name.is_root())
+        .with_context(|| format!("{text:?} is not a host name; correct it, and import again"))
 }
 
 /// Parses a host name that is not a wildcard.

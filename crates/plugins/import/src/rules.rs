@@ -185,25 +185,23 @@ impl ImportedRules {
 
     /// Iterates over the marks of the rules that a pause must not lift.
     pub(super) fn marks(&self) -> impl Iterator<Item = Setting> {
-        let refusing = self
-            .rules
+        self.rules
             .iter()
-            .filter(|(_, rule)| rule.source.rank == SourceRank::Refuse);
-        refusing.map(|(key, _)| Setting::Mark {
-            rule: key.clone(),
-            is_always: true,
-        })
+            .filter(|(_, rule)| rule.source.rank == SourceRank::Refuse)
+            .map(|(key, _)| Setting::Mark {
+                rule: key.clone(),
+                is_always: true,
+            })
     }
 
     pub(super) fn comments(&self) -> impl Iterator<Item = Setting> {
-        let commented = self
-            .rules
+        self.rules
             .iter()
-            .filter(|(_, rule)| !rule.source.comment.is_empty());
-        commented.map(|(key, rule)| Setting::Comment {
-            rule: key.clone(),
-            text: rule.source.comment.clone(),
-        })
+            .filter(|(_, rule)| !rule.source.comment.is_empty())
+            .map(|(key, rule)| Setting::Comment {
+                rule: key.clone(),
+                text: rule.source.comment.clone(),
+            })
     }
 }
 

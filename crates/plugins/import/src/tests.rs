@@ -49,7 +49,7 @@ impl ImportedSetup {
     #[track_caller]
     fn assert_notes(&self, expected: &[&str]) {
         let is_common = |note: &str| note.contains("defaults of") || note.contains("listeningMode");
-        let notes = Vec::from_iter(self.notes.iter().filter(|note| !is_common(note)));
+        let notes: Vec<_> = self.notes.iter().filter(|note| !is_common(note)).collect();
         let mut pairs = notes.iter().zip(expected);
         assert!(
             notes.len() == expected.len() && pairs.all(|(note, text)| note.contains(text)),
@@ -169,14 +169,17 @@ fn a_pause_does_not_lift_what_applied_while_blocking_was_off() {
         "dns: {upstream_dns: [192.0.2.53], blocked_hosts: [a.example]}\nuser_rules: ['||b.example^$important']",
     );
     let pi_hole = pi_hole("[misc]\ndnsmasq_lines = ['address=/c.example/']");
-    let settings = adguard_home.settings.iter().chain(&pi_hole.settings);
-    let marked = settings.filter_map(|setting| match setting {
-        Setting::Mark {
-            rule,
-            is_always: true,
-        } => Some(rule.as_str()),
-        _ => None,
-    });
+    let marked = adguard_home
+        .settings
+        .iter()
+        .chain(&pi_hole.settings)
+        .filter_map(|setting| match setting {
+            Setting::Mark {
+                rule,
+                is_always: true,
+            } => Some(rule.as_str()),
+            _ => None,
+        });
     assert_eq!(
         Vec::from_iter(marked),
         ["block/exact/a.example.", "block/rule/c.example."]

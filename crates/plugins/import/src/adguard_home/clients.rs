@@ -72,12 +72,15 @@ impl<'a> ImportedClients<'a> {
         rules: &'a [UserRule<'_>],
         draft: &mut SetupDraft,
     ) -> anyhow::Result<Self> {
-        let selectors = rules.iter().map(|rule| &rule.selector);
-        let selectors: BTreeSet<_> = selectors
+        let selectors: BTreeSet<_> = rules
+            .iter()
+            .map(|rule| &rule.selector)
             .filter(|selector| selector.needs_groups())
             .collect();
         let filters = selectors.iter().flat_map(|it| [&it.clients, &it.tags]);
-        let values = Vec::from_iter(filters.flat_map(|it| it.included.iter().chain(&it.excluded)));
+        let values: Vec<_> = filters
+            .flat_map(|it| it.included.iter().chain(&it.excluded))
+            .collect();
         ensure!(
             values.len() <= MAX_SELECTOR_VALUES,
             "the rules exclude clients or select tags in more than {MAX_SELECTOR_VALUES} ways: remove some, and import again"
@@ -105,7 +108,10 @@ impl<'a> ImportedClients<'a> {
             );
         }
         let clients = read_clients(config, &unknown, &values, &mut draft.notes)?;
-        let selected_ids = Vec::from_iter(values.iter().filter_map(|value| ClientId::parse(value)));
+        let selected_ids: Vec<_> = values
+            .iter()
+            .filter_map(|value| ClientId::parse(value))
+            .collect();
         let mut imported = Self::default();
         let default = unknown.treatment(&selectors);
         imported.group(unknown.treatment(&selectors), DEFAULT_GROUP, draft)?;
@@ -166,7 +172,8 @@ impl<'a> ImportedClients<'a> {
 
     /// Returns the audiences of a rule, and reports the clients in it that do not exist.
     pub(super) fn audiences(&self, rule: &UserRule<'_>, draft: &mut SetupDraft) -> Vec<Audience> {
-        let (selector, filter) = (&rule.selector, &rule.selector.clients);
+        let selector = &rule.selector;
+        let filter = &rule.selector.clients;
         for value in filter.included.iter().chain(&filter.excluded) {
             if !self.names.contains_key(value) && ClientId::parse(value).is_none() {
                 draft.notes.skipped(
@@ -217,10 +224,8 @@ impl Treatment<'_> {
     /// Returns a name for a group that differs from the `default` one only in its switches.
     fn label(&self, default: &Self) -> Option<&'static str> {
         let protection = self.protection;
-        let ([is_parental, _], [is_default_parental, _]) = (
-            protection.online_services,
-            default.protection.online_services,
-        );
+        let [is_parental, _] = protection.online_services;
+        let [is_default_parental, _] = default.protection.online_services;
         if !protection.filtering && !protection.needs_lists() {
             Some("unfiltered")
         } else if (&self.selectors, &self.services) != (&default.selectors, &default.services) {

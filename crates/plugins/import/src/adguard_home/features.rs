@@ -61,11 +61,10 @@ fn report_safe_search<'a>(
         return;
     }
     let subject = format_args!("safe search for {audience}");
-    let lost = Vec::from_iter(
-        OTHER_ENGINES
-            .into_iter()
-            .filter(|engine| !search.get(engine).is_off()),
-    );
+    let lost: Vec<_> = OTHER_ENGINES
+        .into_iter()
+        .filter(|engine| !search.get(engine).is_off())
+        .collect();
     if !lost.is_empty() {
         let advice = format_args!(
             "it does not cover {}; deny those with portolan block deny",
@@ -73,11 +72,10 @@ fn report_safe_search<'a>(
         );
         notes.differs(Importance::Protection, subject, advice);
     }
-    let gained = Vec::from_iter(
-        COVERED_ENGINES
-            .into_iter()
-            .filter(|engine| search.get(engine).is_off()),
-    );
+    let gained: Vec<_> = COVERED_ENGINES
+        .into_iter()
+        .filter(|engine| search.get(engine).is_off())
+        .collect();
     if !gained.is_empty() {
         notes.differs(
             Importance::Answer,

@@ -16,7 +16,8 @@ const DEFAULT_STATISTICS_INTERVAL: Duration = Duration::from_hours(24);
 const ROOT_RULES: [&str; 2] = [".", "|.^"];
 
 pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
-    let (log, notes) = (&mut draft.corefile.query_log, &mut draft.notes);
+    let log = &mut draft.corefile.query_log;
+    let notes = &mut draft.notes;
     // These were keys of `dns` before schema version 15.
     let log_setting = |key: &str| {
         config

@@ -19,7 +19,8 @@ pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) -> RewriteE
     let are_rewrites_off = setting(config, "rewrites_enabled").is_off();
     let mut exceptions = RewriteExceptions::new();
     for rewrite in setting(config, "rewrites").items() {
-        let (name, answer) = (rewrite.get("domain").text(), rewrite.get("answer").text());
+        let name = rewrite.get("domain").text();
+        let answer = rewrite.get("answer").text();
         let subject = format_args!("rewrite of {name} to {answer}");
         let only_type = match &*answer {
             "A" => Some(Rtype::A),

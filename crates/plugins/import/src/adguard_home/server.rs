@@ -38,9 +38,12 @@ pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
     }
     if dns.get("use_dns64").is_set() {
         // AdGuard Home synthesizes addresses with the first prefix.
-        let first = dns.get("dns64_prefixes").items().next();
-        let prefix = first.and_then(|prefix| prefix.parse("dns.dns64_prefixes", &mut draft.notes));
-        draft.corefile.dns64_prefix = prefix.or_else(|| DEFAULT_DNS64_PREFIX.parse().ok());
+        draft.corefile.dns64_prefix = dns
+            .get("dns64_prefixes")
+            .items()
+            .next()
+            .and_then(|prefix| prefix.parse("dns.dns64_prefixes", &mut draft.notes))
+            .or_else(|| DEFAULT_DNS64_PREFIX.parse().ok());
     }
     let differences = [
         Some("local clients have no rate limit"),
@@ -52,12 +55,16 @@ pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
 }
 
 fn import_listeners(config: ConfigNode<'_>, draft: &mut SetupDraft) {
-    let (dns, notes) = (config.get("dns"), &mut draft.notes);
+    let dns = config.get("dns");
+    let notes = &mut draft.notes;
     if let Some(port) = dns.get("port").parse("dns.port", notes) {
         draft.corefile.set_port(port, notes);
     }
     let hosts = dns.get("bind_hosts").or(dns.get("bind_host")).lines();
-    let addresses = Vec::from_iter(hosts.iter().filter_map(|host| host.parse::<IpAddr>().ok()));
+    let addresses: Vec<_> = hosts
+        .iter()
+        .filter_map(|host| host.parse::<IpAddr>().ok())
+        .collect();
     if addresses.len() == hosts.len() && addresses.iter().all(IpAddr::is_loopback) {
         draft.corefile.addresses.extend(addresses);
     } else if !addresses.iter().any(IpAddr::is_unspecified) {
@@ -72,8 +79,8 @@ fn import_listeners(config: ConfigNode<'_>, draft: &mut SetupDraft) {
         .get("http.address")
         .text()
         .parse()
-        .map(|address: SocketAddr| address.ip());
-    let console = console.or_else(|_| config.get("bind_host").text().parse());
+        .map(|address: SocketAddr| address.ip())
+        .or_else(|_| config.get("bind_host").text().parse());
     draft
         .corefile
         .console
@@ -146,7 +153,8 @@ fn import_blocking(config: ConfigNode<'_>, draft: &mut SetupDraft) {
 }
 
 fn import_cache(dns: ConfigNode<'_>, draft: &mut SetupDraft) {
-    let (cache, notes) = (&mut draft.corefile.cache, &mut draft.notes);
+    let cache = &mut draft.corefile.cache;
+    let notes = &mut draft.notes;
     if dns.get("cache_enabled").is_off() {
         return cache.turn_off();
     }

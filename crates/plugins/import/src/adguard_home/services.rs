@@ -148,7 +148,8 @@ fn read_minutes(day: ConfigNode<'_>) -> Option<Range<u64>> {
         "" => Some(0),
         text => text.parse().ok().map(|Interval(time)| time.as_secs() / 60),
     };
-    let (start, end) = (minutes("start")?, minutes("end")?);
+    let start = minutes("start")?;
+    let end = minutes("end")?;
     (start <= end && end <= MINUTES_PER_DAY).then_some(start..end)
 }
 

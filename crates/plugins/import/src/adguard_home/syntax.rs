@@ -119,7 +119,7 @@ impl ValueFilter {
 
 /// Returns the answer in `VALUE` or `RCODE;TYPE;VALUE`, or `None` if the rewrite blocks.
 fn rewrite_answer(value: &str) -> anyhow::Result<Option<&str>> {
-    match *Vec::from_iter(value.split(';')) {
+    match *value.split(';').collect::<Vec<_>>() {
         ["" | "NOERROR" | "NXDOMAIN" | "REFUSED" | "SERVFAIL"]
         | [_, "", ""]
         | [.., "0.0.0.0" | "::"] => Ok(None),
@@ -133,7 +133,7 @@ fn rewrite_answer(value: &str) -> anyhow::Result<Option<&str>> {
 /// Splits a text at each `separator` that does not follow a backslash, and skips empty parts.
 fn split_unescaped(text: &str, separator: char) -> impl Iterator<Item = &str> {
     let mut previous = separator;
-    let parts =
-        text.split(move |next| std::mem::replace(&mut previous, next) != '\\' && next == separator);
-    parts.map(str::trim).filter(|part| !part.is_empty())
+    text.split(move |next| std::mem::replace(&mut previous, next) != '\\' && next == separator)
+        .map(str::trim)
+        .filter(|part| !part.is_empty())
 }

@@ -9,7 +9,8 @@ const DEFAULT_LOCAL_DOMAIN: &str = "lan";
 
 pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
     let dns = config.get("dns");
-    let (forward, notes) = (&mut draft.corefile.forward, &mut draft.notes);
+    let forward = &mut draft.corefile.forward;
+    let notes = &mut draft.notes;
     for line in dns.get("upstream_dns").lines() {
         match split_zones(&line) {
             Some((zones, servers)) => forward.add_all(zones, servers, notes),
@@ -44,7 +45,8 @@ pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
 
 /// Imports the servers for the reverse names of private networks, which never go to the others.
 fn import_private_servers(dns: ConfigNode<'_>, draft: &mut SetupDraft) {
-    let (forward, notes) = (&mut draft.corefile.forward, &mut draft.notes);
+    let forward = &mut draft.corefile.forward;
+    let notes = &mut draft.notes;
     let switch = dns.get("use_private_ptr_resolvers");
     let lines = dns.get("local_ptr_upstreams").lines();
     if switch.is_off() {

@@ -54,11 +54,10 @@ pub(super) fn import(
 
 /// Returns the rules that can be imported, and reports the others.
 fn parse_rules<'a>(lines: &'a [String], notes: &mut ImportNotes) -> Vec<UserRule<'a>> {
-    let cancelled = BTreeSet::from_iter(
-        lines
-            .iter()
-            .filter_map(|line| line.strip_suffix("badfilter")?.strip_suffix(['$', ','])),
-    );
+    let cancelled: BTreeSet<_> = lines
+        .iter()
+        .filter_map(|line| line.strip_suffix("badfilter")?.strip_suffix(['$', ',']))
+        .collect();
     let mut rules = Vec::new();
     for line in lines {
         let subject = format_args!("rule {line}");

@@ -44,7 +44,11 @@ impl CorefileWriter {
 
 /// Returns words with spaces between them.
 pub(super) fn joined(words: impl IntoIterator<Item = impl Display>) -> String {
-    Vec::from_iter(words.into_iter().map(|word| word.to_string())).join(" ")
+    words
+        .into_iter()
+        .map(|word| word.to_string())
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// Returns as many lines that begin with `start` as the words need.
@@ -52,7 +56,7 @@ pub(super) fn word_lines(
     start: &str,
     words: impl IntoIterator<Item = impl Display>,
 ) -> Vec<String> {
-    let words = Vec::from_iter(words.into_iter().map(|word| word.to_string()));
+    let words: Vec<_> = words.into_iter().map(|word| word.to_string()).collect();
     words
         .chunks(WORDS_PER_LINE)
         .map(|words| format!("{start} {}", words.join(" ")))

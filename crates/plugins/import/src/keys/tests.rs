@@ -83,7 +83,9 @@ fn check_keys(list: &str, table: &KeyTable, import: fn(&Value) -> ImportedSetup)
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with('#'));
     let cases = Vec::from_iter(lines.map(KeyCase::parse));
-    let (index, mut defaults, mut faults) = (table.index(), Value::Null, Vec::new());
+    let index = table.index();
+    let mut defaults = Value::Null;
+    let mut faults = Vec::new();
     for case in &cases {
         set(&mut defaults, case.key, case.default);
     }
@@ -93,7 +95,8 @@ fn check_keys(list: &str, table: &KeyTable, import: fn(&Value) -> ImportedSetup)
         "the defaults get {notes:#?}"
     );
     for case in &cases {
-        let (key, mut config) = (case.key, defaults.clone());
+        let key = case.key;
+        let mut config = defaults.clone();
         for (other, value) in &case.conditions {
             set(&mut config, other, value);
         }

@@ -53,7 +53,8 @@ impl TeleporterArchive {
         );
         let zip = ZipArchive::from_slice(file).ok().with_context(damaged)?;
         let mut archive = Self::default();
-        let (mut text_room, mut database_room) = (MAX_TEXT_BYTES, MAX_DATABASE_BYTES);
+        let mut text_room = MAX_TEXT_BYTES;
+        let mut database_room = MAX_DATABASE_BYTES;
         for (index, entry) in zip.entries().enumerate() {
             ensure!(
                 index < MAX_ENTRIES,
@@ -61,7 +62,7 @@ impl TeleporterArchive {
             );
             let entry = entry.ok().with_context(damaged)?;
             let path = String::from_utf8_lossy(entry.file_path().as_ref()).into_owned();
-            let parts = Vec::from_iter(path.split(['/', '\\']));
+            let parts: Vec<_> = path.split(['/', '\\']).collect();
             ensure!(
                 !parts.contains(&"..") && parts.first() != Some(&""),
                 "a path leaves the archive, so Pi-hole has not written it: {EXPORT_ADVICE}"

@@ -94,12 +94,11 @@ fn parse(text: &str) -> anyhow::Result<serde_json::Value> {
 /// Imports `ENABLED,RANGE,SERVER[,DOMAIN]`. With `gets_short_names`, the server is also asked for the
 /// names without a dot.
 fn import_reverse_server(entry: &str, gets_short_names: bool, draft: &mut SetupDraft) {
-    let parts = Vec::from_iter(
-        entry
-            .split(',')
-            .map(str::trim)
-            .filter(|part| !part.is_empty()),
-    );
+    let parts: Vec<_> = entry
+        .split(',')
+        .map(str::trim)
+        .filter(|part| !part.is_empty())
+        .collect();
     let ["true" | "1", range, server, domains @ ..] = parts.as_slice() else {
         let advice =
             "it is disabled or incomplete; if you need it, add forward lines to the Corefile";
@@ -182,14 +181,16 @@ fn import_listeners(dns: ConfigNode<'_>, draft: &mut SetupDraft) {
 /// Imports `webserver.port`. Each item is `[ADDRESS:]NUMBER`, with letters for its options.
 fn import_web_ports(ports: ConfigNode<'_>, draft: &mut SetupDraft) {
     const KEY: &str = "webserver.port";
-    let (console, text) = (&mut draft.corefile.console, ports.text());
+    let console = &mut draft.corefile.console;
+    let text = ports.text();
     console.is_off = ports.0.is_string() && text.is_empty();
     let mut ports = text
         .split(',')
         .map(|port| port.trim().rsplit_once(':').unwrap_or(("", port)));
     let addresses = Vec::from_iter(ports.clone().map(|(host, _)| {
-        let address = host.trim_matches(['[', ']']).parse();
-        address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
+        host.trim_matches(['[', ']'])
+            .parse()
+            .unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
     }));
     console.listen_like(&addresses, KEY, &mut draft.notes);
     // The option `s` is for HTTPS, and `r` redirects to it.
@@ -203,17 +204,17 @@ fn import_web_ports(ports: ConfigNode<'_>, draft: &mut SetupDraft) {
 fn import_web_access(server: ConfigNode<'_>, draft: &mut SetupDraft) {
     let acl = server.get("acl").text();
     // A list that starts by denying everyone means the same without that entry.
-    let entries = acl
+    let networks = acl
         .split(',')
         .map(str::trim)
         .filter(|entry| !entry.is_empty())
-        .skip_while(|entry| *entry == "-0.0.0.0/0");
-    let networks = entries.map(|entry| {
-        match ClientId::parse(&entry.strip_prefix('+')?.replace(['[', ']'], ""))? {
-            ClientId::Network(range) => Some(range),
-            ClientId::Mac(_) => None,
-        }
-    });
+        .skip_while(|entry| *entry == "-0.0.0.0/0")
+        .map(
+            |entry| match ClientId::parse(&entry.strip_prefix('+')?.replace(['[', ']'], ""))? {
+                ClientId::Network(range) => Some(range),
+                ClientId::Mac(_) => None,
+            },
+        );
     match networks.collect::<Option<_>>() {
         Some(networks) => draft.corefile.console.networks = networks,
         None => draft.notes.skipped(

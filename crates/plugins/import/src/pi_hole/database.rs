@@ -124,7 +124,8 @@ fn for_each_row(
             _ => Err(rusqlite::Error::InvalidColumnName(column.get("name")?)),
         }
     })?;
-    let (mut rows, mut count) = (statement.query([])?, 0);
+    let mut rows = statement.query([])?;
+    let mut count = 0;
     while let Some(row) = rows.next()? {
         count += 1;
         ensure!(count <= MAX_ROWS, "{table} has more than {MAX_ROWS} rows");

@@ -44,7 +44,8 @@ pub(super) fn import_lines(lines: &[String], draft: &mut SetupDraft) {
 fn import_option(line: &str, draft: &mut SetupDraft) -> anyhow::Result<()> {
     ensure!(line.len() <= MAX_LINE_BYTES, UNSUPPORTED);
     let (option, value) = line.split_once('=').unwrap_or((line, ""));
-    let (option, value) = (option.trim(), value.trim());
+    let option = option.trim();
+    let value = value.trim();
     if option == "rebind-domain-ok" {
         for domain in value.split('/').filter(|domain| !domain.is_empty()) {
             let domain = domain_name(domain.trim_start_matches('.'))?;
@@ -53,17 +54,16 @@ fn import_option(line: &str, draft: &mut SetupDraft) -> anyhow::Result<()> {
         return Ok(());
     }
     if let Some((domains, target)) = value.strip_prefix('/').and_then(|it| it.rsplit_once('/')) {
-        let mut domains = domains
+        return domains
             .split('/')
-            .map(|domain| domain.trim_start_matches('.'));
-        return domains.try_for_each(|domain| import_domain(option, domain, target, draft));
+            .map(|domain| domain.trim_start_matches('.'))
+            .try_for_each(|domain| import_domain(option, domain, target, draft));
     }
-    let mut parts = Vec::from_iter(
-        value
-            .split(',')
-            .map(str::trim)
-            .filter(|part| !part.is_empty()),
-    );
+    let mut parts: Vec<_> = value
+        .split(',')
+        .map(str::trim)
+        .filter(|part| !part.is_empty())
+        .collect();
     let ttl = parts.last().and_then(|last| last.parse().ok());
     parts.pop_if(|_| ttl.is_some());
     match (option, parts.as_slice()) {

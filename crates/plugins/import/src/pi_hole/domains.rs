@@ -30,8 +30,9 @@ pub(crate) fn import(
     };
     let mut parts = text.split(';');
     let regex = without_comments(parts.next().unwrap_or_default());
-    let replies = parts.map(|option| reply_option(option, &regex, rank));
-    let replies: Vec<_> = replies.collect::<anyhow::Result<_>>()?;
+    let replies: Vec<_> = parts
+        .map(|option| reply_option(option, &regex, rank))
+        .collect::<anyhow::Result<_>>()?;
     let names = match is_regex {
         true => draft.rules.parse_regex(&regex)?,
         false => NamePattern::Exact(domain_name(text)?),

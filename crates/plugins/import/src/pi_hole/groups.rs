@@ -29,7 +29,10 @@ impl CombinedGroups {
             .map(|group| (group.id, one_line(&group.text, MAX_NAME_LENGTH)))
             .collect();
         let enabled = |ids: &[i64]| {
-            BTreeSet::from_iter(ids.iter().copied().filter(|id| labels.contains_key(id)))
+            ids.iter()
+                .copied()
+                .filter(|id| labels.contains_key(id))
+                .collect::<BTreeSet<_>>()
         };
         let mut groups = Self::default();
         groups.get_or_add(enabled(&[DEFAULT_ID]), DEFAULT_GROUP, draft)?;
@@ -37,9 +40,11 @@ impl CombinedGroups {
             let ids = enabled(&client.groups);
             let label = match ids.is_empty() {
                 true => "unfiltered".to_owned(),
-                false => {
-                    Vec::from_iter(ids.iter().filter_map(|id| labels.get(id).cloned())).join("-")
-                }
+                false => ids
+                    .iter()
+                    .filter_map(|id| labels.get(id).cloned())
+                    .collect::<Vec<_>>()
+                    .join("-"),
             };
             let group = groups.get_or_add(ids, &label, draft)?;
             add_client(client, group, draft);
@@ -65,11 +70,11 @@ impl CombinedGroups {
 
     /// Returns the groups that include any of these groups of Pi-hole.
     pub(super) fn containing(&self, ids: &[i64]) -> Vec<ClientName> {
-        let groups = self
-            .0
+        self.0
             .iter()
-            .filter(|(parts, _)| ids.iter().any(|id| parts.contains(id)));
-        groups.map(|(_, name)| *name).collect()
+            .filter(|(parts, _)| ids.iter().any(|id| parts.contains(id)))
+            .map(|(_, name)| *name)
+            .collect()
     }
 
     fn get_or_add(

@@ -36,12 +36,12 @@ pub(super) fn import(dns: ConfigNode<'_>, hosts_file: &str, draft: &mut SetupDra
         draft,
     );
     for (key, option) in [("hostRecord", "host-record"), ("cnameRecords", "cname")] {
-        let lines = Vec::from_iter(
-            dns.get(key)
-                .lines()
-                .iter()
-                .map(|value| format!("{option}={value}")),
-        );
+        let lines: Vec<_> = dns
+            .get(key)
+            .lines()
+            .iter()
+            .map(|value| format!("{option}={value}"))
+            .collect();
         dnsmasq::import_lines(&lines, draft);
     }
     for (switch, key) in [("force4", "IPv4"), ("force6", "IPv6")] {
@@ -60,7 +60,8 @@ pub(super) fn import(dns: ConfigNode<'_>, hosts_file: &str, draft: &mut SetupDra
 /// Keeps Pi-hole's own `domain` and the fixed ones from the upstreams. Conditional forwarding must
 /// have been imported.
 fn keep_domains_local(dns: ConfigNode<'_>, domain: Option<&Name>, draft: &mut SetupDraft) {
-    let (switch, needs_domain) = (dns.get("domain.local"), dns.get("domainNeeded").is_set());
+    let switch = dns.get("domain.local");
+    let needs_domain = dns.get("domainNeeded").is_set();
     let mut zones = BTreeSet::from(LOCAL_DOMAINS.map(str::to_owned));
     zones.extend(needs_domain.then(String::new));
     if let Some(domain) = domain {

@@ -14,7 +14,8 @@ use crate::notes::Importance;
 const DEFAULT_DAYS: u16 = 91;
 
 pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
-    let (log, notes) = (&mut draft.corefile.query_log, &mut draft.notes);
+    let log = &mut draft.corefile.query_log;
+    let notes = &mut draft.notes;
     if config.get("misc.privacylevel").is_set() {
         log.is_off = true;
         let advice = "the Corefile has no query log and no statistics, because they show names and clients; add querylog to get them";

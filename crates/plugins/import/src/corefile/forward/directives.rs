@@ -99,10 +99,11 @@ impl ForwardDraft {
                     .is_some_and(|address| !address.is_loopback())
                     && upstream.transport != UpstreamTransport::Encrypted
             });
-        let mut servers = plain
+        plain
             .map(|upstream| &upstream.text)
-            .chain(&self.bootstrap_servers);
-        servers.next().map(String::as_str)
+            .chain(&self.bootstrap_servers)
+            .next()
+            .map(String::as_str)
     }
 
     /// Returns the properties that choose an upstream and keep its connections open. `own` are the
@@ -119,11 +120,12 @@ impl ForwardDraft {
             || own
                 .iter()
                 .any(|upstream| upstream.transport != UpstreamTransport::Udp);
-        let properties = policy
+        policy
             .iter()
             .copied()
-            .chain(may_connect.then_some("expire 2m"));
-        properties.map(str::to_owned).collect()
+            .chain(may_connect.then_some("expire 2m"))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Returns the arguments and properties for the upstreams of a zone, or else for the default ones.
