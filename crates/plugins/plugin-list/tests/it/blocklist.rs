@@ -17,7 +17,7 @@ fn repeated_properties_add_up() {
     };
     let names = Vec::from_iter(first.lists().map(|it| it.name()));
     assert_eq!(names, ["a.txt", "b.txt"]);
-    let allowed = Vec::from_iter(first.filter.allow.iter().map(|it| it.to_string()));
+    let allowed: Vec<_> = first.filter.allow.iter().map(|it| it.to_string()).collect();
     assert_eq!(allowed, ["a.example.", "b.example.", "c.example."]);
     assert_eq!(
         (first.filter.clients.len(), &first.filter.rebind_protection),

@@ -19,8 +19,10 @@ const TWO_DIRECTIVES: &str = ".:54 {\n whoami\n}
 #[test]
 fn the_lines_of_one_block_add_up() {
     let settings = config(TWO_DIRECTIVES).clients.expect("the directive").value;
-    let rules = settings.names.iter();
-    let names = rules.flat_map(|rule| rule.ids.iter().map(move |id| format!("{} {id}", rule.name)));
+    let names = settings
+        .names
+        .iter()
+        .flat_map(|rule| rule.ids.iter().map(move |id| format!("{} {id}", rule.name)));
     let expected = [
         "kids-tablet 02:00:00:00:00:07",
         "kids-tablet 192.0.2.7",

@@ -15,8 +15,13 @@ type InvalidValueCase = (&'static str, &'static str, &'static str, &'static str)
 /// Loads a `docker-cluster` with these property lines and returns its cluster settings.
 fn cluster(lines: &str, variables: &[(&str, &str)]) -> Result<ClusterOptions, String> {
     let loaded = load_with(&corefile(lines), variables)?;
-    let mut blocks = loaded.config.blocks.into_iter();
-    let block = blocks.next().expect("a block").value;
+    let block = loaded
+        .config
+        .blocks
+        .into_iter()
+        .next()
+        .expect("a block")
+        .value;
     Ok(block.docker_cluster.expect("docker-cluster").value.cluster)
 }
 
@@ -143,8 +148,8 @@ fn repeated_list_properties_are_merged() {
         "cluster_networks 10.0.0.0/8,192.168.0.1 fd00::/8\ncluster_networks 127.0.0.1\n\
          cluster_allowed_zones a b\ncluster_allowed_zones c",
         &[],
-    );
-    let cluster = cluster.expect("accepted");
+    )
+    .expect("accepted");
     let networks: Vec<String> = cluster.networks.iter().map(ToString::to_string).collect();
     assert_eq!(
         networks,

@@ -6,8 +6,7 @@ use portolan_forward::AllowFrom;
 use crate::support::{assert_refused, assert_warned, config, in_root};
 
 fn console(stanza: &str) -> ConsoleSettings {
-    let console = config(&in_root(stanza)).console;
-    console.expect("a console").value
+    config(&in_root(stanza)).console.expect("a console").value
 }
 
 #[test]

@@ -244,10 +244,13 @@ const SUSPICIOUS: &[(&str, &str, u32, &str)] = &[
 
 /// Returns the warnings, with their line numbers, for a stanza in a block that answers queries.
 fn warnings(stanza: &str) -> Vec<(u32, String)> {
-    let loaded = load(&in_root(&format!("{stanza} ; whoami")));
-    let loaded = loaded.unwrap_or_else(|errors| panic!("{stanza}\n{errors}"));
-    let warnings = loaded.warnings.into_iter();
-    warnings.map(|it| (it.position.line, it.message)).collect()
+    let loaded = load(&in_root(&format!("{stanza} ; whoami")))
+        .unwrap_or_else(|errors| panic!("{stanza}\n{errors}"));
+    loaded
+        .warnings
+        .into_iter()
+        .map(|it| (it.position.line, it.message))
+        .collect()
 }
 
 fn assert_warns(stanza: &str, line: u32, part: &str) {

@@ -478,8 +478,8 @@ fn cache_reads_prefetch_and_stale() {
         .cache
         .expect("cache")
         .value
-        .prefetch;
-    let prefetch = prefetch.expect("prefetch");
+        .prefetch
+        .expect("prefetch");
     assert_eq!(
         (
             prefetch.amount,
@@ -502,8 +502,8 @@ fn cache_reads_prefetch_and_stale() {
         (None, Duration::from_secs(30))
     );
     let verify =
-        stale("cache { serve_stale 2h verify 100ms 30s 1m ; serve_stale_policy Prefer_Positive }");
-    let verify = verify.expect("serve_stale");
+        stale("cache { serve_stale 2h verify 100ms 30s 1m ; serve_stale_policy Prefer_Positive }")
+            .expect("serve_stale");
     let timeout = Duration::from_millis(100);
     assert_eq!(
         (verify.mode, verify.reply_ttl),

@@ -161,8 +161,11 @@ fn linger_accepts_a_duration_or_until_removed() {
         ("linger 1s ; linger until-removed", 5, true),
         ("linger until-removed ; linger 1s", 1, false),
     ] {
-        let docker = stanza(&format!("docker-cluster {{ {lines} }}")).docker_cluster;
-        let docker = docker.expect("docker-cluster").value.docker;
+        let docker = stanza(&format!("docker-cluster {{ {lines} }}"))
+            .docker_cluster
+            .expect("docker-cluster")
+            .value
+            .docker;
         assert_eq!(docker.linger, Duration::from_secs(time), "{lines}");
         assert_eq!(docker.keeps_stopped, keeps_stopped, "{lines}");
     }
@@ -294,8 +297,13 @@ fn allowed_zones_are_merged_and_the_environment_replaces_them() {
     let text = ". {\n docker-cluster {\n label_allowed_zones a,b\n label_allowed_zones c\n }\n}";
     for (value, expected) in [("", &["a.", "b.", "c."][..]), ("d, .", &["d.", "."])] {
         let loaded = load_with(text, &[("LABEL_ALLOWED_ZONES", value)]).expect("accepted");
-        let docker = loaded.config.blocks[0].docker_cluster.as_ref();
-        let zones = docker.expect("docker-cluster").docker.allowed_zones.iter();
+        let zones = loaded.config.blocks[0]
+            .docker_cluster
+            .as_ref()
+            .expect("docker-cluster")
+            .docker
+            .allowed_zones
+            .iter();
         assert_eq!(zones.map(ToString::to_string).collect::<Vec<_>>(), expected);
     }
 }
@@ -398,11 +406,20 @@ fn a_misplaced_tool_name_suggests_names_of() {
 fn engine_sets(stanzas: &str, variables: &[(&str, &str)]) -> Vec<String> {
     let loaded = load_with(&in_root(stanzas), variables).expect(stanzas);
     assert_eq!(loaded.warnings, [], "{stanzas}");
-    let directive = loaded.config.blocks[0].docker_cluster.as_ref();
-    let sets = directive.expect("docker-cluster").engine_sets().map(|set| {
-        let endpoints = Vec::from_iter(set.endpoints.iter().map(|it| it.as_str())).join(",");
-        format!("{endpoints} {:?} {}", set.host.addresses, set.labels[0])
-    });
+    let sets = loaded.config.blocks[0]
+        .docker_cluster
+        .as_ref()
+        .expect("docker-cluster")
+        .engine_sets()
+        .map(|set| {
+            let endpoints = set
+                .endpoints
+                .iter()
+                .map(|it| it.as_str())
+                .collect::<Vec<_>>()
+                .join(",");
+            format!("{endpoints} {:?} {}", set.host.addresses, set.labels[0])
+        });
     sets.collect()
 }
 

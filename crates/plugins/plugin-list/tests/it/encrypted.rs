@@ -7,8 +7,11 @@ use crate::support::{assert_refused, assert_warned, load};
 #[test]
 fn tls_and_quic_share_their_port() {
     let loaded = load("tls://. quic://. https://. {\n tls self\n whoami\n}").unwrap();
-    let keys = loaded.config.blocks[0].keys.iter();
-    let ports: Vec<_> = keys.map(|key| (key.scheme, key.port)).collect();
+    let ports: Vec<_> = loaded.config.blocks[0]
+        .keys
+        .iter()
+        .map(|key| (key.scheme, key.port))
+        .collect();
     assert_eq!(
         ports,
         [

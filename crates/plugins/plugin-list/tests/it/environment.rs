@@ -159,8 +159,11 @@ fn joyride_1_variable_names_cause_a_deprecation_warning() -> Result<(), String> 
         for (value, expected) in [("true", 1), ("false", 1), ("", 0)] {
             let warnings = load_with(FILE, &[(name, value)])?.warnings;
             let note = format!("{name} is deprecated: use {today}");
-            let messages = warnings.iter().map(ToString::to_string);
-            let messages = messages.filter(|warning| warning.contains(&note)).count();
+            let messages = warnings
+                .iter()
+                .map(ToString::to_string)
+                .filter(|warning| warning.contains(&note))
+                .count();
             assert_eq!(messages, expected, "{name}={value}");
         }
     }
@@ -187,8 +190,10 @@ fn variable_references_are_expanded_before_parsing() -> Result<(), String> {
     ] {
         let text = format!(". {{\n forward . {reference}\n}}");
         let config = load_with(&text, variables)?.config;
-        let forwards = config.blocks.first().map(|block| &block.value.forward);
-        let upstreams = forwards
+        let upstreams = config
+            .blocks
+            .first()
+            .map(|block| &block.value.forward)
             .and_then(|all| all.first())
             .map_or(0, |forward| forward.value.upstreams.len());
         assert_eq!(upstreams, expected, "{text}");

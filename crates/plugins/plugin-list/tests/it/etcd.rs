@@ -51,7 +51,12 @@ fn contradictions_are_errors_that_name_the_fix() {
 fn a_zone_that_hides_the_keys_gets_a_warning() {
     let warnings = |directives| {
         let loaded = load(&format!("a.org {{\n{directives}\n}}")).unwrap();
-        Vec::from_iter(loaded.warnings.iter().map(ToString::to_string)).join("\n")
+        loaded
+            .warnings
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join("\n")
     };
     assert!(warnings("file db\n etcd sub.a.org").contains("never used: add 'exact'"));
     assert_eq!(warnings("file db {\n fallthrough\n}\n etcd"), "");

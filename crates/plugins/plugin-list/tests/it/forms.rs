@@ -9,10 +9,11 @@ fn messages(text: &str) -> String {
     let env = |_: &str| None;
     let options = load_options(&env);
     match load_toml("a.toml", text, &options) {
-        Ok(loaded) => {
-            let lines = loaded.warnings.iter().map(|warning| format!("{warning}\n"));
-            lines.collect()
-        }
+        Ok(loaded) => loaded
+            .warnings
+            .iter()
+            .map(|warning| format!("{warning}\n"))
+            .collect(),
         Err(errors) => format!("{errors}\n"),
     }
 }

@@ -91,8 +91,10 @@ fn a_secret_is_hidden_in_every_position() {
             };
             for text in words.into_iter().flat_map(|word| variants(text, word)) {
                 let output = output(&text, is_toml, secret).to_ascii_lowercase();
-                let mut pieces = lower.as_bytes().windows(12);
-                let is_shown = pieces.any(|it| output.contains(str::from_utf8(it).unwrap()));
+                let is_shown = lower
+                    .as_bytes()
+                    .windows(12)
+                    .any(|it| output.contains(str::from_utf8(it).unwrap()));
                 assert!(!is_shown, "{text}\n{output}");
                 hidden += usize::from(output.contains("[hidden]"));
             }

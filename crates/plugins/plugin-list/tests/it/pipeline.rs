@@ -135,8 +135,7 @@ fn localise_queries_accepts_optional_networks() {
     };
     assert_eq!(networks("hosts"), None);
     assert_eq!(networks("hosts { localise_queries }"), Some(Vec::new()));
-    let found = networks("docker-cluster { localise_queries 10.8.0.1/24 fd00::/8 }");
-    let found: Vec<String> = found
+    let found: Vec<String> = networks("docker-cluster { localise_queries 10.8.0.1/24 fd00::/8 }")
         .unwrap_or_default()
         .iter()
         .map(ToString::to_string)

@@ -41,8 +41,10 @@ fn a_host_name_is_a_target_and_may_satisfy_min_up_alone() {
 #[test]
 fn a_host_name_counts_as_32_targets_of_all_pools() {
     let pools = |count: usize| {
-        let pools = (0..count).map(|n| format!("pool p{n}.a.org {{ target web }}"));
-        pools.collect::<Vec<_>>().join(" ; ")
+        (0..count)
+            .map(|n| format!("pool p{n}.a.org {{ target web }}"))
+            .collect::<Vec<_>>()
+            .join(" ; ")
     };
     assert_eq!(stanza(&pools(312)).pool.len(), 312);
     assert_refused(&in_root(&pools(313)), &["a host name counts as 32"]);

@@ -22,8 +22,10 @@ fn corefile_with(lines: &str) -> String {
 }
 
 fn publishers(loaded: &LoadedConfig) -> Vec<&PublisherConfig> {
-    let blocks = loaded.config.blocks.iter();
-    blocks
+    loaded
+        .config
+        .blocks
+        .iter()
         .flat_map(|block| block.plugins.get::<PublisherConfig>())
         .map(|publish| &publish.value)
         .collect()
@@ -328,7 +330,8 @@ fn corefile_for_provider(provider: &str, lines: &str) -> String {
 #[test]
 fn a_token_comes_from_a_file_or_a_variable_and_is_not_shown() {
     let (_directory, path) = file(&format!("{SECRET}\n"));
-    let (line, named) = (format!("token_file {path}"), format!("file:{path}"));
+    let line = format!("token_file {path}");
+    let named = format!("file:{path}");
     for (provider, line, variable) in [
         ("cloudflare", line.as_str(), ("CF_API_TOKEN", OTHER_SECRET)),
         ("cloudflare", "", ("CF_API_TOKEN", &named)),

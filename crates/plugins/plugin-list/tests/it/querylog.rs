@@ -47,11 +47,11 @@ fn the_blocks_share_one_set_of_settings_and_keep_their_own_exceptions() {
         store: HistoryStorage::Off,
     };
     assert_eq!(history(&config), Some(expected));
-    let directives = config
+    let exceptions = config
         .blocks
         .iter()
-        .flat_map(|block| block.plugins.get::<QueryLogDirective>());
-    let exceptions = directives.map(|it| it.except.len() + it.except_clients.len());
+        .flat_map(|block| block.plugins.get::<QueryLogDirective>())
+        .map(|it| it.except.len() + it.except_clients.len());
     assert_eq!(exceptions.collect::<Vec<_>>(), [4, 0]);
 }
 

@@ -27,8 +27,10 @@ fn every_directive_syntax_matches_its_reference_page() {
             .filter(|line| !matches!(*line, "" | "}"))
             .collect();
         let properties = form.properties.iter().map(|property| property.syntax);
-        let declared = std::iter::once(form.syntax).chain(properties);
-        let declared: Vec<&str> = declared.filter(|line| !line.is_empty()).collect();
+        let declared: Vec<&str> = std::iter::once(form.syntax)
+            .chain(properties)
+            .filter(|line| !line.is_empty())
+            .collect();
         assert_eq!(declared, written);
     }
 }
@@ -44,8 +46,8 @@ fn every_key_is_documented_in_the_toml_reference() {
             .flat_map(|property| match property.value {
                 TomlValueKind::Table(parts) | TomlValueKind::Tables(parts) => parts,
                 _ => &[],
-            });
-        let parts = parts.map(|part| part.key.to_owned());
+            })
+            .map(|part| part.key.to_owned());
 
         for key in toml_keys(form).into_iter().chain(parts) {
             let key = key.split('.').next_back().unwrap_or_default().to_owned();

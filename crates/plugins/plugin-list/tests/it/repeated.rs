@@ -8,7 +8,7 @@ use crate::support::{assert_warned, in_root, load, load_options, stanza};
 fn the_warning_names_both_lines_and_the_value_that_is_used() {
     let text = ". {\nhosts /dev/null {\nttl 10\nttl 20 reload 1s\nttl 20\n}\n}\n";
     let loaded = load(text).expect("it loads");
-    let lines = Vec::from_iter(loaded.ignored.iter().map(|it| it.position.line));
+    let lines: Vec<_> = loaded.ignored.iter().map(|it| it.position.line).collect();
     assert_eq!(lines, [3]);
     assert_warned(
         text,

@@ -127,7 +127,8 @@ const ALL_APPLY: &[&str] = &[
 
 #[test]
 fn a_repeated_property_keeps_both_values_or_causes_a_warning() {
-    let (fixture, mut faults) = (Fixture::new(), Vec::new());
+    let fixture = Fixture::new();
+    let mut faults = Vec::new();
     for (form, property) in properties() {
         let Some(sample) = fixture.sample(form, property) else {
             faults.push(format!(
@@ -145,7 +146,8 @@ fn a_repeated_property_keeps_both_values_or_causes_a_warning() {
             Outcome::Kept if !property.is_single => {}
             outcome => faults.push(format!("{both}: {outcome:?}")),
         }
-        let (once, twice) = (sample.stanza(&[first]), sample.stanza(&[first, first]));
+        let once = sample.stanza(&[first]);
+        let twice = sample.stanza(&[first, first]);
         if fixture.outcome(&once, &once, &twice) == Outcome::Warned && property.is_single {
             faults.push(format!("{twice}: a needless warning"));
         }
@@ -155,7 +157,8 @@ fn a_repeated_property_keeps_both_values_or_causes_a_warning() {
 
 #[test]
 fn a_repeated_directive_keeps_both_values_or_causes_a_warning() {
-    let (fixture, mut faults) = (Fixture::new(), Vec::new());
+    let fixture = Fixture::new();
+    let mut faults = Vec::new();
     let mut check = |[first, second]: [String; 2], may_keep: bool| {
         let both = format!("{first} ; {second}");
         match fixture.outcome(&first, &second, &both) {
@@ -190,13 +193,13 @@ fn a_repeated_directive_keeps_both_values_or_causes_a_warning() {
 /// Returns all properties that take a value.
 fn properties() -> impl Iterator<Item = (&'static DirectiveSyntax, &'static PropertySyntax)> {
     portolan_cli::register(portolan_plugin_list::PLUGINS);
-    let all = directive_forms()
+    directive_forms()
         .iter()
-        .flat_map(|&form| form.properties.iter().map(move |it| (form, it)));
-    all.filter(|(form, property)| {
-        !matches!(property.value, TomlValueKind::Flag | TomlValueKind::Lines)
-            && !WITHOUT_CHOICE.contains(&(form.name(), property.name()))
-    })
+        .flat_map(|&form| form.properties.iter().map(move |it| (form, it)))
+        .filter(|(form, property)| {
+            !matches!(property.value, TomlValueKind::Flag | TomlValueKind::Lines)
+                && !WITHOUT_CHOICE.contains(&(form.name(), property.name()))
+        })
 }
 
 /// The result of writing two values in one server block.
@@ -247,9 +250,11 @@ impl Fixture {
     fn sample(&self, form: &DirectiveSyntax, property: &PropertySyntax) -> Option<Sample> {
         let keywords = Vec::from_iter(property.choices());
         let keywords = keywords.first_chunk();
-        let pairs = Vec::from_iter(VALUES.iter().chain(keywords));
-        let entries = REQUIRED.iter().filter(|(name, ..)| *name == form.name());
-        let entries = entries.map(|&(_, arguments, lines)| (arguments, lines));
+        let pairs: Vec<_> = VALUES.iter().chain(keywords).collect();
+        let entries = REQUIRED
+            .iter()
+            .filter(|(name, ..)| *name == form.name())
+            .map(|&(_, arguments, lines)| (arguments, lines));
         let is_other = |line: &&str| line.split(' ').next() != Some(property.name());
         let mut samples = entries
             .chain([("", &[][..])])

@@ -223,7 +223,8 @@ fn the_digest_follows_the_contents_of_the_file() {
 
 #[test]
 fn the_digest_depends_on_which_block_has_which_secret() {
-    let ((_one, one), (_two, two)) = (file(KEY), file(OTHER_KEY));
+    let (_one, one) = file(KEY);
+    let (_two, two) = file(OTHER_KEY);
     let block = |port: u16, path: &str| {
         format!(".:{port} {{\n docker-cluster {{\n cluster_secret_file {path}\n }}\n}}\n")
     };
@@ -244,8 +245,8 @@ fn nothing_shows_a_secret() {
     let (_directory, path) = file(format!("{KEY}\n{OTHER_KEY}\n{words}\nshort"));
     let errors = load_cluster("", &[("CLUSTER_SECRET_FILE", &path)]).expect_err("refused");
     let (_directory, path) = file(format!("{KEY}\n{OTHER_KEY}\n{words}"));
-    let loaded = load_cluster("cluster_enabled true", &[("CLUSTER_SECRET_FILE", &path)]);
-    let loaded = loaded.expect("accepted");
+    let loaded =
+        load_cluster("cluster_enabled true", &[("CLUSTER_SECRET_FILE", &path)]).expect("accepted");
     assert_eq!(secrets(&loaded).len(), 3);
     let debug_output = format!("{loaded:?}");
     assert!(debug_output.contains("secrets: [Key(…), Key(…), Passphrase(…)]"));

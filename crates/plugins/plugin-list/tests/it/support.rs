@@ -8,8 +8,10 @@ struct FakeEnvironment<'a>(&'a [(&'a str, &'a str)]);
 
 impl Environment for FakeEnvironment<'_> {
     fn value(&self, name: &str) -> Option<String> {
-        let found = self.0.iter().find(|(variable, _)| *variable == name);
-        found.map(|(_, value)| (*value).to_owned())
+        self.0
+            .iter()
+            .find(|(variable, _)| *variable == name)
+            .map(|(_, value)| (*value).to_owned())
     }
 
     fn names(&self) -> Vec<String> {

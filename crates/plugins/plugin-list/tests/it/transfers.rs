@@ -46,9 +46,12 @@ fn a_transfer_without_a_zone_causes_a_warning() {
     let warnings = |lines: &str| {
         let text = format!("a.org {{\n whoami\n transfer {{\n to *\n }}\n {lines}\n}}\n");
         let loaded = load(&text).unwrap();
-        let warnings = loaded.warnings.iter().map(ToString::to_string);
-        let about = warnings.filter(|warning| warning.contains("nothing to transfer"));
-        about.collect::<Vec<_>>()
+        loaded
+            .warnings
+            .iter()
+            .map(ToString::to_string)
+            .filter(|warning| warning.contains("nothing to transfer"))
+            .collect::<Vec<_>>()
     };
     for lines in [
         "zone",
@@ -82,8 +85,10 @@ fn secondary_zones_have_primaries_and_an_optional_store() {
         Some(Path::new("/nowhere/copies"))
     );
     assert!(secondary.fallthrough.is_some());
-    let actual = secondary.primaries.iter();
-    let actual = actual.map(|one| (one.server.to_string(), one.key.is_some()));
+    let actual = secondary
+        .primaries
+        .iter()
+        .map(|one| (one.server.to_string(), one.key.is_some()));
     let expected = [
         ("192.0.2.1:53", true),
         ("192.0.2.2:54", true),
@@ -109,8 +114,10 @@ fn keys_come_from_the_block_and_from_files() {
         file.display()
     );
     let found = tsig(&text);
-    let keys = found.keys.iter();
-    let keys = keys.map(|key| format!("{} {}", key.name(), key.algorithm()));
+    let keys = found
+        .keys
+        .iter()
+        .map(|key| format!("{} {}", key.name(), key.algorithm()));
     assert_eq!(
         keys.collect::<Vec<_>>(),
         ["one. hmac-sha512", "two. hmac-sha1"]

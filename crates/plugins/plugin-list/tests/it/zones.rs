@@ -165,10 +165,10 @@ fn a_synthesized_zone_that_secondaries_could_not_use_is_reported() {
 fn forward_after_a_zone_handles_only_cname_targets_and_delegations() {
     let notes = |text: &str| {
         let stages = block(text).stages();
-        let notes = stages
+        stages
             .iter()
-            .map(|stage| format!("{} {}", stage.name, stage.note));
-        notes.collect::<Vec<_>>()
+            .map(|stage| format!("{} {}", stage.name, stage.note))
+            .collect::<Vec<_>>()
     };
     let notes = notes("a.org {\n forward . 192.0.2.1\n file db\n hosts x {\n fallthrough\n }\n}\n");
     let [hosts, file, forward] = &notes[..] else {
