@@ -196,8 +196,11 @@ fn update(
         precedence: PublishPrecedence::Explicit,
     };
     for (origin, rows) in feed.take() {
-        let forward = rows.iter().filter(|row| row.rdata.rtype() != Rtype::PTR);
-        let mut records: Vec<DesiredRecord> = forward.map(record).collect();
+        let mut records: Vec<DesiredRecord> = rows
+            .iter()
+            .filter(|row| row.rdata.rtype() != Rtype::PTR)
+            .map(record)
+            .collect();
         if traefik_is_wan && matches!(origin, Origin::TraefikFile(_)) {
             records
                 .iter_mut()

@@ -118,8 +118,10 @@ fn once(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> {
 
 /// Requests the takeovers from the running server, and returns the exit code.
 fn take_over(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> {
-    let only = args.publisher.as_deref().map(escaped);
-    let only = only
+    let only = args
+        .publisher
+        .as_deref()
+        .map(escaped)
         .map(|it| format!("&publisher={it}"))
         .unwrap_or_default();
     let mut code = 0;

@@ -129,10 +129,12 @@ impl NameChangeHistory {
 
     /// Returns the time of the earliest retry of a failed change after `since`, if any.
     pub(crate) fn next_retry(&self, since: Instant) -> Option<Instant> {
-        let failed = self.past.values();
-        let failed = failed.filter(|past| matches!(past.event, NameChangeOutcome::Error(..)));
-        let retries = failed.map(|past| past.at + past.wait);
-        retries.filter(|retry| *retry > since).min()
+        self.past
+            .values()
+            .filter(|past| matches!(past.event, NameChangeOutcome::Error(..)))
+            .map(|past| past.at + past.wait)
+            .filter(|retry| *retry > since)
+            .min()
     }
 
     /// Forgets the history of a name. Used when the outcome of its last change is unknown.
@@ -252,7 +254,8 @@ mod tests {
     #[test]
     fn a_write_that_does_not_persist_is_tried_three_times_and_then_hourly() {
         // The server returns a different value than the one written.
-        let (mut history, mut now) = (NameChangeHistory::default(), Instant::now());
+        let mut history = NameChangeHistory::default();
+        let mut now = Instant::now();
         for expected in [
             None,
             None,
@@ -276,7 +279,8 @@ mod tests {
     #[test]
     fn a_name_that_reappears_is_deleted_only_twice() {
         // Another host with our owner id recreates the name each time.
-        let (mut history, now) = (NameChangeHistory::default(), Instant::now());
+        let mut history = NameChangeHistory::default();
+        let now = Instant::now();
         for expected in [None, None, Some(NamePublishStatusKind::Contested)] {
             assert_eq!(attempt(&mut history, "", "A 1", now), expected);
         }
@@ -290,7 +294,8 @@ mod tests {
 
     #[test]
     fn a_refused_change_is_retried_once_an_hour() {
-        let (mut history, now) = (NameChangeHistory::default(), Instant::now());
+        let mut history = NameChangeHistory::default();
+        let now = Instant::now();
         let refuse = |history: &mut NameChangeHistory, wanted, existing| {
             history.record_refused(
                 &planned(wanted, existing).changes[0],
@@ -320,7 +325,8 @@ mod tests {
             backoff: 5 * second,
             max_backoff: 15 * second,
         };
-        let (mut history, mut now) = (NameChangeHistory::default(), Instant::now());
+        let mut history = NameChangeHistory::default();
+        let mut now = Instant::now();
         for wait in [5, 10, 15, 15] {
             history.record_failed(
                 &planned("A 1", "").changes[0],
@@ -340,7 +346,8 @@ mod tests {
 
     #[test]
     fn a_name_that_is_no_longer_desired_lingers() {
-        let (mut history, start) = (NameChangeHistory::default(), Instant::now());
+        let mut history = NameChangeHistory::default();
+        let start = Instant::now();
         let linger = Duration::from_mins(5);
         let left = |history: &mut NameChangeHistory, wanted, after| {
             let mut plan = planned(wanted, "A 1");

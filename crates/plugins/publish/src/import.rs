@@ -59,10 +59,8 @@ fn corefile(args: &ImportExternalDnsArgs) -> anyhow::Result<String> {
     };
     let environment = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let (mut flags, mut draft) = (
-        ExternalDnsFlags::new(environment.collect()),
-        CorefileDraft::default(),
-    );
+    let mut flags = ExternalDnsFlags::new(environment.collect());
+    let mut draft = CorefileDraft::default();
     if let Some(file) = file {
         read(file)
             .and_then(|text| manifest::read(&text, &mut flags, &mut draft))

@@ -100,7 +100,8 @@ impl PublisherManager {
     pub fn replace(&self, mut planned: Vec<PlannedPublisher>) {
         self.replace_collectors(planned.iter_mut().filter_map(|it| it.collector.take()));
         let mut running = self.0.running.lock();
-        let (mut kept, mut new) = (Vec::new(), Vec::new());
+        let mut kept = Vec::new();
+        let mut new = Vec::new();
         for planned in planned {
             match running.iter().position(|running| running.matches(&planned)) {
                 Some(index) => kept.push(running.swap_remove(index)),
@@ -209,7 +210,8 @@ impl PublisherManager {
             families.clone()?,
             Box::new(move |zone, names| on_change(zone, names)),
         );
-        let (wan, name) = (self.0.wan.clone(), directive.name.clone());
+        let wan = self.0.wan.clone();
+        let name = directive.name.clone();
         publisher.follow_public(
             wan.public(),
             Box::new(move |zone, records| wan.update_records(&format!("{name} {zone}"), records)),

@@ -83,7 +83,8 @@ impl PublishMetrics {
     }
 
     pub(crate) fn count_change(&self, publisher: &str, op: NameChangeKind, is_success: bool) {
-        let (op, result) = (op.to_string(), result_label(is_success));
+        let op = op.to_string();
+        let result = result_label(is_success);
         self.changes
             .with_label_values(&[publisher, &op, result])
             .inc();

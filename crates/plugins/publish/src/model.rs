@@ -57,8 +57,9 @@ impl ModelZone {
                 rdata: rdata.clone(),
             })
         });
-        let loaded = Zone::from_records(apex, records);
-        loaded.unwrap_or_else(|error| panic!("{error}")).zone
+        Zone::from_records(apex, records)
+            .unwrap_or_else(|error| panic!("{error}"))
+            .zone
     }
 
     /// Applies all changes of a plan, each as a separate update message.

@@ -117,10 +117,8 @@ pub(crate) fn txt_rdata(text: &str) -> Vec<u8> {
 
 /// Strips `suffix` from the end of the name's first label. Returns `None` if the suffix is missing.
 fn without_suffix(ownership_name: &Name, suffix: &str) -> Option<Name> {
-    let (mut labels, mut parts) = (
-        ownership_name.labels(),
-        suffix.split('.').map(str::as_bytes),
-    );
+    let mut labels = ownership_name.labels();
+    let mut parts = suffix.split('.').map(str::as_bytes);
     let mut wire = Vec::new();
     push(labels.next()?.strip_suffix(parts.next()?)?, &mut wire);
     if !parts.all(|part| labels.next() == Some(part)) {
@@ -229,8 +227,9 @@ impl ForeignPublisher {
         };
         let of_type = affixes.ownership_name(text, rtype, true);
         // external-dns before 0.18 also wrote a record without the type, except for AAAA.
-        let of_name = affixes.ownership_name(text, rtype, false);
-        let of_name = of_name.filter(|_| rtype != Rtype::AAAA && !affixes.has_type());
+        let of_name = affixes
+            .ownership_name(text, rtype, false)
+            .filter(|_| rtype != Rtype::AAAA && !affixes.has_type());
         of_type.into_iter().chain(of_name).collect()
     }
 }
@@ -253,7 +252,8 @@ impl OwnershipNameAffixes {
         };
         let rtype = rtype.to_string().to_ascii_lowercase();
         let affix = |affix: &str| affix.to_ascii_lowercase().replace(TYPE_PLACEHOLDER, &rtype);
-        let (prefix, suffix) = (affix(&self.prefix), affix(&self.suffix));
+        let prefix = affix(&self.prefix);
+        let suffix = affix(&self.suffix);
         let kind = match with_type && !self.has_type() {
             true => format!("{rtype}-"),
             false => String::new(),

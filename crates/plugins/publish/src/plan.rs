@@ -382,8 +382,12 @@ impl ZoneChangePlan {
         let is_open = |change: &&NameChange| {
             change.op() == NameChangeKind::Delete && !confirmed.contains(&change.name)
         };
-        let open = self.changes.iter().filter(is_open);
-        let count: usize = open.map(|change| change.parts.len()).sum();
+        let count: usize = self
+            .changes
+            .iter()
+            .filter(is_open)
+            .map(|change| change.parts.len())
+            .sum();
         let exceeds_limit = match max {
             RrsetDeletionLimit::Share(percent) => count * 100 > self.owned * usize::from(percent),
             RrsetDeletionLimit::Count(limit) => count > limit,
@@ -452,16 +456,18 @@ impl PublishedRrset {
     /// invalid data.
     fn from_rrset(set: RrsetRef<'_>, is_proxied: bool) -> Option<Self> {
         let rtype = set.rtype();
-        let data = set.rdata().map(|rdata| {
-            Some(match rtype {
-                Rtype::A => Rdata::A(<[u8; 4]>::try_from(rdata).ok()?.into()),
-                Rtype::AAAA => Rdata::Aaaa(<[u8; 16]>::try_from(rdata).ok()?.into()),
-                Rtype::CNAME => Rdata::Cname(Name::from_wire(rdata).ok()?),
-                Rtype::PTR => Rdata::Ptr(Name::from_wire(rdata).ok()?),
-                _ => return None,
+        let mut data: Vec<Rdata> = set
+            .rdata()
+            .map(|rdata| {
+                Some(match rtype {
+                    Rtype::A => Rdata::A(<[u8; 4]>::try_from(rdata).ok()?.into()),
+                    Rtype::AAAA => Rdata::Aaaa(<[u8; 16]>::try_from(rdata).ok()?.into()),
+                    Rtype::CNAME => Rdata::Cname(Name::from_wire(rdata).ok()?),
+                    Rtype::PTR => Rdata::Ptr(Name::from_wire(rdata).ok()?),
+                    _ => return None,
+                })
             })
-        });
-        let mut data: Vec<Rdata> = data.collect::<Option<_>>()?;
+            .collect::<Option<_>>()?;
         data.sort();
         Some(Self {
             ttl: set.ttl(),

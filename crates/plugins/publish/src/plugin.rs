@@ -113,10 +113,9 @@ fn published_loads(block: &ServerBlock, sources: &[&RunningRecordSource]) -> Vec
     let takes_all = publishers(block)
         .iter()
         .any(|publisher| publisher.all_names);
-    let published = sources
+    sources
         .iter()
-        .filter(|source| source.desired().is_some() && (takes_all || !source.is_local()));
-    published
+        .filter(|source| source.desired().is_some() && (takes_all || !source.is_local()))
         .flat_map(|source| source.loads())
         .cloned()
         .collect()

@@ -256,10 +256,8 @@ impl<P: DnsProvider> Publisher<P> {
         zone.schedule.done(cycle.next, now, rand::random());
         let dropped_ownership_records = self.provider.dropped_ownership_records(&zone.apex);
         if dropped_ownership_records > 0 && zone.report.dropped_ownership_records == 0 {
-            let (problem, hint) = (
-                problems::OWNERSHIP_DROPPED.code,
-                problems::OWNERSHIP_DROPPED_REMEDY,
-            );
+            let problem = problems::OWNERSHIP_DROPPED.code;
+            let hint = problems::OWNERSHIP_DROPPED_REMEDY;
             tracing::warn!(plugin = "publish", publisher, zone = %apex, problem, hint, "the provider does not store ownership records");
         }
         zone.report = Arc::new(ZonePublishStatus {
@@ -273,8 +271,11 @@ impl<P: DnsProvider> Publisher<P> {
 
     /// Logs and reports a failed cycle, and schedules a retry with backoff.
     fn handle_failure(&self, zone: &mut ManagedZone, failure: &PublishError) {
-        let (publisher, apex, now) = (&*self.config.name, &zone.apex, Instant::now());
-        let (err, hint) = (failure.to_string(), failure.hint());
+        let publisher = &*self.config.name;
+        let apex = &zone.apex;
+        let now = Instant::now();
+        let err = failure.to_string();
+        let hint = failure.hint();
         tracing::error!(plugin = "publish", publisher, zone = %apex, err, problem = problems::FAILS.code, hint, "reconciliation failed");
         let mut wait = zone.schedule.failed(now, rand::random());
         if let PublishError::RateLimited(pause) = failure {
@@ -318,11 +319,15 @@ impl<P: DnsProvider> Publisher<P> {
         is_first: bool,
     ) -> Vec<&'w DesiredRecord> {
         let closest = |name: &Name| {
-            let zones = self.config.zones.iter().filter(|zone| name.is_within(zone));
-            zones.max_by_key(|zone| zone.label_count())
+            self.config
+                .zones
+                .iter()
+                .filter(|zone| name.is_within(zone))
+                .max_by_key(|zone| zone.label_count())
         };
-        let all = wanted.values().flat_map(|records| records.iter());
-        let here = all
+        let here = wanted
+            .values()
+            .flat_map(|records| records.iter())
             .filter(|record| record.is_for(&self.config.name))
             .filter(|record| match closest(&record.name) {
                 Some(zone) => zone == apex,

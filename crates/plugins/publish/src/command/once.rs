@@ -114,8 +114,10 @@ fn wanted_among(
     publisher: &PublisherConfig,
 ) -> BTreeSet<Name> {
     let wanted = desired.subscribe().borrow().by_source.clone();
-    let all = wanted.values().flat_map(|desired| desired.iter());
-    all.filter(|record| record.is_for(&publisher.name) && names.contains(&record.name))
+    wanted
+        .values()
+        .flat_map(|desired| desired.iter())
+        .filter(|record| record.is_for(&publisher.name) && names.contains(&record.name))
         .map(|record| record.name.clone())
         .collect()
 }

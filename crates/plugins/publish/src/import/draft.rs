@@ -80,8 +80,9 @@ impl CorefileDraft {
                 let line = text
                     .lines()
                     .zip(1..)
-                    .find(|it| it.1 == error.position().line);
-                let line = line.map(|it| it.0.trim()).unwrap_or_default();
+                    .find(|it| it.1 == error.position().line)
+                    .map(|it| it.0.trim())
+                    .unwrap_or_default();
                 format!(
                     "a flag translates to '{line}', which is invalid: {}",
                     error.message()

@@ -43,8 +43,12 @@ impl ExternalDnsFlags {
 
     /// Adds a command line: `--name=value`, `--name value`, `--name` and `--no-name`.
     pub(super) fn add_arguments(&mut self, arguments: &[impl AsRef<str>]) -> anyhow::Result<()> {
-        let arguments = arguments.iter().map(AsRef::as_ref).zip(1_usize..);
-        let mut arguments = arguments.filter(|it| !it.0.is_empty()).peekable();
+        let mut arguments = arguments
+            .iter()
+            .map(AsRef::as_ref)
+            .zip(1_usize..)
+            .filter(|it| !it.0.is_empty())
+            .peekable();
         while let Some((argument, number)) = arguments.next() {
             // The argument is not quoted, since it may be a secret.
             let (name, value) = split(argument).with_context(|| {
@@ -108,14 +112,19 @@ impl ExternalDnsFlags {
 
     /// Removes a flag, and returns its last value unless that is empty.
     pub(super) fn take(&mut self, name: &str) -> anyhow::Result<Option<String>> {
-        let last = self.given.remove(name).and_then(|mut values| values.pop());
-        let last = last.map(|value| self.resolve(name, value)).transpose()?;
+        let last = self
+            .given
+            .remove(name)
+            .and_then(|mut values| values.pop())
+            .map(|value| self.resolve(name, value))
+            .transpose()?;
         Ok(last.filter(|value| !value.is_empty()))
     }
 
     /// Removes a repeatable flag, and returns its values, each once.
     pub(super) fn take_all(&mut self, name: &str) -> anyhow::Result<Vec<String>> {
-        let (mut all, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut all = Vec::new();
+        let mut seen = BTreeSet::new();
         for value in self.given.remove(name).unwrap_or_default() {
             let value = self.resolve(name, value)?;
             ensure!(
@@ -142,17 +151,21 @@ impl ExternalDnsFlags {
     /// Removes a flag, and returns its duration. A bare number means seconds.
     pub(super) fn take_duration(&mut self, name: &str) -> anyhow::Result<Option<Duration>> {
         let parse = |text: String| {
-            let seconds = text.parse().map(Duration::from_secs);
-            let duration = seconds.or_else(|_| humantime::parse_duration(&text)).ok();
-            duration.with_context(|| format!("--{name}: write a duration such as 30s or 1m30s"))
+            text.parse()
+                .map(Duration::from_secs)
+                .or_else(|_| humantime::parse_duration(&text))
+                .ok()
+                .with_context(|| format!("--{name}: write a duration such as 30s or 1m30s"))
         };
         self.take(name)?.map(parse).transpose()
     }
 
     /// Returns the names of the flags that have not been translated.
     pub(super) fn into_names(self) -> impl Iterator<Item = String> {
-        let given = self.given.into_iter();
-        given.filter(|it| !it.1.is_empty()).map(|it| it.0)
+        self.given
+            .into_iter()
+            .filter(|it| !it.1.is_empty())
+            .map(|it| it.0)
     }
 
     /// Substitutes the variables in a value, and checks that a Corefile can hold it.
@@ -174,7 +187,8 @@ impl ExternalDnsFlags {
 
     /// Substitutes `$(NAME)` as Kubernetes does, and `${NAME}` and `${NAME:=default}` as Flux does.
     fn substitute(&self, text: &str) -> anyhow::Result<String> {
-        let (mut result, mut rest) = (String::new(), text);
+        let mut result = String::new();
+        let mut rest = text;
         loop {
             ensure!(
                 result.len() + rest.len() <= MAX_VALUE_LENGTH,
@@ -195,9 +209,13 @@ impl ExternalDnsFlags {
                     "the variable {name} may be a secret and is not read; write the value itself"
                 );
             }
-            let value = self.variables.get(name).and_then(Option::as_deref);
-            let value = value.or_else(|| self.environment.get(name).map(String::as_str));
-            let value = value.filter(|it| !it.is_empty()).or(default);
+            let value = self
+                .variables
+                .get(name)
+                .and_then(Option::as_deref)
+                .or_else(|| self.environment.get(name).map(String::as_str))
+                .filter(|it| !it.is_empty())
+                .or(default);
             result.push_str(value.with_context(|| {
                 format!("the value of {name} is not known; run '{name}=VALUE portolan import ...'")
             })?);
@@ -226,8 +244,10 @@ fn reference(text: &str) -> Option<(&str, Option<&str>, &str)> {
         Some(text) => text.split_once(')')?,
         None => text.strip_prefix('{')?.split_once('}')?,
     };
-    let parts = body.split_once(":=").or_else(|| body.split_once(":-"));
-    let (name, default) = parts.map_or((body, None), |(name, default)| (name, Some(default)));
+    let (name, default) = body
+        .split_once(":=")
+        .or_else(|| body.split_once(":-"))
+        .map_or((body, None), |(name, default)| (name, Some(default)));
     let is_name = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     is_name.then_some((name, default, rest))
 }

@@ -30,7 +30,8 @@ pub(super) fn read(
     flags: &mut ExternalDnsFlags,
     draft: &mut CorefileDraft,
 ) -> anyhow::Result<()> {
-    let (documents, mut instances) = (documents(text)?, Vec::new());
+    let documents = documents(text)?;
+    let mut instances = Vec::new();
     for root in documents.iter().map(YamlNode::root) {
         if root.at("apiVersion")?.text().is_none() && !root.entries()?.is_empty() {
             instances.push(ExternalDnsInstance::Values(root));
@@ -91,7 +92,8 @@ fn documents(text: &str) -> anyhow::Result<Vec<YamlDocument<'_>>> {
             .get(at + 3)
             .is_none_or(u8::is_ascii_whitespace)
     };
-    let (mut documents, mut start) = (Vec::new(), 0);
+    let mut documents = Vec::new();
+    let mut start = 0;
     for end in starts.filter(is_marker).chain([text.len()]) {
         let part = text.get(start..end).unwrap_or_default();
         documents.push(portolan_yaml::parse(part).map_err(|error| {

@@ -34,8 +34,11 @@ impl<'d> YamlNode<'d> {
 
     /// Returns the items of a list.
     pub(super) fn items(self) -> impl Iterator<Item = Self> {
-        let items = self.id.map(|id| self.document.items(id));
-        items.into_iter().flatten().map(move |id| self.with_id(*id))
+        self.id
+            .map(|id| self.document.items(id))
+            .into_iter()
+            .flatten()
+            .map(move |id| self.with_id(*id))
     }
 
     /// Returns the text of a scalar, or the texts in a list.
@@ -45,8 +48,12 @@ impl<'d> YamlNode<'d> {
 
     /// Returns the entries of a map.
     pub(super) fn entries(self) -> Result<Vec<(&'d str, Self)>, YamlTooComplexError> {
-        let entries = self.id.map(|id| self.document.entries(id)).transpose()?;
-        let entries = entries.into_iter().flatten();
+        let entries = self
+            .id
+            .map(|id| self.document.entries(id))
+            .transpose()?
+            .into_iter()
+            .flatten();
         Ok(entries.map(|(key, id)| (key, self.with_id(id))).collect())
     }
 

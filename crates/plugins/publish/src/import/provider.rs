@@ -71,9 +71,9 @@ fn rfc2136(flags: &mut ExternalDnsFlags, draft: &mut CorefileDraft) -> anyhow::R
     }
 
     if !flags.take_switch("rfc2136-insecure")? {
-        let key = flags.take("rfc2136-tsig-keyname")?;
-        let key =
-            key.context("there is no --rfc2136-tsig-keyname: add it, or --rfc2136-insecure")?;
+        let key = flags
+            .take("rfc2136-tsig-keyname")?
+            .context("there is no --rfc2136-tsig-keyname: add it, or --rfc2136-insecure")?;
         let algorithm = flags.take("rfc2136-tsig-secret-alg")?;
         draft.publish.add("key", [key].into_iter().chain(algorithm));
         flags.discard("rfc2136-tsig-secret");

@@ -116,8 +116,10 @@ fn new_owner(old: &str, affixes: &[String]) -> String {
         .map(String::as_str)
         .collect::<String>();
     let text = format!("portolan {old} {}", affix.replace("%{record_type}", ""));
-    let words = text.split(|c: char| !c.is_ascii_alphanumeric());
-    let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+    let words: Vec<&str> = text
+        .split(|c: char| !c.is_ascii_alphanumeric())
+        .filter(|word| !word.is_empty())
+        .collect();
     let mut owner = words.join("-").to_ascii_lowercase();
     if affixes.is_empty() && owner == format!("portolan-{old}") && owner.len() <= MAX_OWNER_LENGTH {
         return owner;

@@ -90,10 +90,8 @@ fn kinds(
     flags: &mut ExternalDnsFlags,
     draft: &mut CorefileDraft,
 ) -> anyhow::Result<Vec<&'static str>> {
-    let (version, kind) = (
-        flags.take("crd-source-apiversion")?,
-        flags.take("crd-source-kind")?,
-    );
+    let version = flags.take("crd-source-apiversion")?;
+    let kind = flags.take("crd-source-kind")?;
     let is_dns_endpoint = version.is_none_or(|it| it == "externaldns.k8s.io/v1alpha1")
         && kind.is_none_or(|it| it == "DNSEndpoint");
     let mut kinds = Vec::new();

@@ -21,7 +21,8 @@ pub fn routes(publishers: &PublisherManager, readiness: &Readiness) -> Vec<Admin
         method_hint: None,
         handler,
     };
-    let (readiness, awaited) = (readiness.clone(), publishers.clone());
+    let readiness = readiness.clone();
+    let awaited = publishers.clone();
     let is_ready = RouteHandler::new(move |_| {
         ready(match readiness.status() {
             ReadinessStatus::Ready if awaited.are_ready() => AdminResponse::Text("ok\n".to_owned()),

@@ -122,9 +122,11 @@ impl PublisherManager {
 
     fn takeover_remedy(&self, publisher: &str, name: &Name) -> Option<String> {
         let reports = self.0.reports.all();
-        let own = reports.iter().filter(|((it, _), _)| **it == *publisher);
-        let mut entries = own.filter_map(|(_, report)| report.names.get(name));
-        let claimable = entries.find(|entry| entry.is_claimable)?;
+        let claimable = reports
+            .iter()
+            .filter(|((it, _), _)| **it == *publisher)
+            .filter_map(|(_, report)| report.names.get(name))
+            .find(|entry| entry.is_claimable)?;
         claimable.remedy.as_deref().map(str::to_owned)
     }
 
@@ -145,18 +147,21 @@ impl PublisherManager {
             .flat_map(|records| records.iter())
             .any(|record| record.name == *name && record.is_for(publisher));
         // The zones may come from the provider. Until it has listed them, the root represents them.
-        let own = self
+        let mut zones: BTreeMap<_, _> = self
             .0
             .reports
             .all()
             .into_iter()
-            .filter(|((it, _), _)| **it == *publisher);
-        let mut zones: BTreeMap<_, _> = own.map(|((_, zone), report)| (zone, report)).collect();
+            .filter(|((it, _), _)| **it == *publisher)
+            .map(|((_, zone), report)| (zone, report))
+            .collect();
         for zone in &directive.zones {
             zones.entry(zone.clone()).or_default();
         }
-        let within = zones.iter().filter(|(zone, _)| name.is_within(zone));
-        let closest = within.max_by_key(|(zone, _)| zone.label_count());
+        let closest = zones
+            .iter()
+            .filter(|(zone, _)| name.is_within(zone))
+            .max_by_key(|(zone, _)| zone.label_count());
         // Names outside all zones are listed in the report of one of them.
         let listing = zones.values().find(|it| it.names.get(name).is_some());
         let Some(report) = listing

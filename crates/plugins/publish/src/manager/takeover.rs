@@ -34,7 +34,8 @@ impl PublisherManager {
             .filter(is_meant)
             .map(handle)
             .collect();
-        let (deadline, mut publications) = (Instant::now() + TIMEOUT, Vec::new());
+        let deadline = Instant::now() + TIMEOUT;
+        let mut publications = Vec::new();
         for (publisher, takeovers) in meant {
             let request = timeout_at(deadline, takeovers.request(name.clone()));
             if request.await.is_ok() {

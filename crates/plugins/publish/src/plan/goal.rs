@@ -107,7 +107,8 @@ impl<'w> DesiredZoneNames<'w> {
         }
         within.sort_by_key(|&record| &record.name);
         for desired in within.chunk_by(|one, other| one.name == other.name) {
-            let (name, mut merged) = (&desired[0].name, MergedDesiredRecords::default());
+            let name = &desired[0].name;
+            let mut merged = MergedDesiredRecords::default();
             for record in desired {
                 merged.add(record, settings);
             }
@@ -197,8 +198,10 @@ impl MergedDesiredRecords {
         let ttl = record.ttl.unwrap_or(settings.ttl);
         self.ttl = Some(self.ttl.map_or(ttl, |known| known.min(ttl)));
         self.proxied = self.proxied.max(record.proxied);
-        let properties = record.provider_specific.as_deref();
-        let properties = properties.filter(|_| settings.has_provider_specific);
+        let properties = record
+            .provider_specific
+            .as_deref()
+            .filter(|_| settings.has_provider_specific);
         for (name, value) in properties.into_iter().flatten() {
             // The greater value wins, so that the order of the sources does not matter.
             let known = self.provider_specific.entry(name.clone()).or_default();
@@ -271,8 +274,12 @@ impl MergedDesiredRecords {
     /// precedence over CNAME records.
     fn into_goal(self, name: &Name, settings: &PublishPlanSettings) -> DesiredNameRecords {
         // RFC 2181 §8: a TTL has 31 bits.
-        let ttl = self.ttl.unwrap_or(settings.ttl).max(settings.min_ttl);
-        let ttl = ttl.min(settings.max_ttl).min(0x7fff_ffff);
+        let ttl = self
+            .ttl
+            .unwrap_or(settings.ttl)
+            .max(settings.min_ttl)
+            .min(settings.max_ttl)
+            .min(0x7fff_ffff);
         let is_proxied = self.is_proxied(name, settings);
         let empty = PublishedRrset {
             // Cloudflare chooses the TTL of proxied records, and lists it as 1.

@@ -114,8 +114,9 @@ impl NameChangePlanner<'_> {
             .collect();
         let parts = existing
             .iter()
-            .filter(|existing| self.manages(existing.rtype));
-        let parts = parts.filter_map(|existing| existing.part(None)).collect();
+            .filter(|existing| self.manages(existing.rtype))
+            .filter_map(|existing| existing.part(None))
+            .collect();
         self.build_change(name, parts, &existing)
     }
 
@@ -145,11 +146,10 @@ impl NameChangePlanner<'_> {
         let [.., alias] = existing else {
             return NamePlanOutcome::default();
         };
-        let mut managed = existing
+        let mut blocked = existing
             .iter()
-            .filter(|existing| self.manages(existing.rtype));
-        let mut blocked =
-            managed.find_map(|existing| existing.blocks(sets.contains_key(&existing.rtype)));
+            .filter(|existing| self.manages(existing.rtype))
+            .find_map(|existing| existing.blocks(sets.contains_key(&existing.rtype)));
         let mut wanted = existing
             .iter()
             .filter(|existing| sets.contains_key(&existing.rtype));
@@ -175,24 +175,26 @@ impl NameChangePlanner<'_> {
         if self.settings.adopt.is_empty() && existing.iter().all(stays) {
             return NamePlanOutcome::new(None, blocked);
         }
-        let parts = existing.iter().filter_map(|existing| {
-            let wanted = sets.get(&existing.rtype);
-            // An existing RRset may change if it is ours, and a missing one may be created if
-            // nothing blocks the name.
-            let may_change = match (&existing.owner, wanted) {
-                (RrsetOwner::Us(_) | RrsetOwner::Claimed(_), None) => true,
-                (
-                    RrsetOwner::Us(_) | RrsetOwner::Adoptable(..) | RrsetOwner::Claimed(_),
-                    Some(_),
-                ) if existing.set.is_some() => true,
-                (_, wanted) => wanted.is_some() && blocked.is_none(),
-            };
-            if !self.manages(existing.rtype) || !may_change {
-                return None;
-            }
-            existing.part(wanted.cloned())
-        });
-        let parts: Vec<RrsetChange> = parts.collect();
+        let parts: Vec<RrsetChange> = existing
+            .iter()
+            .filter_map(|existing| {
+                let wanted = sets.get(&existing.rtype);
+                // An existing RRset may change if it is ours, and a missing one may be created if
+                // nothing blocks the name.
+                let may_change = match (&existing.owner, wanted) {
+                    (RrsetOwner::Us(_) | RrsetOwner::Claimed(_), None) => true,
+                    (
+                        RrsetOwner::Us(_) | RrsetOwner::Adoptable(..) | RrsetOwner::Claimed(_),
+                        Some(_),
+                    ) if existing.set.is_some() => true,
+                    (_, wanted) => wanted.is_some() && blocked.is_none(),
+                };
+                if !self.manages(existing.rtype) || !may_change {
+                    return None;
+                }
+                existing.part(wanted.cloned())
+            })
+            .collect();
         NamePlanOutcome::new(self.build_change(name, parts, existing), blocked)
     }
 
@@ -280,10 +282,11 @@ impl NameChangePlanner<'_> {
         let is_ours = |rtype: Rtype| parts.iter().any(|part| part.rtype == rtype);
         let mut retired: Vec<OwnershipTxtRrset> = Vec::new();
         let mut needed: Vec<OwnershipTxtRrset> = Vec::new();
-        let untouched = existing
+        let untouched: Vec<Rtype> = existing
             .iter()
-            .filter(|it| it.set.is_some() && !is_ours(it.rtype));
-        let untouched: Vec<Rtype> = untouched.map(|existing| existing.rtype).collect();
+            .filter(|it| it.set.is_some() && !is_ours(it.rtype))
+            .map(|existing| existing.rtype)
+            .collect();
         if parts.iter().any(|part| part.after.is_some()) {
             for existing in existing {
                 if untouched.contains(&existing.rtype) {

@@ -218,7 +218,8 @@ fn a_plan_converges_changes_only_our_records_and_ignores_input_order() {
     let mut changed = 0;
     for seed in 0..zones {
         let random = &mut StdRng::seed_from_u64(seed);
-        let (generated, mut desired) = (RandomZone::new(random), random_desired(random));
+        let generated = RandomZone::new(random);
+        let mut desired = random_desired(random);
         let planned = plan(&desired, &generated.model.zone(), &settings);
         let mut model = generated.model.clone();
         model.apply(&planned, "home");

@@ -31,20 +31,20 @@ pub(crate) fn add_pointers(
             .then_some(name)
     };
     for records in wanted.values_mut() {
-        let named = records
+        let pointers = records
             .iter()
-            .filter(|record| !record.name.is_wildcard() && settings.scope.contains(&record.name));
-        let pointers = named.flat_map(|record| {
-            record
-                .data
-                .iter()
-                .filter_map(reverse)
-                .map(|name| DesiredRecord {
-                    name,
-                    data: vec![Rdata::Ptr(record.name.clone())],
-                    ..record.clone()
-                })
-        });
+            .filter(|record| !record.name.is_wildcard() && settings.scope.contains(&record.name))
+            .flat_map(|record| {
+                record
+                    .data
+                    .iter()
+                    .filter_map(reverse)
+                    .map(|name| DesiredRecord {
+                        name,
+                        data: vec![Rdata::Ptr(record.name.clone())],
+                        ..record.clone()
+                    })
+            });
         *records = records.iter().cloned().chain(pointers).collect();
     }
 }
@@ -58,8 +58,11 @@ pub(crate) fn waiting_names<'w>(
         .values()
         .flat_map(|records| records.iter())
         .filter(|record| record.is_for(publisher));
-    let empty = all.clone().filter(|record| record.data.is_empty());
-    let mut names: BTreeSet<&Name> = empty.map(|record| &record.name).collect();
+    let mut names: BTreeSet<&Name> = all
+        .clone()
+        .filter(|record| record.data.is_empty())
+        .map(|record| &record.name)
+        .collect();
     for record in all.filter(|record| !record.data.is_empty()) {
         names.remove(&record.name);
     }

@@ -54,8 +54,10 @@ impl PublishNameScope {
     /// Returns those of a provider's zones that can contain names of the scope.
     pub(crate) fn select_zones(&self, zones: &BTreeSet<Name>) -> Vec<Name> {
         let closest = |name: &Name| {
-            let above = zones.iter().filter(|zone| name.is_within(zone));
-            above.max_by_key(|zone| zone.label_count())
+            zones
+                .iter()
+                .filter(|zone| name.is_within(zone))
+                .max_by_key(|zone| zone.label_count())
         };
         let is_needed = |zone: &&Name| {
             let overlaps =

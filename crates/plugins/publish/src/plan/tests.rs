@@ -87,7 +87,8 @@ fn put(model: &mut ModelZone, of: &Name, text: &str) {
     {
         let mut words = text.split(' ');
         let rtype: Rtype = words.next().unwrap().parse().unwrap();
-        let (mut ttl, mut data) = (300, Vec::new());
+        let mut ttl = 300;
+        let mut data = Vec::new();
         for word in words {
             let ownership_name = default_ownership_names().name_for(of, rtype);
             match word {

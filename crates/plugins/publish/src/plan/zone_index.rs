@@ -52,7 +52,8 @@ pub(super) struct ForeignOwnershipRecord {
 
 impl<'z> ZoneOwnershipIndex<'z> {
     pub(super) fn new(zone: &'z dyn ZoneContent, settings: &'z PublishPlanSettings) -> Self {
-        let (sets, hasher): (Vec<_>, _) = (zone.rrsets().collect(), RandomState::new());
+        let sets: Vec<_> = zone.rrsets().collect();
+        let hasher = RandomState::new();
         let mut index: Vec<_> = sets
             .iter()
             .map(|(name, _)| hasher.hash_one(name))
@@ -82,15 +83,14 @@ impl<'z> ZoneOwnershipIndex<'z> {
     fn at(&self, name: &Name) -> impl Iterator<Item = RrsetRef<'z>> {
         let hash = self.hasher.hash_one(name);
         let first = self.index.partition_point(|it| it.0 < hash);
-        let alike = self
-            .index
+        self.index
             .iter()
             .skip(first)
-            .take_while(move |it| it.0 == hash);
-        alike.filter_map(move |(_, at)| {
-            let (owner, set) = self.sets.get(*at)?;
-            (owner == name).then_some(*set)
-        })
+            .take_while(move |it| it.0 == hash)
+            .filter_map(move |(_, at)| {
+                let (owner, set) = self.sets.get(*at)?;
+                (owner == name).then_some(*set)
+            })
     }
 
     pub(super) fn apex(&self) -> &Name {
@@ -200,8 +200,11 @@ impl<'z> ZoneOwnershipIndex<'z> {
             .max_by_key(|it| (it.is_current, it.is_adopted));
         let owner = deciding.map(|it| it.owner.clone());
         let is_adopted = deciding.is_some_and(|it| it.is_adopted);
-        let adopted = records.into_iter().filter(|it| is_adopted && it.is_adopted);
-        let mut proofs: Vec<OwnershipTxtRrset> = adopted.map(|it| it.proof).collect();
+        let mut proofs: Vec<OwnershipTxtRrset> = records
+            .into_iter()
+            .filter(|it| is_adopted && it.is_adopted)
+            .map(|it| it.proof)
+            .collect();
         proofs.dedup();
         (owner, proofs)
     }
@@ -248,9 +251,12 @@ impl<'z> ZoneOwnershipIndex<'z> {
             return None;
         }
         // An ownership record in the old format may be the current one of another name.
-        let records = self.foreign_records(name, rtype).into_iter();
-        let records = records.filter(|it| it.is_current || it.is_adopted);
-        let mut proofs: Vec<OwnershipTxtRrset> = records.map(|it| it.proof).collect();
+        let mut proofs: Vec<OwnershipTxtRrset> = self
+            .foreign_records(name, rtype)
+            .into_iter()
+            .filter(|it| it.is_current || it.is_adopted)
+            .map(|it| it.proof)
+            .collect();
         if let Some(set) = self.raw_rrset(ownership_name, Rtype::TXT) {
             let (_, proof) = OwnershipTxtRrset::find(ownership_name, set, parse_plain_owner)
                 .filter(|it| it.1.texts.len() == 1)?;
@@ -263,33 +269,32 @@ impl<'z> ZoneOwnershipIndex<'z> {
     /// the ownership record is left.
     pub(super) fn owned(&self) -> impl Iterator<Item = Name> {
         let usual = ownership::txt_rdata(&ownership::text(&self.settings.owner));
-        let texts = self
-            .sets
+        self.sets
             .iter()
-            .filter(|(_, set)| set.rtype() == Rtype::TXT);
-        texts.filter_map(move |(ownership_name, set)| {
-            let (name, rtype) = self.settings.ownership_names.owned_name(ownership_name)?;
-            let is_ours = set.rdata().eq([&*usual])
-                || matches!(
-                    self.owner_of(&name, rtype, Some(ownership_name)),
-                    RrsetOwner::Us(_)
-                );
-            is_ours.then_some(name)
-        })
+            .filter(|(_, set)| set.rtype() == Rtype::TXT)
+            .filter_map(move |(ownership_name, set)| {
+                let (name, rtype) = self.settings.ownership_names.owned_name(ownership_name)?;
+                let is_ours = set.rdata().eq([&*usual])
+                    || matches!(
+                        self.owner_of(&name, rtype, Some(ownership_name)),
+                        RrsetOwner::Us(_)
+                    );
+                is_ours.then_some(name)
+            })
     }
 
     /// Returns the owner id of a record at `name` that would be adopted if the name were desired.
     pub(super) fn adoptable(&self, name: &Name) -> Option<String> {
-        let types = self
+        let mut owners = self
             .types(name)
-            .filter(|rtype| self.settings.types.contains(rtype));
-        let mut owners = types.map(|rtype| {
-            self.owner_of(
-                name,
-                rtype,
-                self.settings.ownership_names.name_for(name, rtype).as_ref(),
-            )
-        });
+            .filter(|rtype| self.settings.types.contains(rtype))
+            .map(|rtype| {
+                self.owner_of(
+                    name,
+                    rtype,
+                    self.settings.ownership_names.name_for(name, rtype).as_ref(),
+                )
+            });
         owners.find_map(|found| match found {
             RrsetOwner::Adoptable(owner, _) => Some(owner),
             _ => None,

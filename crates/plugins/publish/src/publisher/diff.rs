@@ -21,10 +21,13 @@ pub(super) struct RrsetDiff {
 /// Returns the differences of all RRsets that a change affects.
 pub(super) fn diffs(change: &NameChange, settings: &PublishPlanSettings) -> Vec<RrsetDiff> {
     let only_retires_ownership = change.parts.iter().all(RrsetChange::is_unchanged);
-    let parts = change.parts.iter();
-    let affected = parts.filter(|part| only_retires_ownership || !part.is_unchanged());
+    let affected = change
+        .parts
+        .iter()
+        .filter(|part| only_retires_ownership || !part.is_unchanged());
     let diff = |part: &RrsetChange| {
-        let (before, after) = (part.before.as_ref(), part.after.as_ref());
+        let before = part.before.as_ref();
+        let after = part.after.as_ref();
         RrsetDiff {
             op: match (before, after) {
                 (_, None) => NameChangeKind::Delete,
@@ -79,6 +82,10 @@ fn changes(part: &RrsetChange) -> String {
         (has_other_properties, "properties"),
         (!part.is_owned, "ownership"),
     ];
-    let differing = aspects.into_iter().filter(|(differs, _)| *differs);
-    differing.map(|(_, it)| it).collect::<Vec<_>>().join(", ")
+    aspects
+        .into_iter()
+        .filter(|(differs, _)| *differs)
+        .map(|(_, it)| it)
+        .collect::<Vec<_>>()
+        .join(", ")
 }

@@ -101,7 +101,8 @@ impl<P: DnsProvider> Publisher<P> {
     /// Handles an update of the other cluster members' publishing state, including a change of
     /// leader.
     pub(super) fn on_cluster_update(&mut self, others: PeerPublishState) {
-        let (before, now) = (self.leader().cloned(), Instant::now());
+        let before = self.leader().cloned();
+        let now = Instant::now();
         self.config.plan.scope.shared.clone_from(&others.zones);
         self.others = others;
         for zone in &mut self.zones {
@@ -113,8 +114,9 @@ impl<P: DnsProvider> Publisher<P> {
         if let Some(public) = &mut self.public {
             public.forget();
         }
-        let (publisher, elsewhere, is_active) =
-            (&*self.config.name, self.remote_leader(), self.is_active());
+        let publisher = &*self.config.name;
+        let elsewhere = self.remote_leader();
+        let is_active = self.is_active();
         if let Some(member) = &elsewhere {
             tracing::info!(
                 plugin = "publish",

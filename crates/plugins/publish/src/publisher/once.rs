@@ -35,10 +35,14 @@ impl<P: DnsProvider> Publisher<P> {
         self.config.linger = Duration::ZERO;
         self.run_due_cycles().await;
         let requested = &self.config.plan.take_over;
-        let results = self.all_zones().map(|zone| zone_result(zone, requested));
-        let result = results.max().unwrap_or(PublishRunResult::Empty);
+        let result = self
+            .all_zones()
+            .map(|zone| zone_result(zone, requested))
+            .max()
+            .unwrap_or(PublishRunResult::Empty);
         if result == PublishRunResult::Empty {
-            let (publisher, owner) = (&*self.config.name, &self.config.plan.owner);
+            let publisher = &*self.config.name;
+            let owner = &self.config.plan.owner;
             let hint = match self.is_withdrawing {
                 true => "check 'owner', 'zone' and 'txt_prefix'",
                 false => {
@@ -72,26 +76,32 @@ impl<P: DnsProvider> Publisher<P> {
 
 /// Derives the result of the run for one zone from its report.
 fn zone_result(zone: &ManagedZone, take_over: &BTreeSet<Name>) -> PublishRunResult {
-    let mut states = zone.report.names.values().map(|entry| entry.state);
-    let is_left = states.any(|it| {
-        matches!(
-            it,
-            NamePublishStatusKind::Held
-                | NamePublishStatusKind::Refused
-                | NamePublishStatusKind::Waiting
-        )
-    });
-    let mut requested = take_over.iter().filter_map(|it| zone.report.names.get(it));
-    let is_blocked = requested.any(|it| {
-        matches!(
-            it.state,
-            NamePublishStatusKind::Manual
-                | NamePublishStatusKind::Foreign
-                | NamePublishStatusKind::Conflict
-                | NamePublishStatusKind::Private
-                | NamePublishStatusKind::Waiting
-        )
-    });
+    let is_left = zone
+        .report
+        .names
+        .values()
+        .map(|entry| entry.state)
+        .any(|it| {
+            matches!(
+                it,
+                NamePublishStatusKind::Held
+                    | NamePublishStatusKind::Refused
+                    | NamePublishStatusKind::Waiting
+            )
+        });
+    let is_blocked = take_over
+        .iter()
+        .filter_map(|it| zone.report.names.get(it))
+        .any(|it| {
+            matches!(
+                it.state,
+                NamePublishStatusKind::Manual
+                    | NamePublishStatusKind::Foreign
+                    | NamePublishStatusKind::Conflict
+                    | NamePublishStatusKind::Private
+                    | NamePublishStatusKind::Waiting
+            )
+        });
     match zone.report.failure {
         Some(_) => PublishRunResult::Failed,
         None if is_left || is_blocked || !zone.dry_run_changes.is_empty() => {

@@ -106,7 +106,8 @@ impl<P> Publisher<P> {
         else {
             return;
         };
-        let (mut records, written) = (Vec::new(), std::mem::take(&mut public.written));
+        let mut records = Vec::new();
+        let written = std::mem::take(&mut public.written);
         for record in desired.iter().filter(|it| it.name.is_within(apex)) {
             let (values, ttl) = plan::published_values(record, &self.config.plan);
             for address in values.iter().filter_map(address) {

@@ -34,8 +34,10 @@ impl<P: DnsProvider> Publisher<P> {
     ) -> Result<ZoneSyncResult, PublishError> {
         let mut cycle = ZoneSyncResult::default();
         for _ in 0..MAX_ROUNDS {
-            let names = desired.iter().map(|record| &record.name);
-            let names = names.filter(|name| name.is_within(&zone.apex));
+            let names = desired
+                .iter()
+                .map(|record| &record.name)
+                .filter(|name| name.is_within(&zone.apex));
             let lookups = FallbackNameLookups {
                 names: names.chain(&zone.owned_names).collect(),
                 settings: Some(&self.config.plan),
@@ -69,9 +71,12 @@ impl<P: DnsProvider> Publisher<P> {
             cycle.next = zone.history.linger(&mut planned, self.config.linger, now);
             zone.history.skip_futile_changes(&mut planned, now);
             planned.hold_mass_deletion(self.config.plan.max_delete, &zone.confirmed);
-            let held = planned.skipped.iter();
-            let held = held.filter(|(_, kept)| kept.state == NamePublishStatusKind::Held);
-            zone.held = held.map(|(name, _)| name.clone()).collect();
+            zone.held = planned
+                .skipped
+                .iter()
+                .filter(|(_, kept)| kept.state == NamePublishStatusKind::Held)
+                .map(|(name, _)| name.clone())
+                .collect();
             cycle.claimable = std::mem::take(&mut planned.claimable);
             if self.config.dry_run {
                 self.log_dry_run(zone, &planned);
@@ -106,11 +111,9 @@ impl<P: DnsProvider> Publisher<P> {
         }
         let publisher = self.config.name.clone();
         let count = |op| planned.changes.iter().filter(|it| it.op() == op).count();
-        let (create, update, delete) = (
-            count(NameChangeKind::Create),
-            count(NameChangeKind::Update),
-            count(NameChangeKind::Delete),
-        );
+        let create = count(NameChangeKind::Create);
+        let update = count(NameChangeKind::Update);
+        let delete = count(NameChangeKind::Delete);
         tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, create, update, delete, plan_seconds = planning.as_secs_f64(), "reconcile: planned changes");
         let mut changes = std::mem::take(&mut planned.changes);
         if zone.schedule.failures() > 0 {
@@ -124,7 +127,9 @@ impl<P: DnsProvider> Publisher<P> {
             zone.history.forget(&change.name);
             self.families.count_change(&publisher, change.op(), false);
         }
-        let (now, mut made, mut is_outdated) = (Instant::now(), Vec::new(), false);
+        let now = Instant::now();
+        let mut made = Vec::new();
+        let mut is_outdated = false;
         for (change, outcome) in changes.iter().zip(outcomes) {
             let is_made = outcome == RecordChangeOutcome::Done;
             self.families.count_change(&publisher, change.op(), is_made);

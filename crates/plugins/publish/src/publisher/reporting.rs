@@ -30,9 +30,13 @@ impl<P: DnsProvider> Publisher<P> {
     /// Logs a change that was applied.
     pub(super) fn log_applied(&self, zone: &Name, change: &NameChange) {
         let targets: Vec<String> = change.values().flat_map(|(_, set)| set.texts()).collect();
-        let (publisher, op, targets) = (&*self.config.name, change.op(), targets.join(" "));
-        let before = change.parts.iter().filter_map(|part| part.before.as_ref());
-        let old_targets = before
+        let publisher = &*self.config.name;
+        let op = change.op();
+        let targets = targets.join(" ");
+        let old_targets = change
+            .parts
+            .iter()
+            .filter_map(|part| part.before.as_ref())
             .flat_map(PublishedRrset::texts)
             .collect::<Vec<_>>()
             .join(" ");
@@ -92,8 +96,11 @@ impl<P: DnsProvider> Publisher<P> {
                 Some(skipped) => (skipped.state, skipped.why.clone()),
                 None => (NamePublishStatusKind::Published, String::new()),
             };
-            let before = zone.report.names.get(name);
-            let before = before.filter(|entry| entry.state == state);
+            let before = zone
+                .report
+                .names
+                .get(name)
+                .filter(|entry| entry.state == state);
             let demand = demands
                 .get(name)
                 .copied()
@@ -120,7 +127,8 @@ impl<P: DnsProvider> Publisher<P> {
             };
             if mixed.contains(name) && before.is_none_or(|it| it.sources != entry.sources) {
                 let publisher = &*self.config.name;
-                let (problem, hint) = (problems::NOT_PUBLISHED.code, problems::MIXED_REMEDY);
+                let problem = problems::NOT_PUBLISHED.code;
+                let hint = problems::MIXED_REMEDY;
                 tracing::warn!(plugin = "publish", publisher, zone = %zone.apex, %name, problem, hint, "a name is wanted with addresses and as an alias: addresses come first");
             }
             entries.push((name.clone(), entry));
@@ -144,7 +152,8 @@ impl<P: DnsProvider> Publisher<P> {
             }
             _ => remedy.map(|remedy| (problems::NOT_PUBLISHED.code, remedy)),
         };
-        let ((problem, hint), state) = (problem.unzip(), state.to_string());
+        let (problem, hint) = problem.unzip();
+        let state = state.to_string();
         tracing::warn!(plugin = "publish", publisher, %zone, %name, state, problem, hint, "name left alone: {why}");
     }
 
@@ -174,13 +183,20 @@ impl<P: DnsProvider> Publisher<P> {
         gauge
             .with_label_values(&[publisher])
             .set(self.is_active().into());
-        let failures = self.all_zones().map(|zone| zone.schedule.failures());
-        let failures = failures.max().unwrap_or(0);
+        let failures = self
+            .all_zones()
+            .map(|zone| zone.schedule.failures())
+            .max()
+            .unwrap_or(0);
         let gauge = &self.families.failures;
         gauge.with_label_values(&[publisher]).set(failures.into());
-        let successes = self.zones.iter().map(|zone| zone.report.success);
-        let oldest = successes.min().flatten();
-        let oldest = oldest.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        let oldest = self
+            .zones
+            .iter()
+            .map(|zone| zone.report.success)
+            .min()
+            .flatten()
+            .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         if let Some(oldest) = oldest {
             let seconds = gauge_value(oldest.as_secs());
             let gauge = &self.families.success;

@@ -72,8 +72,10 @@ impl<P: DnsProvider> Publisher<P> {
             return;
         }
         let mut zones = std::mem::take(&mut self.zones);
-        let above = zones.iter_mut().enumerate();
-        let above = above.filter(|(_, zone)| name.is_within(&zone.apex));
+        let above = zones
+            .iter_mut()
+            .enumerate()
+            .filter(|(_, zone)| name.is_within(&zone.apex));
         if let Some((index, zone)) = above.max_by_key(|(_, zone)| zone.apex.label_count()) {
             zone.history.forget(&name);
             self.take_over([name].into());

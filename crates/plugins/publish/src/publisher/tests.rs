@@ -172,7 +172,8 @@ async fn without_transfers_a_name_of_an_earlier_run_is_deleted_when_no_longer_de
 
 #[tokio::test]
 async fn a_confirmation_covers_only_the_names_that_were_held() {
-    let (first, second) = (names("a", 10), names("b", 8));
+    let first = names("a", 10);
+    let second = names("b", 8);
     let all = [&first[..], &second].concat();
     let server = FakeProvider::with(&all);
     let (mut publisher, mut zone) = start(&server);
@@ -195,7 +196,8 @@ async fn a_confirmation_covers_only_the_names_that_were_held() {
 
 #[tokio::test]
 async fn a_name_recreated_by_a_change_with_a_lost_response_is_not_contested() {
-    let (names, server) = (names("app", 1), FakeProvider::with(&[]));
+    let names = names("app", 1);
+    let server = FakeProvider::with(&[]);
     let (mut publisher, mut zone) = start(&server);
     for _ in 0..4 {
         publisher.provider.loses_responses = true;
@@ -214,7 +216,8 @@ async fn a_member_that_keeps_failing_steps_back_until_it_can_list_the_zone() {
     let server = FakeProvider::with(&names);
     server.is_down.store(true, Ordering::Relaxed);
     let (mut publisher, mut zone) = start(&server);
-    let (election, desired) = (PublisherElection::default(), DesiredRecordStore::default());
+    let election = PublisherElection::default();
+    let desired = DesiredRecordStore::default();
     zone.owned_names.extend(names.clone());
     publisher.zones.push(zone);
     publisher.wanted = desired.subscribe();
@@ -266,8 +269,9 @@ async fn a_name_that_waits_for_an_address_keeps_its_pointer() {
     let server = FakeProvider::with(&[]);
     let (mut publisher, mut zone) = start(&server);
     zone.apex = "2.0.192.in-addr.arpa".parse().unwrap();
-    let top = ModelZone::new().0.into_iter();
-    server.model.lock().0 = top
+    server.model.lock().0 = ModelZone::new()
+        .0
+        .into_iter()
         .map(|((_, rtype), set)| ((zone.apex.clone(), rtype), set))
         .collect();
     publisher.config.zones.push(zone.apex.clone());
@@ -289,7 +293,8 @@ async fn a_label_at_another_member_wins_if_it_is_for_this_publisher() {
     for (publisher_name, host) in [("test", 2), ("other", 1)] {
         let server = FakeProvider::with(&[]);
         let (mut publisher, mut zone) = start(&server);
-        let (mut here, mut there) = (desired(name, "A 1"), desired(name, "A 2"));
+        let mut here = desired(name, "A 1");
+        let mut there = desired(name, "A 2");
         here[0].precedence = PublishPrecedence::Explicit;
         there[0].publishers.push(publisher_name.into());
         publisher.wanted = own(here);
