@@ -122,8 +122,10 @@ impl Rfc2136Provider {
         let Some(session) = &mut self.session else {
             return Err(PublishError::Malformed("no connection"));
         };
-        let refused = self.refused_transfers.get(zone);
-        let is_refused = refused.is_some_and(|at| at.elapsed() < RELIST_INTERVAL);
+        let is_refused = self
+            .refused_transfers
+            .get(zone)
+            .is_some_and(|at| at.elapsed() < RELIST_INTERVAL);
         if !self.config.no_axfr && !is_refused {
             let is_current = |listed: &&CachedTransfer| {
                 serial.is_some() && listed.serial == serial && listed.at.elapsed() < RELIST_INTERVAL
@@ -200,7 +202,8 @@ impl Rfc2136Provider {
         let mut waiting = batches(changes, &self.config.plan.owner);
         waiting.reverse();
         while let Some((start, end)) = waiting.pop() {
-            let (mut update, mut aliases) = (DynamicUpdate::default(), Vec::new());
+            let mut update = DynamicUpdate::default();
+            let mut aliases = Vec::new();
             for change in changes.get(start..end).unwrap_or_default() {
                 let mut one = DynamicUpdate::from_change(change, &self.config.plan.owner);
                 if !is_listed {
@@ -313,13 +316,15 @@ impl DnsProvider for Rfc2136Provider {
 /// Splits `changes` into index ranges that each fit into one update message.
 fn batches(changes: &[NameChange], owner: &str) -> Vec<(usize, usize)> {
     let mut batches = Vec::new();
-    let (mut start, mut octets) = (0, 0);
+    let mut start = 0;
+    let mut octets = 0;
     for (index, change) in changes.iter().enumerate() {
         let length = DynamicUpdate::from_change(change, owner).len();
         if index > start && (index - start == MAX_BATCH_NAMES || octets + length > MAX_BATCH_OCTETS)
         {
             batches.push((start, index));
-            (start, octets) = (index, 0);
+            start = index;
+            octets = 0;
         }
         octets += length;
     }

@@ -163,7 +163,8 @@ mod tests {
         assert_eq!((schedule.due() - start).as_secs(), 150);
         // A server that is unresponsive for ten minutes gets at most a dozen attempts.
         let mut schedule = ZoneSyncSchedule::new(TIMING, start);
-        let (mut now, mut attempts) = (start, 0);
+        let mut now = start;
+        let mut attempts = 0;
         while now < start + 600 * SECOND {
             attempts += 1;
             now += 10 * SECOND;

@@ -77,11 +77,13 @@ pub(crate) fn read_key_identity(
     words: &mut ArgumentCursor<'_>,
 ) -> Result<TsigKeyIdentity, ConfigError> {
     let name = words.expect()?;
-    let parsed = key_file::parse_key_name(&name.text);
-    let parsed = parsed.ok_or_else(|| words.error("the key name is not a valid domain name"))?;
+    let parsed = key_file::parse_key_name(&name.text)
+        .ok_or_else(|| words.error("the key name is not a valid domain name"))?;
     let algorithm = words.take().map(|token| {
-        let algorithm = token.text.parse::<TsigAlgorithm>();
-        algorithm.map_err(|error| words.error_at(token, format!("the algorithm is {error}")))
+        token
+            .text
+            .parse::<TsigAlgorithm>()
+            .map_err(|error| words.error_at(token, format!("the algorithm is {error}")))
     });
     Ok(TsigKeyIdentity {
         name: parsed,
@@ -107,8 +109,8 @@ pub(crate) fn publisher_key(
     let file = file.as_ref().map(|token| (token, token.text.as_str()));
     if let Some((token, file)) = file.or_else(|| in_variable.map(|file| (&directive.name, file))) {
         let path = scope.path(file);
-        let key = read_key_file(&path, named.map(|(_, named)| named));
-        let key = key.map_err(|message| error(token, message))?;
+        let key = read_key_file(&path, named.map(|(_, named)| named))
+            .map_err(|message| error(token, message))?;
         warn_if_world_readable(scope, token, &path);
         return Ok(Some(PublisherTsigKey {
             key,
@@ -148,10 +150,8 @@ pub(crate) fn publisher_token(
     provider_variable: &str,
     file: Option<Token>,
 ) -> Result<ApiToken, ConfigError> {
-    let (plugin, at) = (
-        scope.plugin.name(),
-        file.as_ref().unwrap_or(&directive.name),
-    );
+    let plugin = scope.plugin.name();
+    let at = file.as_ref().unwrap_or(&directive.name);
     let error = |message: String| ConfigError::plugin(plugin, &at.position, message);
     let own = secret_variable_name(publisher);
     let text = scope
@@ -206,16 +206,17 @@ pub(crate) fn read_key_file(
         })?;
         return Ok(TsigKey::new(named.name, named.algorithm, &secret));
     }
-    let keys = key_file::keys(&text);
-    let mut keys = keys.map_err(|(line, error)| format!("{file_name}:{line}: {error}"))?;
+    let mut keys =
+        key_file::keys(&text).map_err(|(line, error)| format!("{file_name}:{line}: {error}"))?;
     let Some(named) = named else {
         return match keys.len() {
             1 => Ok(keys.remove(0)),
             _ => Err(format!("{file_name} has several keys: write 'key NAME'")),
         };
     };
-    let key = keys.into_iter().find(|key| *key.name() == named.name);
-    key.ok_or_else(|| format!("{file_name} has no key {}", named.name))
+    keys.into_iter()
+        .find(|key| *key.name() == named.name)
+        .ok_or_else(|| format!("{file_name} has no key {}", named.name))
 }
 
 /// Warns if a secret file is world-readable.

@@ -169,11 +169,10 @@ impl PublisherConfig {
     /// The name is also all that distinguishes accounts, whose tokens are left out of the key, and
     /// the servers behind webhooks on loopback.
     pub(crate) fn job(&self) -> String {
-        let servers = self
+        let mut words: Vec<String> = self
             .servers
             .iter()
-            .chain(self.url.iter().map(|url| &url.server));
-        let mut words: Vec<String> = servers
+            .chain(self.url.iter().map(|url| &url.server))
             .map(|it| format!("{}:{}", it.host, it.port))
             .collect();
         words.extend(self.url.iter().map(|url| url.path.clone()));

@@ -341,15 +341,17 @@ fn read_all<T>(
     words: &mut ArgumentCursor<'_>,
     parse: impl Fn(&str) -> Result<T, String>,
 ) -> Result<Vec<T>, ConfigError> {
-    let tokens = words.expect_rest()?.iter();
-    let parsed =
-        tokens.map(|token| parse(&token.text).map_err(|error| words.error_at(token, error)));
-    parsed.collect()
+    words
+        .expect_rest()?
+        .iter()
+        .map(|token| parse(&token.text).map_err(|error| words.error_at(token, error)))
+        .collect()
 }
 
 fn any_type(text: &str) -> Result<Rtype, String> {
-    let parsed = text.to_ascii_uppercase().parse();
-    parsed.map_err(|_| format!("invalid record type: {text} (such as AAAA or CNAME)"))
+    text.to_ascii_uppercase()
+        .parse()
+        .map_err(|_| format!("invalid record type: {text} (such as AAAA or CNAME)"))
 }
 
 fn read_pattern(words: &mut ArgumentCursor<'_>) -> Result<Regex, ConfigError> {

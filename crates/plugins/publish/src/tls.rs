@@ -9,8 +9,9 @@ use crate::error::PublishError;
 
 /// Builds a TLS client configuration that trusts the CAs in `file`, or those of the system.
 pub(crate) fn tls_config(file: Option<&Path>) -> Result<ClientConfig, PublishError> {
-    let trusted = file.map_or_else(system_authorities, |file| authorities(file).map(Some));
-    let trusted = trusted.map_err(|error| PublishError::Tls(error.to_string()))?;
+    let trusted = file
+        .map_or_else(system_authorities, |file| authorities(file).map(Some))
+        .map_err(|error| PublishError::Tls(error.to_string()))?;
     let none = || PublishError::Tls("this system has no certificate authorities".to_owned());
     client_config(trusted.ok_or_else(none)?, None)
         .map_err(|error| PublishError::Tls(error.to_string()))

@@ -26,8 +26,8 @@ pub(crate) fn add_from_environment(
     }
     for block in blocks {
         if let Some(docker) = &mut block.value.docker_cluster {
-            let (is_clustered, endpoints) =
-                (docker.cluster.enabled, &mut docker.value.docker.endpoints);
+            let is_clustered = docker.cluster.enabled;
+            let endpoints = &mut docker.value.docker.endpoints;
             let set_docker_host = |text: &str| {
                 if endpoints.is_empty() {
                     endpoints.extend(DockerEndpoint::parse(text));
@@ -103,14 +103,24 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnos
 
 /// Warns of domains that `k8s_gateway` with `publish_only` cannot fill.
 fn warn_of_unread_domains(block: &ServerBlock, sink: &mut Diagnostics) {
-    let gateways = block.k8s_gateway.iter().filter(|it| it.publish_only);
-    let read: Vec<&Name> = gateways.flat_map(|it| &it.zones).collect();
+    let read: Vec<&Name> = block
+        .k8s_gateway
+        .iter()
+        .filter(|it| it.publish_only)
+        .flat_map(|it| &it.zones)
+        .collect();
     let own: Vec<&Name> = block.keys.iter().flat_map(|key| &key.zones).collect();
     for publish in publishers(block) {
         let others = own.iter().filter(|_| publish.all_names);
         let zones: Vec<&Name> = read.iter().chain(others).copied().collect();
-        let domains = publish.plan.scope.domains.iter().map(|it| &it.name);
-        let mut unread: Vec<&Name> = domains.chain(&publish.zones).collect();
+        let mut unread: Vec<&Name> = publish
+            .plan
+            .scope
+            .domains
+            .iter()
+            .map(|it| &it.name)
+            .chain(&publish.zones)
+            .collect();
         unread.sort_unstable();
         unread.dedup();
         // Reverse zones are filled from the addresses of other names.

@@ -152,16 +152,16 @@ pub(crate) fn update(
     reports: &BTreeMap<PublishReportKey, Arc<ZonePublishStatus>>,
 ) {
     let zones = |problem: fn(&PublishReportKey, &ZonePublishStatus) -> Option<Problem>| {
-        let all = reports.iter();
-        all.filter_map(move |(key, report)| problem(key, report))
+        reports
+            .iter()
+            .filter_map(move |(key, report)| problem(key, report))
     };
     reporter.replace_with(FAILS, zones(fails), |_| {});
     reporter.replace_with(HELD, zones(held), |_| {});
     reporter.replace_with(CONTESTED, zones(contested), |_| {});
     reporter.replace_with(OWNERSHIP_DROPPED, zones(ownership_dropped), |_| {});
     let names = reports.iter().flat_map(|((publisher, _), report)| {
-        let entries = report.names.all().iter();
-        entries.filter_map(move |(name, entry)| {
+        report.names.all().iter().filter_map(move |(name, entry)| {
             let remedy = entry.remedy.as_deref()?;
             let is_elsewhere = entry.state == NamePublishStatusKind::Outside
                 && has_other(reports, publisher, name);
@@ -191,7 +191,8 @@ fn has_other(
 
 fn fails(key: &PublishReportKey, report: &ZonePublishStatus) -> Option<Problem> {
     let (error, hint) = report.failure.as_ref()?;
-    let (publisher, zone) = (&key.0, zone_text(&key.1));
+    let publisher = &key.0;
+    let zone = zone_text(&key.1);
     let title = match report.elsewhere {
         None => format!("Changes of {zone} are not published."),
         Some(_) => format!("This server cannot take over publishing in {zone}."),
@@ -215,7 +216,8 @@ fn held(key: &PublishReportKey, report: &ZonePublishStatus) -> Option<Problem> {
 
 fn contested(key: &PublishReportKey, report: &ZonePublishStatus) -> Option<Problem> {
     count(report, NamePublishStatusKind::Contested)?;
-    let (publisher, zone) = (&key.0, zone_text(&key.1));
+    let publisher = &key.0;
+    let zone = zone_text(&key.1);
     let title = format!("Another program publishes in {zone} with the same owner.");
     let problem = in_zone(CONTESTED, key, title).with_remedy(CONTESTED_REMEDY);
     Some(problem.with_detail(format!(
@@ -235,7 +237,8 @@ fn ownership_dropped(key: &PublishReportKey, report: &ZonePublishStatus) -> Opti
 }
 
 fn not_published(publisher: &str, name: &Name, entry: &NamePublishStatus, remedy: &str) -> Problem {
-    let (text, why) = (without_final_dot(name), &entry.why);
+    let text = without_final_dot(name);
+    let why = &entry.why;
     let (title, detail) = match entry.state {
         NamePublishStatusKind::Published => (
             format!("The alias for {text} is not published."),
@@ -286,6 +289,11 @@ pub(crate) fn without_final_dot(name: &Name) -> String {
 
 fn sentence(clause: &str) -> String {
     let mut letters = clause.chars();
-    let first = letters.next().into_iter().flat_map(char::to_uppercase);
-    first.chain(letters).chain(['.']).collect()
+    letters
+        .next()
+        .into_iter()
+        .flat_map(char::to_uppercase)
+        .chain(letters)
+        .chain(['.'])
+        .collect()
 }

@@ -81,8 +81,11 @@ async fn matches_wildcard(
         };
         let key = (wildcard, rtype);
         if !known.contains_key(&key) {
-            let there = query_records(session, &key.0, rtype).await?;
-            let there = there.into_iter().map(|record| record.rdata).collect();
+            let there = query_records(session, &key.0, rtype)
+                .await?
+                .into_iter()
+                .map(|record| record.rdata)
+                .collect();
             known.insert(key.clone(), there);
         }
         if known
@@ -110,21 +113,23 @@ async fn query_records(
 
 /// Extracts the records of a name and type from the answer section.
 fn answer_records(message: &Message, name: &Name, rtype: Rtype) -> Vec<ReplyRecord> {
-    let records = message.records().filter(|record| {
-        record.section == Section::Answer
-            && record.rtype == rtype
-            && record.class == Class::IN
-            && record.owner().as_ref() == Some(name)
-    });
-    let records = records.filter_map(|record| {
-        Some(ReplyRecord {
-            section: Section::Answer,
-            owner: name.clone(),
-            rtype,
-            class: record.class,
-            ttl: record.ttl,
-            rdata: record.expanded_rdata()?,
+    let records = message
+        .records()
+        .filter(|record| {
+            record.section == Section::Answer
+                && record.rtype == rtype
+                && record.class == Class::IN
+                && record.owner().as_ref() == Some(name)
         })
-    });
+        .filter_map(|record| {
+            Some(ReplyRecord {
+                section: Section::Answer,
+                owner: name.clone(),
+                rtype,
+                class: record.class,
+                ttl: record.ttl,
+                rdata: record.expanded_rdata()?,
+            })
+        });
     records.collect()
 }

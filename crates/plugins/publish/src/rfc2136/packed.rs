@@ -86,8 +86,10 @@ impl PackedZoneBuilder {
             if record.class != Class::IN {
                 return Err(TransferError::Malformed("a record has the wrong class"));
             }
-            let read = record.owner().zip(record.expanded_rdata());
-            let (owner, rdata) = read.ok_or(TransferError::Malformed("a name cannot be read"))?;
+            let (owner, rdata) = record
+                .owner()
+                .zip(record.expanded_rdata())
+                .ok_or(TransferError::Malformed("a name cannot be read"))?;
             is_over = Some(self.ends(&owner, record.rtype, &rdata)?);
             self.add(&owner, record.rtype, record.ttl, &rdata)?;
         }

@@ -56,30 +56,31 @@ impl DynamicUpdateSession {
         let key = config.key.as_ref().map(|it| it.key.clone());
         let response_timeout = config.timeout;
         let connecting = async {
-            let found = look_up(&server.host, server.port).await;
-            let found = found.map_err(|error| PublishError::Unresolved {
-                host: server.host.clone(),
-                error,
-            })?;
-            let stream = connect_tcp(found.addresses, response_timeout).await;
-            stream.map_err(|error| match error.kind() {
-                ErrorKind::TimedOut => PublishError::Timeout(server.to_string(), response_timeout),
-                _ => PublishError::Unreachable {
-                    server: server.to_string(),
+            let found = look_up(&server.host, server.port).await.map_err(|error| {
+                PublishError::Unresolved {
+                    host: server.host.clone(),
                     error,
-                },
-            })
+                }
+            })?;
+            connect_tcp(found.addresses, response_timeout)
+                .await
+                .map_err(|error| match error.kind() {
+                    ErrorKind::TimedOut => {
+                        PublishError::Timeout(server.to_string(), response_timeout)
+                    }
+                    _ => PublishError::Unreachable {
+                        server: server.to_string(),
+                        error,
+                    },
+                })
         };
-        let stream = timeout(response_timeout, connecting).await;
-        let stream =
-            stream.map_err(|_| PublishError::Timeout(server.to_string(), response_timeout))??;
+        let stream = timeout(response_timeout, connecting)
+            .await
+            .map_err(|_| PublishError::Timeout(server.to_string(), response_timeout))??;
         let stream = match config.tls {
-            true => {
-                let encrypted =
-                    timeout(response_timeout, Box::pin(encrypt(stream, server, config))).await;
-                encrypted
-                    .map_err(|_| PublishError::Timeout(server.to_string(), response_timeout))??
-            }
+            true => timeout(response_timeout, Box::pin(encrypt(stream, server, config)))
+                .await
+                .map_err(|_| PublishError::Timeout(server.to_string(), response_timeout))??,
             false => Box::new(stream),
         };
         Ok(Self {
@@ -146,8 +147,9 @@ impl DynamicUpdateSession {
                 }
             }
         };
-        let transferred = timeout(TRANSFER_TIMEOUT, transferring).await;
-        transferred.map_err(|_| PublishError::Timeout(self.server.to_string(), TRANSFER_TIMEOUT))?
+        timeout(TRANSFER_TIMEOUT, transferring)
+            .await
+            .map_err(|_| PublishError::Timeout(self.server.to_string(), TRANSFER_TIMEOUT))?
     }
 
     /// Sends a request and receives its single response.
@@ -161,15 +163,16 @@ impl DynamicUpdateSession {
         let id = octets.first_chunk().copied().unwrap_or_default();
         let key = self.key.as_ref();
         let exchange = key.map(|key| TsigExchange::begin(key, &mut octets, unix_time().as_secs()));
-        let length = u16::try_from(octets.len());
-        let length = length.map_err(|_| PublishError::Malformed("the query is too long"))?;
+        let length = u16::try_from(octets.len())
+            .map_err(|_| PublishError::Malformed("the query is too long"))?;
         let framed = [&length.to_be_bytes(), &octets[..]].concat();
         let sending = async {
             self.stream.write_all(&framed).await?;
             self.stream.flush().await
         };
-        let sent = timeout(self.timeout, sending).await;
-        sent.map_err(|_| PublishError::Timeout(self.server.to_string(), self.timeout))??;
+        timeout(self.timeout, sending)
+            .await
+            .map_err(|_| PublishError::Timeout(self.server.to_string(), self.timeout))??;
         Ok(PendingDnsRequest {
             id: u16::from_be_bytes(id),
             exchange,
@@ -184,12 +187,12 @@ impl DynamicUpdateSession {
             self.stream.read_exact(&mut octets).await?;
             Ok::<_, std::io::Error>(octets)
         };
-        let read = timeout(self.timeout, reading).await;
-        let mut octets =
-            read.map_err(|_| PublishError::Timeout(self.server.to_string(), self.timeout))??;
+        let mut octets = timeout(self.timeout, reading)
+            .await
+            .map_err(|_| PublishError::Timeout(self.server.to_string(), self.timeout))??;
         self.verify(request, &mut octets)?;
-        let message = Message::parse(octets);
-        let message = message.map_err(|_| PublishError::Malformed("it is not a DNS message"))?;
+        let message = Message::parse(octets)
+            .map_err(|_| PublishError::Malformed("it is not a DNS message"))?;
         if message.id() != request.id {
             return Err(PublishError::Malformed("it does not match the query"));
         }
@@ -207,7 +210,8 @@ impl DynamicUpdateSession {
         };
         let now = unix_time().as_secs();
         let rcode = octets.get(3).map_or(0, |octet| u16::from(octet & 15));
-        let (rcode, clock) = (Rcode(rcode), server_time(octets));
+        let rcode = Rcode(rcode);
+        let clock = server_time(octets);
         let Err(error) = exchange.verify(octets, now) else {
             return Ok(());
         };
@@ -242,8 +246,8 @@ impl PendingDnsRequest {
 
 /// Extracts the zone's serial from an authoritative SOA response.
 fn serial_of(message: &Message, apex: &Name) -> Result<u32, PublishError> {
-    let serial = portolan_zone::serial_of(message, apex);
-    serial.ok_or_else(|| PublishError::NotAuthoritative(apex.clone(), message.rcode()))
+    portolan_zone::serial_of(message, apex)
+        .ok_or_else(|| PublishError::NotAuthoritative(apex.clone(), message.rcode()))
 }
 
 /// Builds a query with a random id.
@@ -269,12 +273,12 @@ async fn encrypt(
 ) -> Result<Box<dyn ByteStream>, PublishError> {
     let mut tls = crate::tls::tls_config(config.authorities.as_deref())?;
     tls.alpn_protocols = vec![b"dot".to_vec()];
-    let name = ServerName::try_from(server.host.clone());
-    let name = name.map_err(|error| PublishError::Tls(error.to_string()))?;
+    let name = ServerName::try_from(server.host.clone())
+        .map_err(|error| PublishError::Tls(error.to_string()))?;
     let stream = TlsConnector::from(Arc::new(tls))
         .connect(name, stream)
-        .await;
-    let stream = stream.map_err(|error| PublishError::Tls(error.to_string()))?;
+        .await
+        .map_err(|error| PublishError::Tls(error.to_string()))?;
     match stream.get_ref().1.protocol_version() {
         Some(ProtocolVersion::TLSv1_3) => Ok(Box::new(stream)),
         _ => Err(PublishError::Tls(

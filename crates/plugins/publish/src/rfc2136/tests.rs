@@ -110,8 +110,10 @@ fn deletion(rtype: Rtype) -> Vec<u8> {
 /// Plans the creation of these names in an empty zone.
 fn changes(labels: &[&str]) -> Vec<NameChange> {
     let name = |label: &&str| format!("{label}.example.org").parse().unwrap();
-    let wanted = labels.iter().flat_map(|label| desired(&name(label), "A 1"));
-    let wanted: Vec<DesiredRecord> = wanted.collect();
+    let wanted: Vec<DesiredRecord> = labels
+        .iter()
+        .flat_map(|label| desired(&name(label), "A 1"))
+        .collect();
     plan(&wanted, &ModelZone::new().zone(), &settings()).changes
 }
 

@@ -90,12 +90,12 @@ impl DynamicUpdate {
             alias.is_some() && addresses.clone().any(|part| part.before.is_some());
         if let Some(alias) = alias.filter(|alias| alias.before.is_none()) {
             if replaces_addresses {
-                let missing = CNAME_CONFLICTS
+                let none = CNAME_CONFLICTS
                     .iter()
                     .chain(&ADDRESS_TYPES)
-                    .filter(|rtype| part_of(**rtype).filter(exists).is_none());
-                let others = missing.chain([&alias.rtype]);
-                let none = others.map(|rtype| UpdatePrerequisite::NoSet(name.clone(), *rtype));
+                    .filter(|rtype| part_of(**rtype).filter(exists).is_none())
+                    .chain([&alias.rtype])
+                    .map(|rtype| UpdatePrerequisite::NoSet(name.clone(), *rtype));
                 update.prerequisites.extend(none);
                 // A server that signs the zone drops the alias if only the address RRsets are
                 // deleted.
@@ -112,8 +112,9 @@ impl DynamicUpdate {
                 part_of(*rtype).filter(exists).is_some() || change.untouched.contains(rtype)
             };
             let free = ownership::publishable_types(name);
-            let none = free.filter(|rtype| !is_known(rtype));
-            let none = none.map(|rtype| UpdatePrerequisite::NoSet(name.clone(), rtype));
+            let none = free
+                .filter(|rtype| !is_known(rtype))
+                .map(|rtype| UpdatePrerequisite::NoSet(name.clone(), rtype));
             update.prerequisites.extend(none);
         }
         // Deletions come first, to make room for the additions.
@@ -144,13 +145,13 @@ impl DynamicUpdate {
                 self.prerequisites.push(texts);
             }
         }
-        let new = change
+        let free = change
             .parts
             .iter()
-            .filter(|part| part.after.is_some() && !part.is_owned);
-        let ownership_names = new.filter_map(|part| part.ownership_name.clone());
-        let free = ownership_names.filter(|ownership_name| !seen.contains(ownership_name));
-        let free = free.map(|ownership_name| UpdatePrerequisite::NoSet(ownership_name, Rtype::TXT));
+            .filter(|part| part.after.is_some() && !part.is_owned)
+            .filter_map(|part| part.ownership_name.clone())
+            .filter(|ownership_name| !seen.contains(ownership_name))
+            .map(|ownership_name| UpdatePrerequisite::NoSet(ownership_name, Rtype::TXT));
         self.prerequisites.extend(free);
     }
 
@@ -189,8 +190,11 @@ impl DynamicUpdate {
     pub(crate) fn narrow_deletion(&mut self, change: &NameChange) -> Option<Self> {
         let is_whole = |edit: &UpdateOperation| matches!(edit, UpdateOperation::DeleteName(_));
         let index = self.edits.iter().position(is_whole)?;
-        let ours = change.parts.iter().filter(|part| part.before.is_some());
-        let gone = ours.map(|part| UpdateOperation::DeleteSet(change.name.clone(), part.rtype));
+        let gone = change
+            .parts
+            .iter()
+            .filter(|part| part.before.is_some())
+            .map(|part| UpdateOperation::DeleteSet(change.name.clone(), part.rtype));
         self.edits.splice(index..=index, gone);
         let is_alias =
             |edit: &&UpdateOperation| matches!(edit, UpdateOperation::Add(_, Rtype::CNAME, ..));

@@ -188,20 +188,22 @@ fn build_publisher(
     let mut server =
         values::parse_server(&host, DEFAULT_PORT).map_err(|error| one.invalid("host", &error))?;
     if let Some(port) = one.text("port") {
-        let port = port.parse().ok().filter(|port| *port != 0);
-        server.port =
-            port.ok_or_else(|| one.invalid("port", "the port must be from 1 to 65535"))?;
+        server.port = port
+            .parse()
+            .ok()
+            .filter(|port| *port != 0)
+            .ok_or_else(|| one.invalid("port", "the port must be from 1 to 65535"))?;
     }
     publish.servers.push(server);
     let zone = one.text("zone").ok_or_else(|| one.missing("zone"))?;
     publish.zones = parse_zones(&zone).map_err(|error| one.invalid("zone", &error.to_string()))?;
     publish.key = read_key(one)?;
     if let Some(ttl) = one.text("min-ttl") {
-        let ttl = parse_ttl(&ttl);
-        publish.plan.min_ttl = ttl.ok_or_else(|| one.invalid("min-ttl", "seconds"))?;
+        publish.plan.min_ttl = parse_ttl(&ttl).ok_or_else(|| one.invalid("min-ttl", "seconds"))?;
     }
-    let timeout = one.duration("timeout", "timeout", values::TIMEOUT_BOUNDS)?;
-    publish.timeout = timeout.unwrap_or(publish.timeout);
+    publish.timeout = one
+        .duration("timeout", "timeout", values::TIMEOUT_BOUNDS)?
+        .unwrap_or(publish.timeout);
     let owner = all
         .text("owner-id")
         .unwrap_or_else(|| DEFAULT_OWNER.to_owned());
@@ -212,10 +214,12 @@ fn build_publisher(
     });
     publish.linger = Duration::ZERO;
     let timing = &mut publish.timing;
-    let interval = all.duration("interval", "interval", values::INTERVAL_BOUNDS)?;
-    timing.interval = interval.unwrap_or(timing.interval);
-    let debounce = all.duration("debounce", "debounce", values::DEBOUNCE_BOUNDS)?;
-    timing.debounce = debounce.unwrap_or(Duration::from_secs(5));
+    timing.interval = all
+        .duration("interval", "interval", values::INTERVAL_BOUNDS)?
+        .unwrap_or(timing.interval);
+    timing.debounce = all
+        .duration("debounce", "debounce", values::DEBOUNCE_BOUNDS)?
+        .unwrap_or(Duration::from_secs(5));
     let configured_base =
         all.duration("reconcile-backoff-base", "backoff", values::BACKOFF_BOUNDS)?;
     let configured_max =
@@ -228,11 +232,15 @@ fn build_publisher(
         publish.dry_run =
             parse_go_bool(&flag).ok_or_else(|| all.invalid("dry-run", "expected true or false"))?;
     }
-    let port = all.text("health-port").map(|port| {
-        let port = port.parse().ok();
-        port.ok_or_else(|| all.invalid("health-port", "expected a port, or 0 for none"))
-    });
-    let port = port.transpose()?.unwrap_or(8080);
+    let port = all
+        .text("health-port")
+        .map(|port| {
+            port.parse()
+                .ok()
+                .ok_or_else(|| all.invalid("health-port", "expected a port, or 0 for none"))
+        })
+        .transpose()?
+        .unwrap_or(8080);
     publish.health_port = Some(port).filter(|port| *port != 0);
     Ok(publish)
 }
@@ -242,14 +250,14 @@ fn read_key(one: &PrefixedEnvVars<'_>) -> Result<Option<PublisherTsigKey>, Strin
     let Some(name) = one.text("tsig-key") else {
         return Ok(None);
     };
-    let name = key_file::parse_key_name(&name);
-    let name = name.ok_or_else(|| one.invalid("tsig-key", "not a valid domain name"))?;
+    let name = key_file::parse_key_name(&name)
+        .ok_or_else(|| one.invalid("tsig-key", "not a valid domain name"))?;
     let algorithm = one
         .text("tsig-alg")
-        .map(|text| text.parse::<TsigAlgorithm>());
-    let algorithm = algorithm.transpose();
-    let algorithm = algorithm.map_err(|error| one.invalid("tsig-alg", &error.to_string()))?;
-    let algorithm = algorithm.unwrap_or_default();
+        .map(|text| text.parse::<TsigAlgorithm>())
+        .transpose()
+        .map_err(|error| one.invalid("tsig-alg", &error.to_string()))?
+        .unwrap_or_default();
     let named = TsigKeyIdentity { name, algorithm };
     match (one.text("tsig-secret"), one.text("tsig-secret-file")) {
         (Some(_), Some(_)) => Err(format!(
@@ -258,8 +266,7 @@ fn read_key(one: &PrefixedEnvVars<'_>) -> Result<Option<PublisherTsigKey>, Strin
         )),
         (None, None) => Err(one.missing("tsig-secret-file")),
         (Some(secret), None) => {
-            let secret = key_file::decode_secret(secret.trim());
-            let secret = secret
+            let secret = key_file::decode_secret(secret.trim())
                 .ok_or_else(|| one.invalid("tsig-secret", "the value is not valid base64"))?;
             Ok(Some(PublisherTsigKey {
                 key: TsigKey::new(named.name, named.algorithm, &secret),
@@ -268,8 +275,8 @@ fn read_key(one: &PrefixedEnvVars<'_>) -> Result<Option<PublisherTsigKey>, Strin
         }
         (None, Some(file)) => {
             let file = PathBuf::from(file);
-            let key = secret::read_key_file(&file, Some(named));
-            let key = key.map_err(|error| one.invalid("tsig-secret-file", &error))?;
+            let key = secret::read_key_file(&file, Some(named))
+                .map_err(|error| one.invalid("tsig-secret-file", &error))?;
             let file = Some(file);
             Ok(Some(PublisherTsigKey { key, file }))
         }
@@ -300,10 +307,10 @@ impl PrefixedEnvVars<'_> {
         let prefix = variable_name(ZONE_FLAG_PREFIX);
         let zone = |name: &str| {
             let rest = name.strip_prefix(&prefix)?;
-            let mut fields = ZONE_FLAG_SUFFIXES
+            let zone = ZONE_FLAG_SUFFIXES
                 .iter()
-                .map(|field| upper_snake_case(field));
-            let zone = fields.find_map(|field| rest.strip_suffix(&field))?;
+                .map(|field| upper_snake_case(field))
+                .find_map(|field| rest.strip_suffix(&field))?;
             (!zone.is_empty()).then(|| zone.to_owned())
         };
         let zones: BTreeSet<String> = self
@@ -322,10 +329,11 @@ impl PrefixedEnvVars<'_> {
     /// Returns warnings about unknown variables. If `servers` is empty, the variables may be meant
     /// for another program, so only likely typos are reported.
     fn unknown_variable_warnings(&self, servers: &[(Option<String>, String)]) -> Vec<String> {
-        let flags = COMMON_FLAGS
+        let mut known: Vec<String> = COMMON_FLAGS
             .into_iter()
-            .chain(IGNORED_FLAGS.map(|(flag, ..)| flag));
-        let mut known: Vec<String> = flags.map(variable_name).collect();
+            .chain(IGNORED_FLAGS.map(|(flag, ..)| flag))
+            .map(variable_name)
+            .collect();
         let single = variable_name(SERVER_FLAG_PREFIX);
         for prefix in servers.iter().map(|(_, it)| it).chain([&single]) {
             let prefix = prefix.trim_end_matches('_');
@@ -362,9 +370,10 @@ impl PrefixedEnvVars<'_> {
         let Some(text) = self.text(flag) else {
             return Ok(None);
         };
-        let time = SignedDuration::parse(&text).ok();
-        let time = time.and_then(SignedDuration::non_negative);
-        let time = time.ok_or_else(|| self.invalid(flag, "expected a duration such as 30s"))?;
+        let time = SignedDuration::parse(&text)
+            .ok()
+            .and_then(SignedDuration::non_negative)
+            .ok_or_else(|| self.invalid(flag, "expected a duration such as 30s"))?;
         let time = bounds.check(what, time);
         time.map(Some).map_err(|error| self.invalid(flag, &error))
     }

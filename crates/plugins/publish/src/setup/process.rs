@@ -39,8 +39,9 @@ pub(super) fn read_settings(config: &mut ValidatedConfig, env: Env<'_>, sink: &m
         "EXTERNAL_DNS_SHUTDOWN_TIMEOUT",
         "a duration such as 30s",
         &mut |text| {
-            let duration = SignedDuration::parse(text).ok();
-            config.shutdown_timeout = duration.and_then(SignedDuration::non_negative);
+            config.shutdown_timeout = SignedDuration::parse(text)
+                .ok()
+                .and_then(SignedDuration::non_negative);
             config.shutdown_timeout.is_some()
         },
     );

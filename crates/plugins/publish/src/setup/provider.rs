@@ -21,10 +21,12 @@ const TYPE_PLACEHOLDER: &str = "%{record_type}";
 
 impl PublishProviderKind {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
-        let mut all = [Self::Rfc2136, Self::Cloudflare, Self::Gandi, Self::Webhook].into_iter();
-        all.find(|provider| provider.name() == text).ok_or_else(|| {
-            format!("unknown provider '{text}': write rfc2136, cloudflare, gandi or webhook")
-        })
+        [Self::Rfc2136, Self::Cloudflare, Self::Gandi, Self::Webhook]
+            .into_iter()
+            .find(|provider| provider.name() == text)
+            .ok_or_else(|| {
+                format!("unknown provider '{text}': write rfc2136, cloudflare, gandi or webhook")
+            })
     }
 
     /// Sets this provider in the `publish` settings, along with the provider's defaults and limits.
@@ -94,12 +96,12 @@ pub(super) fn read_addresses(
         PublishProviderKind::Webhook => "http://127.0.0.1:8888",
     };
     // The error does not quote the URL, which may contain a password.
-    let url = parse_url(words.take().map_or(default_url, |token| &token.text));
-    let url = url.ok_or_else(|| {
-        words.error(format!(
-            "write a URL as in {default_url}, without user or query"
-        ))
-    })?;
+    let url =
+        parse_url(words.take().map_or(default_url, |token| &token.text)).ok_or_else(|| {
+            words.error(format!(
+                "write a URL as in {default_url}, without user or query"
+            ))
+        })?;
     let is_local = url
         .server
         .host
@@ -206,13 +208,15 @@ fn parse_txt_prefix(text: &str) -> Result<String, String> {
     let is_good = |it: &&str| {
         it.contains(TYPE_PLACEHOLDER) && parse_label(&it.replace(TYPE_PLACEHOLDER, "cname")).is_ok()
     };
-    let good = text.strip_suffix('.').filter(is_good).map(str::to_owned);
-    good.ok_or_else(|| {
-        format!(
-            "write one label that contains the type placeholder and ends with a dot, as in \
+    text.strip_suffix('.')
+        .filter(is_good)
+        .map(str::to_owned)
+        .ok_or_else(|| {
+            format!(
+                "write one label that contains the type placeholder and ends with a dot, as in \
              portolan-{TYPE_PLACEHOLDER}."
-        )
-    })
+            )
+        })
 }
 
 /// Parses `txt_suffix`. A separator is required before the type, to distinguish `appaaa` with `a`

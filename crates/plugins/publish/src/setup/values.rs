@@ -112,8 +112,8 @@ pub(super) fn parse_names(text: &str) -> Result<bool, String> {
 /// Parses a domain filter. A leading dot selects only subdomains.
 pub(super) fn parse_domain(text: &str) -> Result<DomainFilter, String> {
     let below = text.strip_prefix('.').filter(|below| !below.is_empty());
-    let name = Name::from_ascii_or_idn(below.unwrap_or(text));
-    let name = name.map_err(|error| format!("'{text}': {error}"))?;
+    let name = Name::from_ascii_or_idn(below.unwrap_or(text))
+        .map_err(|error| format!("'{text}': {error}"))?;
     Ok(DomainFilter {
         name,
         is_below: below.is_some(),
@@ -122,8 +122,7 @@ pub(super) fn parse_domain(text: &str) -> Result<DomainFilter, String> {
 
 pub(super) fn publishable_type(text: &str) -> Result<Rtype, String> {
     let rtype = text.parse::<Rtype>().ok();
-    let known = rtype.filter(|rtype| DEFAULT_TYPES.contains(rtype) || *rtype == Rtype::PTR);
-    known.ok_or_else(|| {
+    rtype.filter(|rtype| DEFAULT_TYPES.contains(rtype) || *rtype == Rtype::PTR).ok_or_else(|| {
         format!(
             "'{text}' records cannot be published: the supported types are A, AAAA, CNAME and PTR"
         )
@@ -162,10 +161,11 @@ pub(super) fn parse_target(
 /// Parses the value of `max_delete`: a percentage or a count.
 pub(super) fn delete_limit(text: &str) -> Result<RrsetDeletionLimit, String> {
     let limit = match text.strip_suffix('%') {
-        Some(share) => {
-            let share = share.parse().ok().filter(|share| *share <= 100);
-            share.map(RrsetDeletionLimit::Share)
-        }
+        Some(share) => share
+            .parse()
+            .ok()
+            .filter(|share| *share <= 100)
+            .map(RrsetDeletionLimit::Share),
         None => text.parse().ok().map(RrsetDeletionLimit::Count),
     };
     limit.ok_or_else(|| {

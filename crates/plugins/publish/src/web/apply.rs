@@ -204,10 +204,11 @@ impl HttpProvider {
                 return Ok(RecordChangeOutcome::Outdated);
             }
             Some(records) => {
-                let left = steps
+                let left: Vec<RrsetWriteStep> = steps
                     .iter()
-                    .filter(|it| it.progress(records) != RrsetWriteProgress::Applied);
-                let left: Vec<RrsetWriteStep> = left.map(|it| it.rebased(records)).collect();
+                    .filter(|it| it.progress(records) != RrsetWriteProgress::Applied)
+                    .map(|it| it.rebased(records))
+                    .collect();
                 let outcome = self.write(zone, &left).await?;
                 run.is_uncommitted &= left.is_empty() || outcome != RecordChangeOutcome::Done;
                 outcome

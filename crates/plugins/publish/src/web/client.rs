@@ -120,7 +120,10 @@ impl ProviderApiClient {
         open: impl Fn(ProviderApiResponse) -> Result<(Value, Option<u64>), PublishError>,
         read: impl Fn(&Value) -> Option<T>,
     ) -> Result<Vec<T>, PublishError> {
-        let (mut all, mut count, mut octets, mut first) = (Vec::new(), 0, 0, None);
+        let mut all = Vec::new();
+        let mut count = 0;
+        let mut octets = 0;
+        let mut first = None;
         for page in 1..=MAX_PAGES {
             let answer = self
                 .send(Method::GET, &format!("{path}&page={page}"), None)
@@ -165,10 +168,10 @@ impl ProviderApiClient {
         let is_post = method == Method::POST;
         let address = self.address()?;
         let exchange = Box::pin(self.exchange(address, method, path, body));
-        let answer = tokio::time::timeout(self.timeout, exchange).await;
-        let answer = answer
-            .map_err(|_| PublishError::Timeout(self.endpoint.server.to_string(), self.timeout))?;
-        let answer = answer.map_err(|error| self.failure(error))?;
+        let answer = tokio::time::timeout(self.timeout, exchange)
+            .await
+            .map_err(|_| PublishError::Timeout(self.endpoint.server.to_string(), self.timeout))?
+            .map_err(|error| self.failure(error))?;
         let now = Instant::now();
         if let Some(pause) = answer.header("ratelimit").and_then(pause) {
             self.paused_until = now + pause;
@@ -189,8 +192,9 @@ impl ProviderApiClient {
                 Err(self.reload_token(PublishError::Token(answer.message)).await)
             }
             429 => {
-                let seconds = answer.header("retry-after").and_then(|it| it.parse().ok());
-                let pause = seconds
+                let pause = answer
+                    .header("retry-after")
+                    .and_then(|it| it.parse().ok())
                     .map_or(DEFAULT_PAUSE, Duration::from_secs)
                     .min(MAX_PAUSE);
                 self.blocked_until = now + pause;

@@ -81,8 +81,11 @@ impl CloudflareApi {
             let named = zones.into_iter().filter(|(_, (name, _))| name == apex);
             self.found.extend(named.max().map(|(_, zone)| zone));
         }
-        let id = self.given.get(apex).or_else(|| self.found.get(apex));
-        let id = id.ok_or_else(|| PublishError::UnknownZone(bare(apex)))?;
+        let id = self
+            .given
+            .get(apex)
+            .or_else(|| self.found.get(apex))
+            .ok_or_else(|| PublishError::UnknownZone(bare(apex)))?;
         Ok(format!("/zones/{id}/dns_records"))
     }
 
@@ -185,7 +188,8 @@ fn comment(old: &str, configured: &str, settings: &PublishPlanSettings) -> Strin
     let (ownership_words, words): (Vec<_>, Vec<_>) = old
         .split(' ')
         .partition(|word| listing::comment_owner(word).is_some());
-    let (ownership_text, note) = (ownership::text(&settings.owner), words.join(" "));
+    let ownership_text = ownership::text(&settings.owner);
+    let note = words.join(" ");
     match note.trim() {
         "" => format!("{ownership_text} {configured}")
             .trim_end()

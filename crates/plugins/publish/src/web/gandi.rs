@@ -97,7 +97,9 @@ impl GandiApi {
         step: &RrsetWriteStep,
         is_new: bool,
     ) -> Result<RecordChangeOutcome, PublishError> {
-        let (name, rtype, zone) = (bare(&step.key.0), step.key.1, bare(apex));
+        let name = bare(&step.key.0);
+        let rtype = step.key.1;
+        let zone = bare(apex);
         let name = name.strip_suffix(&format!(".{zone}")).unwrap_or("@");
         let values = step.values.iter().map(|value| match rtype {
             Rtype::CNAME | Rtype::PTR => format!("{}.", value.trim_end_matches('.')),

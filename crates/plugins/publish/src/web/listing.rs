@@ -173,8 +173,11 @@ pub(super) fn data(rtype: Rtype, records: &[ProviderRecord]) -> BTreeSet<Rdata> 
         Rtype::PTR => Rdata::Ptr(name(text).unwrap_or_else(Name::root)),
         _ => Rdata::Cname(name(text).unwrap_or_else(Name::root)),
     };
-    let texts = records.iter().flat_map(|record| &record.values);
-    let mut data: BTreeSet<Rdata> = texts.map(|text| value(text)).collect();
+    let mut data: BTreeSet<Rdata> = records
+        .iter()
+        .flat_map(|record| &record.values)
+        .map(|text| value(text))
+        .collect();
     if data.is_empty() {
         data.insert(value(""));
     }

@@ -25,8 +25,10 @@ impl SourceRrsetProperties {
     pub(super) fn recognize(&mut self, plan: &mut ZoneChangePlan, records: &ProviderRecordMap) {
         for change in &mut plan.changes {
             for part in &mut change.parts {
-                let wanted = part.after.as_ref();
-                let wanted = wanted.and_then(|it| it.provider_specific.as_ref());
+                let wanted = part
+                    .after
+                    .as_ref()
+                    .and_then(|it| it.provider_specific.as_ref());
                 let key = (change.name.clone(), part.rtype);
                 if let (Some(before), Some(wanted)) = (&mut part.before, wanted)
                     && before.provider_specific.is_none()
@@ -55,8 +57,10 @@ impl SourceRrsetProperties {
 
 /// Reads the provider-specific properties of an external-dns endpoint (an RRset in JSON).
 pub(super) fn read(endpoint: &Value) -> ProviderProperties {
-    let items = endpoint[FIELD].as_array().into_iter().flatten();
-    items
+    endpoint[FIELD]
+        .as_array()
+        .into_iter()
+        .flatten()
         .map(|item| (text(&item["name"]), text(&item["value"])))
         .collect()
 }
@@ -64,10 +68,12 @@ pub(super) fn read(endpoint: &Value) -> ProviderProperties {
 /// Adds to an external-dns endpoint those provider-specific `properties` that it does not have yet.
 pub(super) fn add(endpoint: &mut Value, properties: &ProviderProperties) {
     let known = read(endpoint);
-    let missing = properties.iter();
-    let missing = missing.filter(|(name, _)| get(&known, name).is_none());
-    let all = known.iter().chain(missing);
-    let all: Vec<Value> = all
+    let missing = properties
+        .iter()
+        .filter(|(name, _)| get(&known, name).is_none());
+    let all: Vec<Value> = known
+        .iter()
+        .chain(missing)
         .map(|(name, value)| json!({ "name": name, "value": value }))
         .collect();
     if !all.is_empty() {
@@ -81,15 +87,18 @@ pub(super) fn not_given(
     listed: &[ProviderRecord],
     given: Option<&ProviderProperties>,
 ) -> ProviderProperties {
-    let all = listed.iter().flat_map(|record| &record.provider_specific);
-    all.filter(|(name, _)| given.is_none_or(|given| get(given, name).is_none()))
+    listed
+        .iter()
+        .flat_map(|record| &record.provider_specific)
+        .filter(|(name, _)| given.is_none_or(|given| get(given, name).is_none()))
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect()
 }
 
 fn has_all(record: &ProviderRecord, wanted: &ProviderProperties) -> bool {
-    let mut wanted = wanted.iter();
-    wanted.all(|(name, value)| get(&record.provider_specific, name) == Some(value))
+    wanted
+        .iter()
+        .all(|(name, value)| get(&record.provider_specific, name) == Some(value))
 }
 
 /// Looks up a provider-specific property by name, with or without the `webhook/` prefix that

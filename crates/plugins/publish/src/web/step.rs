@@ -82,8 +82,10 @@ impl RrsetWriteStep {
             );
             if part.before != part.after || needs(RecordOwnershipMode::Comment) {
                 let mut step = Self::deletion(key, records).with_values(after);
-                let given = part.before.as_ref();
-                let given = given.and_then(|it| it.provider_specific.as_deref());
+                let given = part
+                    .before
+                    .as_ref()
+                    .and_then(|it| it.provider_specific.as_deref());
                 step.kept_properties = properties::not_given(&step.before, given);
                 writes.push(step);
             }
@@ -94,16 +96,20 @@ impl RrsetWriteStep {
                 .all(|ownership_step| ownership_step.key.0 != proof.name)
         }) {
             let mut step = Self::deletion((proof.name.clone(), Rtype::TXT), records);
-            let texts = step.before.iter().flat_map(|record| &record.values);
-            let others =
-                texts.filter(|text| *ownership::txt_rdata(&unquoted(text)) != *proof.record);
-            step.values = others.cloned().collect();
+            step.values = step
+                .before
+                .iter()
+                .flat_map(|record| &record.values)
+                .filter(|text| *ownership::txt_rdata(&unquoted(text)) != *proof.record)
+                .cloned()
+                .collect();
             last.push(step);
         }
-        let steps = [ownership_steps, deletions, writes, last]
+        [ownership_steps, deletions, writes, last]
             .into_iter()
-            .flatten();
-        steps.filter(|step| step.operations() > 0).collect()
+            .flatten()
+            .filter(|step| step.operations() > 0)
+            .collect()
     }
 
     /// Creates a step that deletes the listed records of a name and type.
@@ -255,10 +261,11 @@ pub(super) fn rollback(
         .all(|it| progress(it) == RrsetWriteProgress::Applied)
     {
         // Nothing is missing, so the refusal may have been for a record that already existed.
-        let ownership_steps = steps
+        return steps
             .iter()
-            .filter_map(|it| it.new_ownership_step(steps, ownership_names));
-        return ownership_steps.map(undo).collect();
+            .filter_map(|it| it.new_ownership_step(steps, ownership_names))
+            .map(undo)
+            .collect();
     }
     let is_begun = |step: &&RrsetWriteStep| {
         matches!(

@@ -112,7 +112,8 @@ impl WebhookApi {
             }));
         }
         let mut waiting: Vec<_> = wanted.chunks(MAX_OPERATIONS).collect();
-        let (mut unadjusted, mut halvings) = (BTreeSet::new(), 0);
+        let mut unadjusted = BTreeSet::new();
+        let mut halvings = 0;
         while let Some(steps) = waiting.pop() {
             let body = steps.iter().map(endpoint).collect();
             let answer = client
@@ -298,8 +299,11 @@ fn parse_filter(answer: &ProviderApiResponse) -> Result<PublishNameScope, Publis
             .collect()
     };
     let pattern = |pointer: &str| {
-        let text = answer.at(pointer).as_str().filter(|text| !text.is_empty());
-        text.map(Regex::new)
+        answer
+            .at(pointer)
+            .as_str()
+            .filter(|text| !text.is_empty())
+            .map(Regex::new)
             .transpose()
             .map_err(|_| PublishError::Malformed("its filter is not a valid regular expression"))
     };
