@@ -117,7 +117,8 @@ fn list(options: &ServerOptions, args: &QueriesArgs) -> anyhow::Result<()> {
             false => show(&args.server, "", show_logged_queries(&list.items)),
         }
         if list.next.is_some() {
-            let (shown, total) = (list.items.len(), list.total);
+            let shown = list.items.len();
+            let total = list.total;
             print_error(&format!(
                 "These are {shown} of {total} entries. Use --limit to see more."
             ));
@@ -178,7 +179,8 @@ fn follow(options: &ServerOptions, args: &QueriesArgs) -> anyhow::Result<()> {
     let mut list = args.fetch_entries(options, args.since.as_ref(), limit, |_| true)?;
     // A member without an entry on the first page continues from the oldest time on that page.
     let start = list.items.last().map(|item| item.time.clone());
-    let (mut notes, mut is_first) = (Vec::new(), true);
+    let mut notes = Vec::new();
+    let mut is_first = true;
     loop {
         let current = missing_member_notes(&list.missing_members);
         for note in current.iter().filter(|note| !notes.contains(*note)) {
@@ -216,17 +218,19 @@ fn follow(options: &ServerOptions, args: &QueriesArgs) -> anyhow::Result<()> {
 /// Prints one line for each entry. Returns `false` if standard output has been closed.
 fn print_followed(items: &[LoggedQuery], is_json: bool, has_heading: bool) -> bool {
     if is_json {
-        let mut lines = items.iter().flat_map(serde_json::to_string);
-        return lines.all(|line| try_print(&line));
+        return items
+            .iter()
+            .flat_map(serde_json::to_string)
+            .all(|line| try_print(&line));
     }
-    let mut lines = show_logged_queries(items)
+    show_logged_queries(items)
         .into_iter()
-        .skip(usize::from(!has_heading));
-    lines.all(|line| {
-        let mut escaped = String::new();
-        log::escape(&line, &mut escaped);
-        try_print(&escaped)
-    })
+        .skip(usize::from(!has_heading))
+        .all(|line| {
+            let mut escaped = String::new();
+            log::escape(&line, &mut escaped);
+            try_print(&escaped)
+        })
 }
 
 impl QueriesArgs {
@@ -239,7 +243,8 @@ impl QueriesArgs {
         limit: usize,
         is_wanted: impl Fn(&LoggedQuery) -> bool,
     ) -> anyhow::Result<LoggedQueryList> {
-        let (mut items, mut after) = (Vec::new(), self.after.clone());
+        let mut items = Vec::new();
+        let mut after = self.after.clone();
         loop {
             let size = PAGE_SIZE.min(limit - items.len()).to_string();
             let more = [

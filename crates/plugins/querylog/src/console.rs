@@ -339,13 +339,16 @@ impl QueryLogConsole {
             );
             cleared
         });
-        let cleared = task.await.unwrap_or_else(|error| Err(error.into()));
-        cleared.map_err(|error| {
-            failure(
-                507,
-                format!("the entries were removed from memory, but not from the files: {error}"),
-            )
-        })
+        task.await
+            .unwrap_or_else(|error| Err(error.into()))
+            .map_err(|error| {
+                failure(
+                    507,
+                    format!(
+                        "the entries were removed from memory, but not from the files: {error}"
+                    ),
+                )
+            })
     }
 }
 

@@ -154,8 +154,11 @@ impl<'a> RecordedClient<'a> {
     /// Returns the part of an encoded client that is the same for all addresses of a device: its
     /// name, or else its MAC address, or else its address.
     pub(crate) fn device(bytes: &'a [u8]) -> &'a [u8] {
-        let parts = ByteReader(bytes).strings().filter(|part| !part.is_empty());
-        parts.last().unwrap_or_default()
+        ByteReader(bytes)
+            .strings()
+            .filter(|part| !part.is_empty())
+            .last()
+            .unwrap_or_default()
     }
 }
 
@@ -195,8 +198,9 @@ impl<'a> QueryDetails<'a> {
 
 /// Reads an IPv4 or IPv6 address from its bytes.
 pub(crate) fn read_address(bytes: &[u8]) -> Option<IpAddr> {
-    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
+    <[u8; 4]>::try_from(bytes)
+        .map(IpAddr::from)
+        .or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
         .ok()
 }
 

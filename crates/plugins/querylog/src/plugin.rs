@@ -83,8 +83,11 @@ impl Plugin for QueryHistoryService {
 
 /// Returns the first container that provides `name`, itself or through the closest wildcard.
 async fn find_container(builder: TableBuilderHandle, name: Name) -> Option<String> {
-    let wildcards = name.parent().into_iter().flat_map(|it| it.ancestors());
-    let wildcards = wildcards.filter_map(|ancestor| ancestor.wildcard_child());
+    let wildcards = name
+        .parent()
+        .into_iter()
+        .flat_map(|it| it.ancestors())
+        .filter_map(|ancestor| ancestor.wildcard_child());
     let owners: Vec<Name> = std::iter::once(name).chain(wildcards).collect();
     for owner in owners {
         let rows = builder.explain(owner).await?;

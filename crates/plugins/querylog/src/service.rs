@@ -134,7 +134,8 @@ impl QueryHistoryService {
             Some(running) => running,
             None => self.start()?,
         };
-        let (clients, buffers) = (self.0.handles.clients.clone(), Arc::clone(&running.buffers));
+        let clients = self.0.handles.clients.clone();
+        let buffers = Arc::clone(&running.buffers);
         Ok(QueryRecorder::new(
             directive,
             &self.0.exclusions,
@@ -192,7 +193,8 @@ impl QueryHistoryService {
     }
 
     fn start(&self) -> io::Result<&RunningCollector> {
-        let (shared, handles) = (&self.0, &self.0.handles);
+        let shared = &self.0;
+        let handles = &self.0.handles;
         let dropped = IntCounter::new(
             "portolan_querylog_dropped_total",
             "Queries that the query log could not record.",

@@ -93,11 +93,10 @@ impl Statistics {
 
     /// Returns whether a ranking has an encoded client for which `is_wanted` is true.
     pub(crate) fn has_client(&self, is_wanted: impl Fn(&[u8]) -> bool) -> bool {
-        let mut clients = self
-            .rankings
+        self.rankings
             .values()
-            .flat_map(|ranking| ranking.clients.keys());
-        clients.any(|client| is_wanted(client))
+            .flat_map(|ranking| ranking.clients.keys())
+            .any(|client| is_wanted(client))
     }
 
     /// Removes the encoded clients for which `is_removed` is true. The names do not say who asked
@@ -129,7 +128,8 @@ impl Statistics {
 
     /// Forgets the names and clients that are too old, and keeps the rest within its size.
     pub(crate) fn expire(&mut self, now_ms: u64, max_age_ms: u64) {
-        let (since_ms, current) = (now_ms.saturating_sub(max_age_ms), now_ms / HOUR_MS);
+        let since_ms = now_ms.saturating_sub(max_age_ms);
+        let current = now_ms / HOUR_MS;
         self.rankings
             .retain(|_, ranking| ranking.oldest_ms >= since_ms);
         if std::mem::replace(&mut self.compacted_hour, current) == current {

@@ -88,7 +88,8 @@ impl SegmentStore {
     /// Reads the segments in `directory`, which need not exist. Files that would take the total
     /// beyond `max_size` bytes are not read, and are deleted by the next save.
     pub(crate) fn open(directory: PathBuf, max_size: usize) -> (Self, LoadedSegments) {
-        let (mut files, mut loaded) = (BTreeMap::new(), LoadedSegments::default());
+        let mut files = BTreeMap::new();
+        let mut loaded = LoadedSegments::default();
         // A directory that cannot be listed is reported when it is first written to.
         let numbers = list(&directory).unwrap_or_default();
         loaded.next_number = numbers.last().map_or(0, |last| last + 1);
@@ -256,17 +257,20 @@ impl SegmentStore {
 
 /// Deletes the history and the statistics in a directory that is not in use.
 pub(crate) fn remove_store(directory: &Path) -> io::Result<()> {
-    let statistics = Some(directory.join(STATISTICS_FILE)).filter(|path| path.exists());
-    let removed = statistics.map_or(Ok(()), |path| remove_file(&path));
+    let removed = Some(directory.join(STATISTICS_FILE))
+        .filter(|path| path.exists())
+        .map_or(Ok(()), |path| remove_file(&path));
     remove_segment_files(directory, |_| true).and(removed)
 }
 
 /// Deletes the segment files in `directory` whose numbers `is_removed` accepts, any temporary file
 /// and those that were set aside. Files with other names are not touched.
 fn remove_segment_files(directory: &Path, is_removed: impl Fn(u64) -> bool) -> io::Result<()> {
-    let numbers = list(directory)?.into_iter().filter(|it| is_removed(*it));
-    let paths = numbers.map(|number| segment_path(directory, number));
-    let paths = paths.chain(Some(directory.join(TEMPORARY_NAME)).filter(|it| it.exists()));
+    let paths = list(directory)?
+        .into_iter()
+        .filter(|it| is_removed(*it))
+        .map(|number| segment_path(directory, number))
+        .chain(Some(directory.join(TEMPORARY_NAME)).filter(|it| it.exists()));
     let mut result = Ok(());
     for path in paths.chain(damaged_files(directory)) {
         let removed = remove_file(&path);
@@ -276,13 +280,17 @@ fn remove_segment_files(directory: &Path, is_removed: impl Fn(u64) -> bool) -> i
 }
 
 fn damaged_files(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    entries.map(|entry| entry.path()).filter(|path| {
-        let original = path.with_extension("");
-        is_set_aside(path)
-            && (original.ends_with(STATISTICS_FILE)
-                || original.extension().is_some_and(|it| it == "segment"))
-    })
+    fs::read_dir(directory)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| {
+            let original = path.with_extension("");
+            is_set_aside(path)
+                && (original.ends_with(STATISTICS_FILE)
+                    || original.extension().is_some_and(|it| it == "segment"))
+        })
 }
 
 /// Returns the numbers of the segment files in `directory`.

@@ -56,7 +56,8 @@ pub(crate) fn record_with(
     name: &str,
     details: &QueryDetails<'_>,
 ) {
-    let (mut encoded_client, mut encoded_details) = (Vec::new(), Vec::new());
+    let mut encoded_client = Vec::new();
+    let mut encoded_details = Vec::new();
     client.write(&mut encoded_client);
     details.write(&mut encoded_details);
     history.record(&EncodedEntry {

@@ -52,7 +52,8 @@ fn sentence(result: &HistorySearchResult) -> Option<String> {
         .iter()
         .rev()
         .max_by_key(|item| &item.last_time)?;
-    let (client, clock) = (last.shown_client(), last.last_time.get(11..16)?);
+    let client = last.shown_client();
+    let clock = last.last_time.get(11..16)?;
     let times = counted(result.queries, "time", "times");
     let outcome = match last.outcome {
         RecordedOutcome::Local => "got a local answer",

@@ -30,7 +30,9 @@ const COLUMNS: [&str; 12] = [
 impl QueryLogConsole {
     pub(super) async fn export(&self, query: &str) -> Result<AdminResponse, RequestError> {
         let mut after = SearchCursor::default();
-        let (mut csv, mut lacks_members, mut has_more) = (line(COLUMNS), false, false);
+        let mut csv = line(COLUMNS);
+        let mut lacks_members = false;
+        let mut has_more = false;
         for _ in 0..MAX_EXPORTED / MAX_RESULTS {
             // A search has ages instead of times, so they are computed again for each page.
             let search = HistorySearch {
@@ -69,7 +71,8 @@ fn entry_line(item: &LoggedQuery) -> String {
         &item.client_label,
     ]
     .map(|field| field.as_deref().unwrap_or_default());
-    let (count, name) = (item.count.to_string(), without_final_dot(&item.name));
+    let count = item.count.to_string();
+    let name = without_final_dot(&item.name);
     line([
         &item.time,
         &count,
@@ -93,7 +96,8 @@ fn line(cells: [&str; COLUMNS.len()]) -> String {
 /// Quotes a cell, and puts an apostrophe wherever a spreadsheet could see the start of a formula.
 /// That includes the places after separators, because some regions split lines at semicolons.
 fn cell(text: &str) -> String {
-    let (mut safe, mut is_at_start) = (String::new(), true);
+    let mut safe = String::new();
+    let mut is_at_start = true;
     for character in text.chars() {
         if is_at_start && "=+-@＝＋－＠".contains(character) {
             safe.push('\'');

@@ -59,8 +59,12 @@ impl QueryLogConsole {
                 line.device_filter = client.to_string();
                 line.device_key = durable_client(&client);
             }
-            let label = line.item.client_label.as_ref();
-            line.device_label = label.unwrap_or(&line.device_filter).clone();
+            line.device_label = line
+                .item
+                .client_label
+                .as_ref()
+                .unwrap_or(&line.device_filter)
+                .clone();
         }
         lines
     }
@@ -118,11 +122,19 @@ impl LookupLine {
     }
 
     pub(super) fn types(&self) -> String {
-        Vec::from_iter(self.counts.keys().map(String::as_str)).join(", ")
+        self.counts
+            .keys()
+            .map(String::as_str)
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 
     pub(super) fn members(&self) -> String {
-        Vec::from_iter(self.members.iter().map(String::as_str)).join(", ")
+        self.members
+            .iter()
+            .map(String::as_str)
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 
     pub(super) fn time(&self) -> String {
@@ -147,7 +159,11 @@ impl LookupLine {
     /// Returns the details that [`Self::outcome`] leaves out.
     pub(super) fn details(&self) -> String {
         let cause = cause(&self.item).filter(|_| restriction(&self.item).is_none());
-        Vec::from_iter(cause.into_iter().chain(result(&self.item))).join(", ")
+        cause
+            .into_iter()
+            .chain(result(&self.item))
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 
     /// Returns the link to the explanation, if the name can be typed.
@@ -201,8 +217,9 @@ impl LookupLine {
 impl OfferedRule {
     /// Returns the words for what the rule is about.
     pub(super) fn subject(&self) -> String {
-        let service = self.name.strip_prefix(SERVICE_PREFIX);
-        service.map_or_else(|| self.name.clone(), |id| format!("the service {id}"))
+        self.name
+            .strip_prefix(SERVICE_PREFIX)
+            .map_or_else(|| self.name.clone(), |id| format!("the service {id}"))
     }
 }
 
@@ -261,7 +278,10 @@ mod tests {
             (3, 1, Rtype::AAAA, Blocked, "offline"),
             (90, 1, Rtype::AAAA, Forwarded, ""),
         ]);
-        let rows = Vec::from_iter(lines.iter().map(|line| (line.types(), line.count())));
+        let rows: Vec<_> = lines
+            .iter()
+            .map(|line| (line.types(), line.count()))
+            .collect();
         let expected = [
             ("AAAA", 1),
             ("AAAA", 1),

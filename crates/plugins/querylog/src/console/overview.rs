@@ -109,7 +109,8 @@ impl QueryLogConsole {
         if !self.service.is_enabled() {
             return None;
         }
-        let (key, mut figures) = (frame.parameter("period"), None);
+        let key = frame.parameter("period");
+        let mut figures = None;
         if frame.rights.is_authorized() && key != "10m" {
             let period = Period::find(&key).unwrap_or(&PERIODS[0]);
             let report = self.service.statistics(period.hours).await.ok()?;
@@ -126,15 +127,16 @@ impl QueryLogConsole {
         request: &AdminRequest,
     ) -> Result<StatisticsItem, RequestError> {
         let StatisticsParameters { period } = fields::read(&request.query)?;
-        let period = period.map_or(Some(&PERIODS[0]), |key| Period::find(&key));
         let period = period
+            .map_or(Some(&PERIODS[0]), |key| Period::find(&key))
             .ok_or_else(|| UrlParameterError::predicate("period", "must be 24h, 7d or 90d"))?;
         let mut report = self.service.statistics(period.hours).await?;
         if request.identity.author().is_none() {
             report.remove_names();
         }
         let counts = sum(&report.hours);
-        let (queries, blocked) = (total(&counts), counts[RecordedOutcome::Blocked as usize]);
+        let queries = total(&counts);
+        let blocked = counts[RecordedOutcome::Blocked as usize];
         let series = |outcome: RecordedOutcome| {
             (
                 outcome.as_str(),
@@ -173,19 +175,19 @@ impl QueryLogConsole {
     fn figures(&self, period: &'static Period, report: &StatisticsReport) -> Figures {
         let counts = sum(&report.hours);
         let devices = self.busiest(report);
-        let (max_age, has_entries) = (self.service.max_age(), self.service.keeps_entries());
+        let max_age = self.service.max_age();
+        let has_entries = self.service.keeps_entries();
         let mut notes = missing_member_notes(&report.missing_members);
         if self.service.has_skipped_files() {
             notes.push(
                 "A stored file could not be read, so earlier counts may be missing.".to_owned(),
             );
         }
-        let samples = Vec::from_iter(
-            report
-                .hours
-                .chunks(period.step)
-                .map(|hours| sample(&sum(hours))),
-        );
+        let samples: Vec<_> = report
+            .hours
+            .chunks(period.step)
+            .map(|hours| sample(&sum(hours)))
+            .collect();
         let names = |heading, names: &[QueryCount], outcome| {
             TopTable::of_counts(heading, names, |name| match has_entries {
                 true => link(&period.link(outcome), &[("name", name)]),

@@ -157,8 +157,10 @@ impl QueriesPage {
 
     /// Names the clients to which the buttons apply.
     fn audience(&self) -> &str {
-        let chosen = self.clients.iter().find(|[key, _]| *key == self.client);
-        chosen.map_or("all clients", |[_, label]| label)
+        self.clients
+            .iter()
+            .find(|[key, _]| *key == self.client)
+            .map_or("all clients", |[_, label]| label)
     }
 
     /// Returns the choices of the time filter, including a value that is only in the URL.
@@ -184,12 +186,12 @@ impl QueriesPage {
     }
 
     fn filtered_link(&self, path: &str, left_out: &str) -> String {
-        let kept = FILTER_PARAMETERS
+        FILTER_PARAMETERS
             .into_iter()
             .chain(["limit"])
-            .filter(|key| *key != left_out);
-        kept.fold(path.to_owned(), |url, key| {
-            link(&url, &[(key, &self.frame.parameter(key))])
-        })
+            .filter(|key| *key != left_out)
+            .fold(path.to_owned(), |url, key| {
+                link(&url, &[(key, &self.frame.parameter(key))])
+            })
     }
 }

@@ -46,10 +46,9 @@ impl FromStr for ClientWord {
     type Err = ClientPatternError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let pattern = text
-            .parse()
-            .or_else(|error| name_of_label(text).ok_or(error)?.as_str().parse());
-        pattern.map(Self)
+        text.parse()
+            .or_else(|error| name_of_label(text).ok_or(error)?.as_str().parse())
+            .map(Self)
     }
 }
 

@@ -91,10 +91,9 @@ fn parse_time(
     text: &str,
     zone: &TimeZone,
 ) -> Result<Timestamp, UrlParameterError> {
-    let time = text
-        .parse()
-        .or_else(|_| zone.to_timestamp(text.parse::<DateTime>()?));
-    time.map_err(|_| UrlParameterError::new(parameter, "write a time such as 2026-11-20T21:00"))
+    text.parse()
+        .or_else(|_| zone.to_timestamp(text.parse::<DateTime>()?))
+        .map_err(|_| UrlParameterError::new(parameter, "write a time such as 2026-11-20T21:00"))
 }
 
 #[cfg(test)]
@@ -106,8 +105,9 @@ mod tests {
     /// Returns the ages of both ends in hours, at noon UTC on a day when Europe's clocks went back.
     fn ages(query: &str) -> Result<[Option<u64>; 2], String> {
         let now = Duration::from_secs(1792929600);
-        let ages = fields::read(query).and_then(|range: RangeParameters| range.ages(now));
-        let ages = ages.map_err(|error| error.detail)?;
+        let ages = fields::read(query)
+            .and_then(|range: RangeParameters| range.ages(now))
+            .map_err(|error| error.detail)?;
         Ok(ages.map(|age| Some(age?.as_secs() / 3_600)))
     }
 

@@ -48,8 +48,7 @@ pub(crate) fn show_logged_queries(items: &[LoggedQuery]) -> Vec<String> {
 
 /// Formats the most frequent values as a table. `heading` names the kind of value.
 pub(crate) fn show_top_queries(list: &TopQueryList, heading: &str) -> Vec<String> {
-    let rows = list.items.iter();
-    let rows = rows.map(|it| {
+    let rows = list.items.iter().map(|it| {
         [
             it.count.to_string(),
             without_final_dot(&it.value).to_owned(),
@@ -61,8 +60,10 @@ pub(crate) fn show_top_queries(list: &TopQueryList, heading: &str) -> Vec<String
 
 /// Formats the result of clearing the query log.
 pub(crate) fn show_cleared_queries(report: &HistoryClearReport) -> Vec<String> {
-    let missing = report.missing_members.iter();
-    let missing = missing.map(|it| format!("{} was not cleared: {}.", it.member, it.reason));
+    let missing = report
+        .missing_members
+        .iter()
+        .map(|it| format!("{} was not cleared: {}.", it.member, it.reason));
     let removed = format!("Removed {}.", counted(report.removed, "entry", "entries"));
     std::iter::once(removed).chain(missing).collect()
 }
@@ -96,7 +97,11 @@ pub(crate) fn missing_member_notes(members: &[MissingMember]) -> Vec<String> {
 
 /// Describes what decided the answer, and the answer itself.
 fn details(item: &LoggedQuery) -> String {
-    Vec::from_iter(cause(item).into_iter().chain(result(item))).join(", ")
+    cause(item)
+        .into_iter()
+        .chain(result(item))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// Describes what decided the answer, in words that follow the outcome.
@@ -160,8 +165,10 @@ pub(crate) fn counted(number: u64, singular: &str, plural: &str) -> String {
 /// Removes the final dot of a name other than the root.
 pub(crate) fn without_final_dot(name: &str) -> &str {
     // A label that ends in an escaped dot needs the final dot to be read back correctly.
-    let short = name.strip_suffix('.').filter(|it| !it.ends_with('.'));
-    short.filter(|it| !it.is_empty()).unwrap_or(name)
+    name.strip_suffix('.')
+        .filter(|it| !it.ends_with('.'))
+        .filter(|it| !it.is_empty())
+        .unwrap_or(name)
 }
 
 /// Shortens an RFC 3339 time to the form `2026-11-20 14:02:11`.

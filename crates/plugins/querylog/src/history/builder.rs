@@ -30,7 +30,8 @@ pub(super) fn rebuild(
     chunks: &[Arc<SealedChunk>],
     mut edit: impl FnMut(&mut EncodedEntry<'_>) -> bool,
 ) -> Vec<Arc<SealedChunk>> {
-    let (mut rebuilt, mut builder) = (Vec::new(), ChunkBuilder::default());
+    let mut rebuilt = Vec::new();
+    let mut builder = ChunkBuilder::default();
     for chunk in chunks {
         chunk.for_each_entry(|entry| {
             let mut entry = *entry;
@@ -80,7 +81,8 @@ impl ChunkBuilder {
             oldest_ms: self.rows.iter().map(|row| row.first_ms).min()?,
             newest_ms: self.rows.iter().map(ChunkRow::last_ms).max()?,
         };
-        let (mut parents, mut names) = (InternTable::default(), Vec::new());
+        let mut parents = InternTable::default();
+        let mut names = Vec::new();
         for name in self.names.iter() {
             let mut reader = ByteReader(name);
             write_bytes(&mut names, reader.bytes().unwrap_or_default());

@@ -183,7 +183,8 @@ impl SealedChunk {
 
     /// Calls `visit` with each entry, oldest first.
     pub(crate) fn for_each_entry(&self, mut visit: impl FnMut(&EncodedEntry<'_>)) {
-        let (tables, mut name) = (self.tables(), Vec::new());
+        let tables = self.tables();
+        let mut name = Vec::new();
         for row in self.rows() {
             if let Some(entry) = tables.entry(&row, &mut name) {
                 visit(&entry);

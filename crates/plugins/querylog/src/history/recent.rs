@@ -34,7 +34,8 @@ impl RecentEntries {
     /// Counts `query` as a repeat of an entry, and returns whether there was one.
     #[inline]
     pub(super) fn count_repeat(&mut self, query: &EncodedEntry<'_>) -> bool {
-        let (builder, key) = (&self.builder, RepeatKey::of_entry(query));
+        let builder = &self.builder;
+        let key = RepeatKey::of_entry(query);
         let is_repeated = |position: &u16| {
             builder.rows.get(usize::from(*position)).is_some_and(|row| {
                 row.first_ms.abs_diff(query.first_ms) < REPEAT_WINDOW_MS
@@ -54,7 +55,8 @@ impl RecentEntries {
     pub(super) fn push(&mut self, entry: &EncodedEntry<'_>) {
         let position = u16::try_from(self.builder.rows.len()).unwrap_or(u16::MAX);
         self.builder.push(entry);
-        let (builder, hasher) = (&self.builder, &self.hasher);
+        let builder = &self.builder;
+        let hasher = &self.hasher;
         let hash = |position: &u16| {
             let row = builder.rows.get(usize::from(*position));
             row.map_or(0, |row| hasher.hash_one(RepeatKey::of_row(builder, row)))
@@ -84,8 +86,10 @@ impl RecentEntries {
 
     /// Returns whether a query at `now_ms` could be a repeat of one of the entries.
     pub(super) fn may_be_repeated(&self, now_ms: u64) -> bool {
-        let last = self.builder.rows.last();
-        last.is_some_and(|row| row.first_ms.abs_diff(now_ms) < REPEAT_WINDOW_MS)
+        self.builder
+            .rows
+            .last()
+            .is_some_and(|row| row.first_ms.abs_diff(now_ms) < REPEAT_WINDOW_MS)
     }
 
     /// Returns the memory in use, in bytes.

@@ -37,8 +37,10 @@ impl HistorySegment {
     }
 
     fn has_client(&self, is_wanted: impl Fn(&[u8]) -> bool) -> bool {
-        let mut clients = self.chunks.iter().flat_map(|it| it.client_weights());
-        clients.any(|it| is_wanted(it.client))
+        self.chunks
+            .iter()
+            .flat_map(|it| it.client_weights())
+            .any(|it| is_wanted(it.client))
     }
 }
 
@@ -136,7 +138,8 @@ impl SegmentList {
     fn dominant_device(&self) -> Option<Vec<u8>> {
         let weights = || self.chunks().flat_map(|chunk| chunk.client_weights());
         // The Boyer-Moore majority vote needs no memory, however many clients there are.
-        let (mut candidate, mut lead): (&[u8], u64) = (&[], 0);
+        let mut candidate: &[u8] = &[];
+        let mut lead: u64 = 0;
         for it in weights() {
             let device = RecordedClient::device(it.client);
             if device == candidate {
@@ -148,8 +151,10 @@ impl SegmentList {
             }
             lead = lead.abs_diff(it.weight);
         }
-        let own = weights().filter(|it| RecordedClient::device(it.client) == candidate);
-        let own: u64 = own.map(|it| it.weight).sum();
+        let own: u64 = weights()
+            .filter(|it| RecordedClient::device(it.client) == candidate)
+            .map(|it| it.weight)
+            .sum();
         let total: u64 = weights().map(|it| it.weight).sum();
         (own > total / 2).then(|| candidate.to_vec())
     }

@@ -160,7 +160,8 @@ fn lowering_the_limit_keeps_the_newest_entries_that_fit() {
 
 #[test]
 fn restored_entries_come_before_the_current_ones_and_are_not_duplicated() {
-    let (mut stored, mut current) = (history(SMALL), history(SMALL));
+    let mut stored = history(SMALL);
+    let mut current = history(SMALL);
     record(&mut stored, 0, 1, "old.example");
     record(&mut current, 0, 1, "old.example");
     record(&mut current, 5, 1, "new.example");

@@ -177,7 +177,8 @@ impl RecordCollector {
         self.links.buffers.drain(&mut batch);
         self.least_ms = corrected_ms().unwrap_or(0);
         self.retry_held(now_us);
-        let (mut positions, mut offset) = (Vec::new(), 0);
+        let mut positions = Vec::new();
+        let mut offset = 0;
         for record in QueryRecord::read_all(&batch) {
             let time_us = record.header.time_us;
             positions.push(BatchPosition { time_us, offset });
@@ -247,7 +248,8 @@ impl RecordCollector {
         self.maintained_us = now_us;
         self.history.seal(now_ms());
         self.history.expire(expiry_ms());
-        let (entries, bytes) = (self.history.entry_count(), self.history.size());
+        let entries = self.history.entry_count();
+        let bytes = self.history.size();
         let links = &self.links;
         links.entries_gauge.set(gauge_value(entries));
         links.bytes_gauge.set(gauge_value(bytes));

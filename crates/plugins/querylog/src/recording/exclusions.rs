@@ -36,11 +36,13 @@ impl ExclusionRegistry {
     /// Returns the number of `exclusions`, after adding them if they are new.
     pub(crate) fn register(&self, exclusions: &ClientExclusions) -> u32 {
         let mut all = self.0.lock();
-        let number = all.iter().position(|it| it == exclusions);
-        let number = number.unwrap_or_else(|| {
-            all.push(exclusions.clone());
-            all.len() - 1
-        });
+        let number = all
+            .iter()
+            .position(|it| it == exclusions)
+            .unwrap_or_else(|| {
+                all.push(exclusions.clone());
+                all.len() - 1
+            });
         u32::try_from(number).unwrap_or(u32::MAX)
     }
 

@@ -61,8 +61,11 @@ impl HeldRecords {
                 ..recorded.identity()
             },
         };
-        let exclusions = record.header.pending.map(|it| self.exclusions.get(it));
-        let exclusions = exclusions.unwrap_or_default();
+        let exclusions = record
+            .header
+            .pending
+            .map(|it| self.exclusions.get(it))
+            .unwrap_or_default();
         let may_wait = record.header.time_us.abs_diff(now_us) < MAX_HOLD_US
             && self.bytes.len() + record.bytes.len() <= self.capacity;
         if exclusions.contains(&client) {
@@ -125,7 +128,8 @@ mod tests {
                 is_safe_search: false,
                 pending: Some(held.exclusions.register(&exclusions)),
             };
-            let (mut bytes, client) = (Vec::new(), RecordedClient::new(&pending));
+            let mut bytes = Vec::new();
+            let client = RecordedClient::new(&pending);
             write_record(&mut bytes, header, &client, &[0], &details(), &[]);
             let record = QueryRecord::read(&bytes).unwrap();
             assert_eq!(held.decide(&record, &client, current, now_us), expected);

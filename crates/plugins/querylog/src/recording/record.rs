@@ -113,7 +113,8 @@ mod tests {
 
     #[test]
     fn the_largest_record_fits_in_the_room_that_is_reserved_for_it() {
-        let (text, name) = ("é".repeat(1_000), [1; 255]);
+        let text = "é".repeat(1_000);
+        let name = [1; 255];
         let client = RecordedClient {
             address: Ipv6Addr::LOCALHOST.into(),
             mac: Some(MacAddress([2; 6])),

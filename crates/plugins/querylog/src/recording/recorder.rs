@@ -45,8 +45,10 @@ impl QueryRecorder {
     }
 
     fn details<'a>(&self, event: &QueryEvent<'a>) -> QueryDetails<'a> {
-        let target = event.blocked.and_then(|it| it.target.as_ref());
-        let target = target.map(Name::as_wire);
+        let target = event
+            .blocked
+            .and_then(|it| it.target.as_ref())
+            .map(Name::as_wire);
         let list = event.blocked.map(|reason| &*reason.list);
         let outcome = RecordedOutcome::of(event);
         let cause = list.or_else(|| is_safe_search(event, outcome).then_some(SAFE_SEARCH));
@@ -85,7 +87,8 @@ impl QueryLog for QueryRecorder {
         if self.exclusions.contains(&identity) {
             return;
         }
-        let (client, details) = (RecordedClient::new(&identity), self.details(event));
+        let client = RecordedClient::new(&identity);
+        let details = self.details(event);
         let header = RecordHeader {
             time_us: now_us(),
             duration_us: event.duration.as_micros().try_into().unwrap_or(u32::MAX),
@@ -104,13 +107,14 @@ fn is_safe_search(event: &QueryEvent<'_>, outcome: RecordedOutcome) -> bool {
 
 /// Returns the bytes of the first address in the answer section of a response.
 fn first_address(response: &[u8]) -> Option<&[u8]> {
-    let mut answers = scan_records(response).take_while(|it| it.section == Section::Answer);
-    let found = answers.find(|it| {
-        matches!(
-            (it.rtype, it.rdata.len()),
-            (Rtype::A, 4) | (Rtype::AAAA, 16)
-        )
-    });
+    let found = scan_records(response)
+        .take_while(|it| it.section == Section::Answer)
+        .find(|it| {
+            matches!(
+                (it.rtype, it.rdata.len()),
+                (Rtype::A, 4) | (Rtype::AAAA, 16)
+            )
+        });
     found.map(|record| record.rdata)
 }
 

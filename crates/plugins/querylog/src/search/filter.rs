@@ -77,7 +77,8 @@ pub(crate) mod pattern_text {
         deserializer: D,
     ) -> Result<Option<ClientPattern>, D::Error> {
         let text = Option::<String>::deserialize(deserializer)?;
-        let pattern = text.map(|text| text.parse::<ClientPattern>());
-        pattern.transpose().map_err(D::Error::custom)
+        text.map(|text| text.parse::<ClientPattern>())
+            .transpose()
+            .map_err(D::Error::custom)
     }
 }

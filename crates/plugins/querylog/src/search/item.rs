@@ -100,8 +100,10 @@ impl LoggedQuery {
 
     /// Returns the label of the client, or else its name, or else its address.
     pub fn shown_client(&self) -> &str {
-        let name = self.client_label.as_ref().or(self.client_name.as_ref());
-        name.unwrap_or(&self.client)
+        self.client_label
+            .as_ref()
+            .or(self.client_name.as_ref())
+            .unwrap_or(&self.client)
     }
 
     /// Returns the client as it was known at the time.

@@ -27,8 +27,10 @@ struct RemainingItems {
 /// Merges the members' entries by time, keeping the order of each member, and adds up their counts.
 pub(crate) fn merge(search: &HistorySearch, pages: Vec<MemberPage>) -> HistorySearchResult {
     let mut merged = HistorySearchResult::default();
-    let (mut names, mut clients) = (TopCounter::default(), TopCounter::default());
-    let (mut cursor, mut members) = (search.after.clone(), Vec::new());
+    let mut names = TopCounter::default();
+    let mut clients = TopCounter::default();
+    let mut cursor = search.after.clone();
+    let mut members = Vec::new();
     for MemberPage { key, name, result } in pages {
         merged.entries = merged.entries.saturating_add(result.entries);
         merged.queries = merged.queries.saturating_add(result.queries);

@@ -90,10 +90,10 @@ impl NameMatcher {
             NameMatchMode::Exact => return presentation(name).as_bytes() == self.text.needle(),
             NameMatchMode::Plain => join_labels(name, buffer).into(),
             NameMatchMode::Escaped => presentation(name).into_bytes().into(),
-            NameMatchMode::Unicode => {
-                let unicode = unicode_form(&presentation(name));
-                unicode.unwrap_or_default().into_bytes().into()
-            }
+            NameMatchMode::Unicode => unicode_form(&presentation(name))
+                .unwrap_or_default()
+                .into_bytes()
+                .into(),
         };
         self.text.find(&text).is_some()
     }

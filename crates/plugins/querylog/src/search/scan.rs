@@ -115,7 +115,8 @@ impl HistoryScan<'_> {
     /// Applies the conditions to the distinct values of a chunk. Returns `None` if no entry of the
     /// chunk can match.
     fn accepted_values(&self, chunk: &SealedChunk) -> Option<AcceptedValues> {
-        let (sections, filter) = (chunk.sections(), &self.search.filter);
+        let sections = chunk.sections();
+        let filter = &self.search.filter;
         if chunk.header.last_id < self.bounds.ids.start
             || chunk.header.newest_ms < self.bounds.since_ms
             || !self.matchers.iter().all(|it| it.may_match_any(&sections))
@@ -129,10 +130,12 @@ impl HistoryScan<'_> {
             .collect())?;
         let details = ByteReader(sections.details).strings();
         let details = any(details.map(|it| filter.accepts_details(it)).collect())?;
-        let (mut wire, mut text) = (Vec::new(), Vec::new());
+        let mut wire = Vec::new();
+        let mut text = Vec::new();
         let names = chunk.tables().names.into_iter().map(|name| {
-            let mut matchers = self.matchers.iter();
-            matchers.all(|matcher| matcher.matches(name.join(&mut wire), &mut text))
+            self.matchers
+                .iter()
+                .all(|matcher| matcher.matches(name.join(&mut wire), &mut text))
         });
         Some(AcceptedValues {
             names: any(names.collect())?,

@@ -28,8 +28,13 @@ fn sample() -> QueryHistory {
 }
 
 fn matching(filter: HistoryFilter) -> String {
-    let items = find(&sample().snapshot(), filter).items.into_iter().rev();
-    items.map(|item| item.name).collect::<Vec<_>>().join(" ")
+    find(&sample().snapshot(), filter)
+        .items
+        .into_iter()
+        .rev()
+        .map(|item| item.name)
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[test]
@@ -143,31 +148,33 @@ fn pages_are_exact_while_entries_are_added_counted_and_sealed_on_members_with_ot
     };
     let mut seen = BTreeSet::new();
     for round in 0.. {
-        let pages = members.iter_mut().map(|(key, history, clock)| {
-            let ids = 0..search.after.position(key).unwrap_or(u64::MAX);
-            let result = scan(
-                &history.snapshot(),
-                &search,
-                &ScanBounds {
-                    ids,
-                    ..ScanBounds::default()
-                },
-            );
-            for number in (0..3_000).step_by(10) {
-                record(
-                    history,
-                    *clock + 90_000 + round * 5_000,
-                    1,
-                    &format!("n{number}.example"),
+        let pages = members
+            .iter_mut()
+            .map(|(key, history, clock)| {
+                let ids = 0..search.after.position(key).unwrap_or(u64::MAX);
+                let result = scan(
+                    &history.snapshot(),
+                    &search,
+                    &ScanBounds {
+                        ids,
+                        ..ScanBounds::default()
+                    },
                 );
-            }
-            MemberPage {
-                key: (*key).to_owned(),
-                name: Some((*key).to_owned()),
-                result,
-            }
-        });
-        let pages = pages.collect();
+                for number in (0..3_000).step_by(10) {
+                    record(
+                        history,
+                        *clock + 90_000 + round * 5_000,
+                        1,
+                        &format!("n{number}.example"),
+                    );
+                }
+                MemberPage {
+                    key: (*key).to_owned(),
+                    name: Some((*key).to_owned()),
+                    result,
+                }
+            })
+            .collect();
         let page = merge(&search, pages);
         for item in page.items {
             assert!(item.id <= 3_000 && seen.insert((item.member, item.id)));
@@ -188,8 +195,11 @@ fn the_most_frequent_values_survive_any_number_of_rare_ones() {
     }
     counter.add(b"early", 1);
     counter.add(b"late", 4);
-    let top = counter.finish(2, as_text).into_iter();
-    let top: Vec<_> = top.map(|it| format!("{} {}", it.value, it.count)).collect();
+    let top: Vec<_> = counter
+        .finish(2, as_text)
+        .into_iter()
+        .map(|it| format!("{} {}", it.value, it.count))
+        .collect();
     assert_eq!(top, ["late 4", "early 3"]);
 }
 

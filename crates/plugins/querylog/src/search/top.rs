@@ -43,12 +43,13 @@ impl TopCounter {
     pub(crate) fn finish(self, limit: usize, show: impl Fn(&[u8]) -> String) -> Vec<QueryCount> {
         let mut all: Vec<_> = self.0.into_iter().collect();
         all.sort_unstable_by(|a, b| b.1.cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
-        let top = all.into_iter().take(limit);
-        top.map(|(value, count)| QueryCount {
-            value: show(&value),
-            count,
-        })
-        .collect()
+        all.into_iter()
+            .take(limit)
+            .map(|(value, count)| QueryCount {
+                value: show(&value),
+                count,
+            })
+            .collect()
     }
 }
 

@@ -63,8 +63,10 @@ impl QueryHistoryService {
             .members
             .send(CLEAR_TOPIC, &body, CLEAR_TIMEOUT);
         let others = others.await;
-        let counts = others.replies.iter();
-        let counts = counts.filter_map(|reply| serde_json::from_slice(&reply.body).ok());
+        let counts = others
+            .replies
+            .iter()
+            .filter_map(|reply| serde_json::from_slice(&reply.body).ok());
         Ok(HistoryClearReport {
             removed: counts.fold(removed?, u64::saturating_add),
             missing_members: others.failures.into_iter().map(Into::into).collect(),
@@ -72,15 +74,16 @@ impl QueryHistoryService {
     }
 
     pub(super) fn answer_member_clears(&self, is_enabled: bool) {
-        let (service, members) = (self.clone(), &self.0.handles.members);
+        let service = self.clone();
+        let members = &self.0.handles.members;
         if !is_enabled {
             return members.unregister(CLEAR_TOPIC);
         }
         members.register(CLEAR_TOPIC, move |request| {
             let service = service.clone();
             async move {
-                let parsed = serde_json::from_slice(&request.body);
-                let parsed = parsed.map_err(|_| "it cannot read the request")?;
+                let parsed = serde_json::from_slice(&request.body)
+                    .map_err(|_| "it cannot read the request")?;
                 let (removed, _) = service.clear_locally(parsed).await;
                 let removed = removed.map_err(|it| format!("it cannot change its files: {it}"))?;
                 let member = request.from.name;
@@ -104,8 +107,10 @@ impl QueryHistoryService {
             (saved.and(deleted).map(|()| removed), addresses)
         };
         let tracker = self.0.handles.tasks.tracker();
-        let cleared = tracker.spawn_on(clearing, &self.0.runtime).await;
-        cleared.unwrap_or_else(|error| (Err(error.into()), BTreeSet::new()))
+        tracker
+            .spawn_on(clearing, &self.0.runtime)
+            .await
+            .unwrap_or_else(|error| (Err(error.into()), BTreeSet::new()))
     }
 
     async fn remove_entries(&self, request: ClearRequest) -> Option<(u64, BTreeSet<IpAddr>)> {
@@ -113,7 +118,8 @@ impl QueryHistoryService {
         directory.forget_sightings(request.client.as_ref());
         let removing = self.collector()?.run(move |collector| {
             collector.release_held();
-            let (history, addresses) = (&mut collector.history, RefCell::new(BTreeSet::new()));
+            let history = &mut collector.history;
+            let addresses = RefCell::new(BTreeSet::new());
             let before = history.entry_count();
             let is_removed = |pattern: &ClientPattern, client: RecordedClient<'_>| {
                 let matches = client.matches(pattern, &directory);

@@ -89,8 +89,8 @@ impl QueryHistoryService {
             top_clients: candidates(search.top_clients),
             ..search.clone()
         };
-        let (members, body) = (&self.0.handles.members, serde_json::to_vec(&request));
-        let body = body.unwrap_or_default();
+        let members = &self.0.handles.members;
+        let body = serde_json::to_vec(&request).unwrap_or_default();
         let end = search.after.position(LOCAL_MEMBER).unwrap_or(u64::MAX);
         let (topic, describe): (_, fn(_) -> _) = match search.filter.until {
             None => (SEARCH_TOPIC, MissingMember::from),
@@ -137,7 +137,8 @@ impl QueryHistoryService {
 
     pub(super) fn answer_member_searches(&self, is_enabled: bool) {
         for topic in [SEARCH_TOPIC, RANGE_TOPIC] {
-            let (service, members) = (self.clone(), &self.0.handles.members);
+            let service = self.clone();
+            let members = &self.0.handles.members;
             match is_enabled {
                 true => members.register(topic, move |it| service.clone().answer_search(it)),
                 false => members.unregister(topic),
@@ -146,8 +147,8 @@ impl QueryHistoryService {
     }
 
     async fn answer_search(self, request: MemberRequest) -> Result<Vec<u8>, String> {
-        let search = serde_json::from_slice::<HistorySearch>(&request.body);
-        let search = search.map_err(|_| "it cannot read the request")?;
+        let search = serde_json::from_slice::<HistorySearch>(&request.body)
+            .map_err(|_| "it cannot read the request")?;
         let permit = self.permit().map_err(|error| match error {
             HistorySearchError::Busy => "it is busy",
             HistorySearchError::Disabled | HistorySearchError::HistoryOff => "it keeps no history",
@@ -169,8 +170,9 @@ impl QueryHistoryService {
 
     fn permit(&self) -> Result<OwnedSemaphorePermit, HistorySearchError> {
         self.ensure_searchable()?;
-        let permit = Arc::clone(&self.0.searches).try_acquire_owned();
-        permit.map_err(|_| HistorySearchError::Busy)
+        Arc::clone(&self.0.searches)
+            .try_acquire_owned()
+            .map_err(|_| HistorySearchError::Busy)
     }
 
     /// Scans this member's history on a blocking thread, which holds `permit` until it is done.
@@ -237,8 +239,11 @@ impl HistoryFollower {
         let result = self.service.search_locally(search, ids, None).await;
         self.returned_id = known_id;
         let member = self.service.0.handles.members.local_member();
-        let items = result.unwrap_or_default().items.into_iter().rev();
-        items
+        result
+            .unwrap_or_default()
+            .items
+            .into_iter()
+            .rev()
             .map(|item| LoggedQuery {
                 member: member.as_ref().map(|member| member.name.clone()),
                 ..item

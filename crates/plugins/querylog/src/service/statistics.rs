@@ -69,7 +69,8 @@ impl QueryHistoryService {
     }
 
     pub(super) fn answer_member_statistics(&self, is_enabled: bool) {
-        let (service, members) = (self.clone(), &self.0.handles.members);
+        let service = self.clone();
+        let members = &self.0.handles.members;
         if !is_enabled {
             return members.unregister(TOPIC);
         }
@@ -105,9 +106,12 @@ impl Participation {
         let (silent, failed): (Vec<_>, _) = failures
             .clone()
             .partition(|failure| failure.reason == MemberFailureReason::Timeout);
-        let replied = others.replies.iter().map(|reply| &reply.member);
-        let members = replied.chain(failed.into_iter().map(|failure| &failure.member));
-        let ids = members.map(|member| member.id.clone());
+        let ids = others
+            .replies
+            .iter()
+            .map(|reply| &reply.member)
+            .chain(failed.into_iter().map(|failure| &failure.member))
+            .map(|member| member.id.clone());
         Self {
             responsive_ids: (!silent.is_empty()).then(|| ids.collect()),
             missing_names: failures

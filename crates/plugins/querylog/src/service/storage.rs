@@ -132,8 +132,10 @@ impl QueryHistoryService {
             (store, result)
         });
         let (store, result) = saving.await?;
-        let problem = result.as_ref().err();
-        let problem = problem.map(|error| not_stored(store.directory(), error));
+        let problem = result
+            .as_ref()
+            .err()
+            .map(|error| not_stored(store.directory(), error));
         state.problems.replace(QUERYLOG_NOT_STORED, problem);
         state.store = Some(store);
         result

@@ -58,7 +58,8 @@ impl ServiceFixture {
     }
 
     fn log(&self, name: &str, plugin: &'static str) {
-        let (header, name) = ([0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0], name.parse::<Name>());
+        let header = [0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+        let name = name.parse::<Name>();
         let message = [&header, name.unwrap().as_wire(), &[0, 1, 0, 1]].concat();
         self.recorder.log(&QueryEvent {
             query: &Query::read(&message).unwrap(),
@@ -127,8 +128,10 @@ impl MemberTransport for SilentCluster {
         _: &[u8],
         _: Duration,
     ) -> oneshot::Receiver<MemberReplies> {
-        let (mut replies, (sender, receiver)) = (MemberReplies::default(), oneshot::channel());
-        let (name, id) = ("attic".to_owned(), "2".to_owned());
+        let mut replies = MemberReplies::default();
+        let (sender, receiver) = oneshot::channel();
+        let name = "attic".to_owned();
+        let id = "2".to_owned();
         if only.is_none_or(|ids| ids.contains(&id)) {
             replies.failures.push(MemberFailure {
                 member: MemberIdentity { name, id },

@@ -62,7 +62,8 @@ impl Statistics {
             ..Self::default()
         };
         for _ in 0..reader.number::<u16>()? {
-            let (hour, mut counts) = (reader.number()?, OutcomeCounts::default());
+            let hour = reader.number()?;
+            let mut counts = OutcomeCounts::default();
             for count in &mut counts {
                 *count = reader.number()?;
             }

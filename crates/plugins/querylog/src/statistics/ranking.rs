@@ -88,10 +88,8 @@ impl Default for Ranking {
 
 impl Tally {
     fn of(entry: &EncodedEntry<'_>) -> Self {
-        let (queries, is_blocked) = (
-            entry.count.into(),
-            entry.outcome() == Some(RecordedOutcome::Blocked),
-        );
+        let queries = entry.count.into();
+        let is_blocked = entry.outcome() == Some(RecordedOutcome::Blocked);
         Self {
             queries,
             blocked: if is_blocked { queries } else { 0 },

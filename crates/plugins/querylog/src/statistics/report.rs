@@ -99,19 +99,23 @@ impl StatisticsReport {
 
     /// Returns the clients: IPv4 first, and then the most recent first.
     pub(crate) fn activity(&self, directory: &ClientDirectory) -> Vec<ClientActivity> {
-        let mut activity = Vec::from_iter(self.clients.iter().map(|counted| {
-            let client = RecordedClient {
-                address: counted.address,
-                mac: counted.mac.map(MacAddress),
-                name: counted.name.as_deref(),
-            };
-            ClientActivity {
-                client: without_lost_name(client.identity(), directory),
-                queries: counted.queries,
-                blocked: counted.blocked,
-                idle: Duration::from_millis(counted.idle_ms),
-            }
-        }));
+        let mut activity: Vec<_> = self
+            .clients
+            .iter()
+            .map(|counted| {
+                let client = RecordedClient {
+                    address: counted.address,
+                    mac: counted.mac.map(MacAddress),
+                    name: counted.name.as_deref(),
+                };
+                ClientActivity {
+                    client: without_lost_name(client.identity(), directory),
+                    queries: counted.queries,
+                    blocked: counted.blocked,
+                    idle: Duration::from_millis(counted.idle_ms),
+                }
+            })
+            .collect();
         activity.sort_by_key(|counted| (counted.client.address.is_ipv6(), counted.idle));
         activity
     }

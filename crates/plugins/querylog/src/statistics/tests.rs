@@ -124,7 +124,8 @@ fn each_query_counts_once_after_a_restart_with_or_without_the_file() {
 
 #[test]
 fn entries_from_a_clock_that_was_ahead_erase_no_ranking_at_a_restart() {
-    let (mut stored, now_ms) = (sample(), START_MS + HOUR_MS);
+    let mut stored = sample();
+    let now_ms = START_MS + HOUR_MS;
     for repeat in 0..2 {
         record(&mut stored, 9_000 * HOUR_MS + repeat, 1, "future.example");
     }

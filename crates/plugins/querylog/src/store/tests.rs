@@ -140,10 +140,8 @@ fn entries_that_a_crash_left_in_two_files_are_loaded_once() {
 #[test]
 fn a_file_of_a_later_version_is_kept_until_the_log_is_cleared() {
     let directory = TempDir::new().unwrap();
-    let (later, unrelated) = (
-        segment_path(directory.path(), 4),
-        directory.path().join("4.segment"),
-    );
+    let later = segment_path(directory.path(), 4);
+    let unrelated = directory.path().join("4.segment");
     fs::write(&later, b"PLNQLOG\x02...").unwrap();
     fs::write(&unrelated, b"").unwrap();
     let (mut store, loaded) = open(&directory);
@@ -183,7 +181,8 @@ fn the_files_stay_within_max_size_and_equal_the_history() {
 #[test]
 fn a_second_server_cannot_write_to_the_same_directory() {
     let directory = TempDir::new().unwrap();
-    let (mut first, mut second) = (open(&directory).0, open(&directory).0);
+    let mut first = open(&directory).0;
+    let mut second = open(&directory).0;
     first.save(&[]).unwrap();
     assert_eq!(
         second.save(&[]).unwrap_err().kind(),
