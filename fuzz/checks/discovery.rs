@@ -33,8 +33,8 @@ pub(crate) fn check(input: &[u8]) -> bool {
 /// Checks that other members recognize the packet of this one.
 fn announce(id: &MemberId, port: u16) {
     assert_eq!(MemberId::parse(id.as_str()).as_ref(), Some(id));
-    let packet = DiscoveryPacket::parse(&DiscoveryPacket::new(id, port).encode());
-    let packet = packet.expect("our own packet is valid");
+    let packet = DiscoveryPacket::parse(&DiscoveryPacket::new(id, port).encode())
+        .expect("our own packet is valid");
     assert_eq!(
         packet.sender(),
         Some(DiscoveryPacketSender::Member(id.clone()))

@@ -23,8 +23,8 @@ pub(crate) fn check(input: &[u8]) -> bool {
     }
     match read(public, private) {
         Ok(key) => {
-            let ds = read_record(&key.ds_line(key.owner()), Section::Answer, Class::IN);
-            let ds = ds.expect("the DS line is a record");
+            let ds = read_record(&key.ds_line(key.owner()), Section::Answer, Class::IN)
+                .expect("the DS line is a record");
             assert_eq!((&ds.owner, ds.rtype), (key.owner(), Rtype::DS));
             assert!(ds.rdata.starts_with(&key.tag().to_be_bytes()));
             assert!(read(public, &[OTHER_SECRET, private].concat()).is_err());

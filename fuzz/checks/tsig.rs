@@ -96,8 +96,11 @@ fn sign_and_tamper(input: &[u8]) -> bool {
         keys().verify(&tamper(&request), NOW),
         Ok(Some(_))
     ));
-    let signer = keys().verify(&request, NOW).ok().flatten();
-    let mut signer = signer.expect("a signed request is verified");
+    let mut signer = keys()
+        .verify(&request, NOW)
+        .ok()
+        .flatten()
+        .expect("a signed request is verified");
 
     let mut first = input.to_vec();
     signer.sign(&mut first, NOW);

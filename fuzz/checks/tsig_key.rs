@@ -60,7 +60,11 @@ fn load(directory: &Path, content: &[u8]) -> Result<Vec<TsigKey>, String> {
     // Some file systems write a file to the disk whenever it is overwritten, which is slow.
     fs::remove_file(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let loaded = loaded.map_err(|errors| errors.to_string())?;
-    let directives = loaded.config.blocks.iter().flat_map(|block| &block.tsig);
-    let keys = directives.flat_map(|tsig| &tsig.keys);
+    let keys = loaded
+        .config
+        .blocks
+        .iter()
+        .flat_map(|block| &block.tsig)
+        .flat_map(|tsig| &tsig.keys);
     Ok(keys.map(|key| key.value.clone()).collect())
 }

@@ -29,7 +29,8 @@ fn check_response(query: &Query<'_>) {
         nsid: None,
         compact_ok: false,
     };
-    let (head, limit) = (ResponseHeader::new(Rcode::REFUSED), query.udp_limit(1232));
+    let head = ResponseHeader::new(Rcode::REFUSED);
+    let limit = query.udp_limit(1232);
     let mut out = Vec::new();
     ResponseWriter::new(&mut out, query, head, limit, &edns).finish(query, head.rcode, &edns);
     assert!(out.len() <= limit);
