@@ -52,7 +52,8 @@ fn confirmation(page: &str) -> anyhow::Result<String> {
 fn the_page_previews_a_file_and_restores_it_only_for_a_login_of_its_own_origin()
 -> anyhow::Result<()> {
     let server = &Household::start()?.server;
-    let (port, cookie) = (server.ports.health, log_in(server)?);
+    let port = server.ports.health;
+    let cookie = log_in(server)?;
     let own = [&cookie, OWN_ORIGIN];
     let replaced = confirmation(&upload(port, &own, SAMPLE)?.success()?)?;
     let preview = upload(port, &own, &SAMPLE.replace("list/ads", "list/<marquee>"))?.success()?;
@@ -113,10 +114,8 @@ fn the_page_previews_a_file_and_restores_it_only_for_a_login_of_its_own_origin()
 #[test]
 fn the_api_matches_its_description() -> anyhow::Result<()> {
     let server = &Household::start()?.server;
-    let (port, bearer) = (
-        server.ports.health,
-        format!("Authorization: Bearer {TOKEN}"),
-    );
+    let port = server.ports.health;
+    let bearer = format!("Authorization: Bearer {TOKEN}");
     let api = OpenApiDocument(serde_json::from_str(
         &http::get(port, "/api/v1/openapi.json")?.1,
     )?);
@@ -172,7 +171,8 @@ fn the_api_matches_its_description() -> anyhow::Result<()> {
 #[test]
 fn files_of_other_servers_are_converted_and_their_notes_are_shown() -> anyhow::Result<()> {
     let server = &Household::start()?.server;
-    let (port, cookie) = (server.ports.health, log_in(server)?);
+    let port = server.ports.health;
+    let cookie = log_in(server)?;
     let own = [&cookie, OWN_ORIGIN];
     let yaml = format!(
         "dns:\n  upstream_dns: [192.0.2.53]\nuser_rules: ['||{ADS}^']\nschema_version: 29\n"

@@ -53,8 +53,10 @@ fn start_as_user(home: &Household, may_chown: bool) -> anyhow::Result<TestServer
 #[ignore = "needs root"]
 fn the_wrong_owner_is_repaired_without_following_links() -> anyhow::Result<()> {
     let (home, outside) = (copied_by_root()?, TempDir::new()?);
-    let (state, outside) = (home.server.state_directory(), outside.path());
-    let (soft, hard) = (outside.join("soft"), outside.join("hard"));
+    let state = home.server.state_directory();
+    let outside = outside.path();
+    let soft = outside.join("soft");
+    let hard = outside.join("hard");
     fs::write(&soft, "")?;
     fs::write(&hard, "")?;
     symlink(&soft, state.join("dynupdate/soft"))?;

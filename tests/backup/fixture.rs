@@ -58,7 +58,7 @@ pub(super) fn command(
     input: &str,
 ) -> anyhow::Result<CommandOutput> {
     let line = format!("{line} --at portolan/{}", server.ports.dns);
-    run_with_input(&Vec::from_iter(line.split(' ')), &[], input)
+    run_with_input(&line.split(' ').collect::<Vec<_>>(), &[], input)
 }
 
 /// Runs a command that must succeed, and returns its output.

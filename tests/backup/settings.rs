@@ -45,7 +45,8 @@ fn the_sample_of_version_1_is_previewed_and_then_replaces_everything() -> anyhow
 
 #[test]
 fn what_the_commands_have_set_moves_to_another_server_without_the_password() -> anyhow::Result<()> {
-    let (first, second) = (&Household::start()?.server, &Household::start()?.server);
+    let first = &Household::start()?.server;
+    let second = &Household::start()?.server;
     for line in [
         "group set Kids --offline 21:00-07:00 --time-zone Europe/Berlin",
         "group offline kids 1h",
@@ -231,11 +232,10 @@ fn a_file_in_utf_16_from_a_clock_that_is_ahead_keeps_the_length_of_its_pause() -
     let path = home.server.process.directory().join("saved");
     fs::write(
         &path,
-        Vec::from_iter(
-            format!("\u{feff}{file}")
-                .encode_utf16()
-                .flat_map(u16::to_le_bytes),
-        ),
+        format!("\u{feff}{file}")
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect::<Vec<_>>(),
     )?;
     output(&home.server, &format!("restore {}", path.display()), "")?;
     ensure!(output(&home.server, "block", "")?.contains("for another 5 h"));

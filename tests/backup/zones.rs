@@ -22,7 +22,8 @@ fn serials_only_rise_on_the_same_server_and_on_a_fresh_one() -> anyhow::Result<(
     for corefile in [without_transfer(&transferred), transferred] {
         let start = |seed| UpdateServer::launch(portolan().file("seed.db", seed), &corefile);
         let later_seed = SEED.replace("admin 1 ", "admin 900000 ");
-        let (first, fresh) = (start(&later_seed)?, start(SEED)?);
+        let first = start(&later_seed)?;
+        let fresh = start(SEED)?;
         // A zone that returns to its last numbered content keeps that serial.
         let file = backup(&first)?
             .to_string()

@@ -67,7 +67,8 @@ fn answers_are_short_lived_until_the_name_of_the_client_is_known() -> anyhow::Re
 #[test]
 fn a_pause_for_one_client_applies_on_every_member_and_ends_by_itself() -> anyhow::Result<()> {
     let engine = FakeEngine::in_temp_dir()?;
-    let (first, second) = (free_port(), free_port());
+    let first = free_port();
+    let second = free_port();
     let start = |name, port, seed| {
         let directives = format!(
             "docker-cluster {{; {}; host_ip 192.0.2.5; fallthrough; {}; discovery_port {}; \

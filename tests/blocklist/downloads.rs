@@ -34,8 +34,10 @@ fn start_with_state(state: &TempDir, directives: &str) -> anyhow::Result<Filteri
 
 /// Returns the content of the only stored copy in a directory.
 fn stored_copy(directory: &Path) -> anyhow::Result<Vec<u8>> {
-    let mut paths = fs::read_dir(directory)?.flatten().map(|entry| entry.path());
-    let path = paths.find(|path| path.extension().is_some_and(|it| it == "list"));
+    let path = fs::read_dir(directory)?
+        .flatten()
+        .map(|entry| entry.path())
+        .find(|path| path.extension().is_some_and(|it| it == "list"));
     Ok(fs::read(path.context("no stored copy")?)?)
 }
 
@@ -51,7 +53,10 @@ fn a_list_is_downloaded_compressed_and_again_only_when_it_has_changed() -> anyho
     site.await_rules("example.org", "example.net")?;
     lists.await_request("304 /ads.txt?key=secret")?;
     let requests = lists.requests()?;
-    let downloads = Vec::from_iter(requests.lines().filter(|line| line.starts_with("200")));
+    let downloads: Vec<_> = requests
+        .lines()
+        .filter(|line| line.starts_with("200"))
+        .collect();
     ensure!(
         matches!(downloads[..], [only] if !only.ends_with('-')),
         "{requests}"
@@ -114,7 +119,8 @@ fn a_refused_version_is_downloaded_once_and_stays_a_problem_until_it_changes() -
 #[test]
 #[ignore = "needs root, nginx"]
 fn a_silent_server_does_not_hold_up_other_lists() -> anyhow::Result<()> {
-    let (lists, silent) = (list_server()?, TcpListener::bind("127.0.0.1:0")?);
+    let lists = list_server()?;
+    let silent = TcpListener::bind("127.0.0.1:0")?;
     // More lists wait than are read at a time.
     let address = silent.local_addr()?;
     let urls = (0..30).map(|number| format!("http://{address}/{number}.txt"));
@@ -143,7 +149,8 @@ fn directives_and_reloads_share_one_download() -> anyhow::Result<()> {
 #[ignore = "needs root, nginx"]
 fn five_redirects_are_followed_but_none_from_https_to_http() -> anyhow::Result<()> {
     let lists = list_server()?;
-    let (authority, runtime) = (TestAuthority::new()?, Runtime::new()?);
+    let authority = TestAuthority::new()?;
+    let runtime = Runtime::new()?;
     let identity = authority.issue(&["lists.example.com"], CertificateValidity::Current)?;
     let front = runtime.block_on(TlsFront::start(&identity, lists.addr))?;
     let https = format!("https://lists.example.com:{}", front.addr().port());
@@ -274,8 +281,10 @@ fn a_connection_that_breaks_off_keeps_the_old_copy() -> anyhow::Result<()> {
     );
     thread::spawn(move || {
         for (index, stream) in listener.incoming().flatten().enumerate() {
-            let mut request = BufReader::new(&stream).lines().map_while(Result::ok);
-            request.find(String::is_empty);
+            BufReader::new(&stream)
+                .lines()
+                .map_while(Result::ok)
+                .find(String::is_empty);
             let (length, body) = if index == 0 {
                 (12, "example.org\n")
             } else {
@@ -333,7 +342,10 @@ fn a_version_that_blocks_most_of_what_clients_use_is_held_back() -> anyhow::Resu
         &format!("blocklist {} {{; refresh 1s; }}", lists.url("ads.txt")),
     )?;
     site.await_rules("example.org", "example.net")?;
-    let used = Vec::from_iter((0..40).map(|number| format!("www.site{number}.ru"))).join(" ");
+    let used = (0..40)
+        .map(|number| format!("www.site{number}.ru"))
+        .collect::<Vec<_>>()
+        .join(" ");
     site.expect("example.org", &used)?;
     lists.put("ads.txt", "||example.org^\n||ru^\n")?;
     await_raised(&site.server, "list_stale", "for example by line 2, ||ru^")?;

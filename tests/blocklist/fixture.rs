@@ -147,7 +147,8 @@ fn corefile(directives: &str, upstream: &ScriptedUpstream) -> String {
 /// The upstream's script. The first label selects the address: `private`, `zero`, `lists` for the
 /// loopback address, or else 192.0.2.1. `alias` leads there through `T.Example.NET`.
 pub(crate) fn respond(query: &ReceivedQuery) -> UpstreamAction {
-    let (reply, name) = (ReplyBuilder::to(query), query.qname.to_string());
+    let reply = ReplyBuilder::to(query);
+    let name = query.qname.to_string();
     let address = match name.split('.').next().unwrap_or_default() {
         "alias" => {
             let target: Name = "t.example.net".parse().expect("a name");

@@ -27,7 +27,10 @@ fn a_hosts_line_includes_subdomains_only_with_match_subdomains() -> anyhow::Resu
 
 #[test]
 fn a_byte_order_mark_crlf_nine_names_and_a_cyrillic_name_are_read() -> anyhow::Result<()> {
-    let nine = Vec::from_iter((1..=9).map(|number| format!("n{number}.example.org"))).join(" ");
+    let nine = (1..=9)
+        .map(|number| format!("n{number}.example.org"))
+        .collect::<Vec<_>>()
+        .join(" ");
     let list = format!("\u{feff}first.example.org\r\n0.0.0.0 {nine}\r\nпример.example.org");
     let site = FilteringServer::with_list(&list)?;
     site.expect(

@@ -36,7 +36,7 @@ impl FilteringServer {
         let line = format!("{line} --at portolan/{}", self.server.ports.dns);
         let words: Vec<_> = line.split(' ').map(|word| word.replace('~', " ")).collect();
         run_with_input(
-            &Vec::from_iter(words.iter().map(String::as_str)),
+            &words.iter().map(String::as_str).collect::<Vec<_>>(),
             &[],
             input,
         )
@@ -46,7 +46,7 @@ impl FilteringServer {
     fn ensure_output(&self, line: &str, code: i32, expected: &str) -> anyhow::Result<()> {
         let ended = self.command(line, "")?;
         let text = format!("{} {}", ended.stdout, ended.stderr);
-        let text = Vec::from_iter(text.split_whitespace()).join(" ");
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         ensure!(
             ended.code == Some(code) && text.contains(expected),
             "{line}: {ended:?}"

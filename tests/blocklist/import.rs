@@ -80,12 +80,11 @@ impl ImportRun {
     /// Checks that the notes are exactly those that start with the lines of `expected`, in their order.
     fn ensure_notes(&self, expected: &str) -> anyhow::Result<()> {
         let report = &self.output.stderr;
-        let notes = Vec::from_iter(
-            report
-                .lines()
-                .take_while(|line| !line.starts_with("Imported")),
-        );
-        let starts = Vec::from_iter(expected.lines().map(str::trim));
+        let notes: Vec<_> = report
+            .lines()
+            .take_while(|line| !line.starts_with("Imported"))
+            .collect();
+        let starts: Vec<_> = expected.lines().map(str::trim).collect();
         let is_same = notes.len() == starts.len()
             && notes
                 .iter()
@@ -175,7 +174,11 @@ impl MigratedServer {
     /// Returns the values of the answer to 127.0.0.`client`, or else the response code.
     fn answer(&self, client: u8, name: &str, qtype: RecordType) -> anyhow::Result<String> {
         let response = self.site.query_from(client, name, qtype)?;
-        let values = Vec::from_iter(response.answers.iter().map(|it| it.data.to_string()));
+        let values: Vec<_> = response
+            .answers
+            .iter()
+            .map(|it| it.data.to_string())
+            .collect();
         Ok(match values.is_empty() {
             true => format!("{:?}", response.metadata.response_code),
             false => values.join(" "),

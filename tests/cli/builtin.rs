@@ -45,7 +45,12 @@ impl IsolatedServer {
 
     /// Runs a command of the binary under test, which must exit with `code`, and returns all its output.
     fn command(&self, line: &str, code: i32) -> anyhow::Result<String> {
-        let ended = self.run(&Vec::from_iter([BINARY].into_iter().chain(line.split(' '))))?;
+        let ended = self.run(
+            &[BINARY]
+                .into_iter()
+                .chain(line.split(' '))
+                .collect::<Vec<_>>(),
+        )?;
         ended.ensure_code(code)?;
         Ok(ended.stdout + &ended.stderr)
     }
@@ -88,8 +93,8 @@ fn the_built_in_configuration_listens_on_54_and_has_all_endpoints() -> anyhow::R
         (8181, "ready", "OK"),
         (9153, "metrics", "coredns_build_info"),
     ] {
-        let fetched = eventually(|| server.fetch(port, page));
-        let answer = fetched.with_context(|| format!("{page}: {:?}", server.0.lines()))?;
+        let answer = eventually(|| server.fetch(port, page))
+            .with_context(|| format!("{page}: {:?}", server.0.lines()))?;
         ensure!(answer.contains(expected), "{page}: {answer}");
     }
     let healthy = server.run(&[BINARY, "health"])?;
@@ -187,7 +192,8 @@ fn a_cluster_has_no_problem_before_the_first_setting() -> anyhow::Result<()> {
                 .enter(|| command.start())
                 .map(IsolatedServer)
         };
-        let (first, second) = (start(0)?, start(1)?);
+        let first = start(0)?;
+        let second = start(1)?;
         eventually(|| {
             ensure!(second.command("members", 0)?.contains("alive"));
             Ok(())

@@ -288,7 +288,9 @@ pub(crate) fn examples(page: &str) -> Vec<(&str, String)> {
 fn change_built_in(diff: &str) -> String {
     let [before, after] = ['-', '+'].map(|sign| {
         let lines = diff.split_inclusive('\n');
-        String::from_iter(lines.filter_map(|line| line.strip_prefix([' ', sign])))
+        lines
+            .filter_map(|line| line.strip_prefix([' ', sign]))
+            .collect::<String>()
     });
     let built_in = include_str!("../../Corefile.example");
     assert_eq!(built_in.matches(&before).count(), 1, "{diff}");
@@ -327,7 +329,7 @@ fn common_mistakes_get_their_own_advice() -> anyhow::Result<()> {
         ),
         ("record set nas.lan A", 2, "a value is missing"),
     ] {
-        let ended = run(&Vec::from_iter(line.split(' ')), &files)?;
+        let ended = run(&line.split(' ').collect::<Vec<_>>(), &files)?;
         ended.ensure_code(code)?;
         ensure!(ended.stderr.contains(advice), "{ended:?}");
     }

@@ -20,7 +20,8 @@ fn bash_completes_commands_and_flags() -> anyhow::Result<()> {
         ("portolan check --js", "--json"),
     ] {
         let words: Vec<&str> = line.split(' ').collect();
-        let (last, before) = (words[words.len() - 1], words[words.len() - 2]);
+        let last = words[words.len() - 1];
+        let before = words[words.len() - 2];
         let shell_script = format!(
             ". ./script; COMP_WORDS=({line}); COMP_CWORD={}; _portolan portolan {last} {before}; \
              echo \"${{COMPREPLY[@]}}\"",

@@ -93,11 +93,12 @@ fn help_exits_with_0() -> anyhow::Result<()> {
 
 #[test]
 fn the_help_has_a_valid_example_of_every_command() -> anyhow::Result<()> {
-    let (help, root) = (
-        run(&["--help"], &[])?.stdout,
-        portolan_cli::definition(portolan_plugin_list::PLUGINS),
-    );
-    let examples = Vec::from_iter(help.lines().filter(|line| line.starts_with("  portolan ")));
+    let help = run(&["--help"], &[])?.stdout;
+    let root = portolan_cli::definition(portolan_plugin_list::PLUGINS);
+    let examples: Vec<_> = help
+        .lines()
+        .filter(|line| line.starts_with("  portolan "))
+        .collect();
     for command in root.get_subcommands() {
         let mut names = examples
             .iter()

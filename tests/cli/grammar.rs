@@ -76,7 +76,8 @@ fn flush_and_members_use_the_local_server_if_that_of_portolan_at_fails() -> anyh
             .env("PORTOLAN_AT", "127.0.0.1:1")
             .args(line.split(' ').chain(["-conf", &file.to_string_lossy()]))
             .start()?;
-        let (status, text) = (command.wait()?, command.lines().concat());
+        let status = command.wait()?;
+        let text = command.lines().concat();
         ensure!(status.success() == succeeds, "{line}: {text}");
         ensure!(
             text.contains("using the local server") == succeeds,
@@ -109,7 +110,7 @@ fn help_is_wrapped() -> anyhow::Result<()> {
         "status --help",
         "block deny --help",
     ] {
-        let help = run(&Vec::from_iter(line.split(' ')), &[])?.stdout;
+        let help = run(&line.split(' ').collect::<Vec<_>>(), &[])?.stdout;
         let width = help.lines().map(|line| line.chars().count()).max();
         ensure!(width.is_some_and(|width| width <= 100), "{help}");
     }

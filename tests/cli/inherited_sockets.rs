@@ -164,7 +164,8 @@ fn timing_ten_restarts_under_load_lose_no_query() -> anyhow::Result<()> {
 
 #[test]
 fn a_missing_socket_is_opened_and_an_unused_one_is_reported() -> anyhow::Result<()> {
-    let (udp, other) = (sockets()?.0, sockets()?.1);
+    let udp = sockets()?.0;
+    let other = sockets()?.1;
     let address = udp.local_addr()?;
     let server = ActivatedServer::start(&corefile(address.port(), ""), &udp, &other)?;
     server.await_log("inherited_socket_unused")?;
@@ -187,7 +188,8 @@ fn the_log_names_the_only_address_of_the_inherited_sockets() -> anyhow::Result<(
 #[test]
 fn the_log_says_that_inherited_sockets_serve_only_ipv4() -> anyhow::Result<()> {
     let address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, free_port()));
-    let (udp, tcp) = (UdpSocket::bind(address)?, TcpListener::bind(address)?);
+    let udp = UdpSocket::bind(address)?;
+    let tcp = TcpListener::bind(address)?;
     let corefile = corefile(address.port(), "").replace("bind 127.0.0.1", "");
     let server = ActivatedServer::start(&corefile, &udp, &tcp)?;
     server.await_log(&format!("port {} of all IPv4 addresses", address.port()))
@@ -196,10 +198,8 @@ fn the_log_says_that_inherited_sockets_serve_only_ipv4() -> anyhow::Result<()> {
 #[test]
 fn bind_beside_a_socket_for_all_addresses_names_that_socket() -> anyhow::Result<()> {
     let port = free_port();
-    let (udp, tcp) = (
-        UdpSocket::bind(("0.0.0.0", port))?,
-        TcpListener::bind(("0.0.0.0", port))?,
-    );
+    let udp = UdpSocket::bind(("0.0.0.0", port))?;
+    let tcp = TcpListener::bind(("0.0.0.0", port))?;
     let server = ActivatedServer::start(&corefile(port, ""), &udp, &tcp)?;
     server.await_log(&format!("The inherited socket 0.0.0.0:{port} has the port"))?;
     server.await_log(&format!("ListenDatagram=127.0.0.1:{port}"))
@@ -209,9 +209,11 @@ fn bind_beside_a_socket_for_all_addresses_names_that_socket() -> anyhow::Result<
 #[ignore = "needs root"]
 fn a_server_that_switches_users_reads_its_state_before_it_answers() -> anyhow::Result<()> {
     program::require_root()?;
-    let (upstream, (udp, tcp)) = (ScriptedUpstream::answering(300)?, sockets()?);
+    let upstream = ScriptedUpstream::answering(300)?;
+    let (udp, tcp) = sockets()?;
     let (address, state) = (udp.local_addr()?, TempDir::new()?);
-    let (port, seed) = (address.port(), state.path().join("seed"));
+    let port = address.port();
+    let seed = state.path().join("seed");
     fs::write(
         &seed,
         format!("@ 60 SOA ns admin 1 60 60 600 60\n@ NS ns.example.net.\nwww A {ADDRESS}\n"),

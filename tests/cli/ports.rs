@@ -106,7 +106,8 @@ fn an_admin_port_in_use_is_bound_once_it_is_free() -> anyhow::Result<()> {
         }
     }
     drop(taken);
-    let (health, metrics) = (ports[0], ports[2]);
+    let health = ports[0];
+    let metrics = ports[2];
     eventually(|| get(health, "/health").ok()).with_context(|| server.output())?;
     // The ports are opened one after the other.
     let none_waits = || {

@@ -56,7 +56,7 @@ fn errors_say_what_is_wrong() -> anyhow::Result<()> {
         ),
         ("export example.org --json", "export prints a zone file"),
     ] {
-        let arguments = Vec::from_iter(["record"].into_iter().chain(line.split(' ')));
+        let arguments: Vec<_> = ["record"].into_iter().chain(line.split(' ')).collect();
         let ended = command(&fixture, &arguments)?;
         ended.ensure_code(1)?;
         ensure!(ended.stderr.contains(expected), "{line}: {ended:?}");
@@ -121,7 +121,7 @@ fn an_export_seeds_the_same_records_without_those_of_containers() -> anyhow::Res
         fixture.output(&["record", "add", name, rtype, value])?;
     }
     let exported = fixture.output(&["record", "export", "example.org"])?;
-    let lines = Vec::from_iter(exported.lines());
+    let lines: Vec<_> = exported.lines().collect();
     ensure!(lines.len() == 14, "{exported}");
     ensure!(lines[0].contains(" IN SOA ") && lines[1].contains(" IN NS "));
     ensure!(lines.contains(&"printer.example.org. 300 IN A 192.0.2.9"));

@@ -75,10 +75,8 @@ fn a_file_that_the_server_does_not_read_is_refused() -> anyhow::Result<()> {
 #[test]
 fn the_server_of_this_directory_is_chosen_although_its_file_names_another_port()
 -> anyhow::Result<()> {
-    let (server, other) = (
-        TestServer::start(&corefile(1, ""))?,
-        TestServer::start(&corefile(2, ""))?,
-    );
+    let server = TestServer::start(&corefile(1, ""))?;
+    let other = TestServer::start(&corefile(2, ""))?;
     server.rewrite(&other.ports.fill(&corefile(1, "")))?;
     let mut command = Command::new(BINARY);
     command

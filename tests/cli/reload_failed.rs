@@ -178,7 +178,8 @@ fn a_named_pipe_in_place_of_a_file_blocks_neither_reloads_nor_the_stop() -> anyh
     let reload = |case: &str| {
         let count = |text: &str| server.count(text);
         let ends = || count("old configuration stays") + count("Reloading complete");
-        let (before, refusals) = (ends(), count("not a regular file"));
+        let before = ends();
+        let refusals = count("not a regular file");
         server.process.signal(Signal::SIGUSR1)?;
         let refused = eventually(|| {
             (ends() > before && count("not a regular file") > refusals).then_some(())

@@ -10,8 +10,9 @@ fn a_block_with_many_zones_and_forwards_starts_and_reloads() -> anyhow::Result<(
     let corefile = |last: u8| {
         let zones: Vec<String> = (0..10_000).map(|it| format!("z{it}.example")).collect();
         let keys = zones.join(":@dns ");
-        let forwards = zones.iter().take(300);
-        let forwards: Vec<String> = forwards
+        let forwards: Vec<String> = zones
+            .iter()
+            .take(300)
             .map(|it| format!("forward {it} 127.0.0.1:9"))
             .collect();
         format!(

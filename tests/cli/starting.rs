@@ -54,12 +54,15 @@ impl StartingServer {
     /// Runs the commands at once, lets the start finish a little later, and expects their success.
     fn finish_during(&self, lines: &[&str]) -> anyhow::Result<()> {
         thread::scope(|scope| {
-            let commands = Vec::from_iter(lines.iter().map(|line| {
-                scope.spawn(move || {
-                    let ended = run(&Vec::from_iter(line.split(' ')), &[])?;
-                    ended.ensure_code(0).with_context(|| line.to_string())
+            let commands: Vec<_> = lines
+                .iter()
+                .map(|line| {
+                    scope.spawn(move || {
+                        let ended = run(&line.split(' ').collect::<Vec<_>>(), &[])?;
+                        ended.ensure_code(0).with_context(|| line.to_string())
+                    })
                 })
-            }));
+                .collect();
             pause(SLOW_START);
             fs::write(&self.pipe, COREFILE)?;
             commands

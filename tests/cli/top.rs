@@ -54,8 +54,8 @@ fn an_upstream_that_is_down_is_in_the_list_and_in_the_exit_code() -> anyhow::Res
         drop(server.ports.try_query("www.example.org"));
         let output = run_against(&server, &["upstreams", "--json"]).ok()?;
         (output.code == Some(4)).then_some(output)
-    });
-    let down = down.context("it is never down")?;
+    })
+    .context("it is never down")?;
     let (_, body) = http::get(server.ports.health, "/api/v1/upstreams")?;
     // The counters keep changing, so compare only the text before them.
     let stable = |text: &str| text.split("\"queries\"").next().map(str::to_owned);

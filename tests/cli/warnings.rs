@@ -118,7 +118,8 @@ fn ensure_checked(
             .env("JOYRIDE_NXDOMAIN_ENABLED", "true")
             .output()
     };
-    let (text, json) = (check(&["check", file])?, check(&["check", "--json", file])?);
+    let text = check(&["check", file])?;
+    let json = check(&["check", "--json", file])?;
     ensure!(text.status.success() && json.status.success(), "{text:?}");
     let text = String::from_utf8(text.stderr)?;
     let found: Vec<Value> = serde_json::from_slice(&json.stdout)?;

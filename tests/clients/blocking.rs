@@ -105,7 +105,7 @@ fn a_device_that_the_router_names_is_selected_by_its_mac_address() -> anyhow::Re
     lan.await_name(PHONE, "phone", "upstream_ptr")?;
     let at = format!("portolan/{}", lan.server.ports.dns);
     let change = |line: &str| -> anyhow::Result<String> {
-        let ended = lan.command(&Vec::from_iter(line.split(' ').chain(["--at", &at])))?;
+        let ended = lan.command(&line.split(' ').chain(["--at", &at]).collect::<Vec<_>>())?;
         ended.ensure_code(0).map(|()| ended.stdout)
     };
     let server = lan.server_address(PHONE)?;

@@ -140,19 +140,15 @@ impl HomeLan {
 
     /// Queries the server for [`LOCAL_NAME`] from an address of `host`.
     pub(super) fn query(&self, host: LanHost, source: &str) -> anyhow::Result<Message> {
-        let (query, server) = (
-            Query::new(LOCAL_NAME, RecordType::A),
-            self.server_address(source)?,
-        );
+        let query = Query::new(LOCAL_NAME, RecordType::A);
+        let server = self.server_address(source)?;
         self.on(host, || exchange(source, server, &query))
     }
 
     /// Sends a request with the token to the console, and returns the body.
     pub(super) fn get(&self, path: &str) -> anyhow::Result<String> {
-        let (port, header) = (
-            self.server.ports.health,
-            format!("Authorization: Bearer {TOKEN}"),
-        );
+        let port = self.server.ports.health;
+        let header = format!("Authorization: Bearer {TOKEN}");
         let response = self.on(LanHost::Server, || {
             http::request(port, "GET", path, &[&header])
         })?;
@@ -178,8 +174,11 @@ impl HomeLan {
         is_expected: impl Fn(&Value) -> bool,
     ) -> anyhow::Result<Value> {
         let has_address = |client: &&Value| {
-            let mut addresses = client["addresses"].as_array().into_iter().flatten();
-            addresses.any(|it| it == address)
+            client["addresses"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .any(|it| it == address)
         };
         eventually(|| {
             let list = self.api("clients")?;
@@ -188,8 +187,10 @@ impl HomeLan {
                 .into_iter()
                 .flatten()
                 .find(has_address);
-            let client = client.filter(|client| is_expected(client)).cloned();
-            client.with_context(|| format!("{address}: {list:#}"))
+            client
+                .filter(|client| is_expected(client))
+                .cloned()
+                .with_context(|| format!("{address}: {list:#}"))
         })
         .with_context(|| self.server.output())
     }
@@ -209,7 +210,8 @@ impl HomeLan {
 pub(crate) fn exchange(source: &str, server: SocketAddr, query: &Query) -> anyhow::Result<Message> {
     let socket = UdpSocket::bind(SocketAddr::new(source.parse()?, 0))?;
     socket.set_read_timeout(Some(Duration::from_secs(1)))?;
-    let (query, mut response) = (query.encode()?, [0; 1232]);
+    let query = query.encode()?;
+    let mut response = [0; 1232];
     let length = eventually(|| {
         socket.send_to(&query, server)?;
         anyhow::Ok(socket.recv(&mut response)?)

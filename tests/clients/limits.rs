@@ -25,10 +25,8 @@ fn ten_thousand_addresses_use_bounded_memory_and_few_ptr_queries() -> anyhow::Re
     let router = lan.start_router(&[])?;
     lan.ip(Server, "route add fd99:1::/64 via fd99::3")?;
     lan.ip(Phone, "route add local fd99:1::/64 dev lo")?;
-    let (server, query) = (
-        lan.server_address("fd99::3")?,
-        Query::new(LOCAL_NAME, RecordType::A),
-    );
+    let server = lan.server_address("fd99::3")?;
+    let query = Query::new(LOCAL_NAME, RecordType::A);
     let (before, start) = (lan.server.process.anonymous_kib()?, clock());
     lan.on(Phone, || {
         fs::write("/proc/sys/net/ipv6/ip_nonlocal_bind", "1")?;

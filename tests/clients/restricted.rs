@@ -41,16 +41,14 @@ impl Bedtime {
 
     fn change(&self, line: &str) -> anyhow::Result<()> {
         let at = format!("portolan/{}", self.lan.server.ports.dns);
-        let arguments = Vec::from_iter(line.split(' ').chain(["--at", &at]));
+        let arguments: Vec<_> = line.split(' ').chain(["--at", &at]).collect();
         self.lan.command(&arguments)?.ensure_code(0)
     }
 
     /// Returns the response code of a query for [`GAME`].
     fn ask(&self, host: LanHost, source: &str) -> anyhow::Result<ResponseCode> {
-        let (server, query) = (
-            self.lan.server_address(source)?,
-            Query::new(GAME, RecordType::A),
-        );
+        let server = self.lan.server_address(source)?;
+        let query = Query::new(GAME, RecordType::A);
         let response = self.lan.on(host, || exchange(source, server, &query))?;
         Ok(response.metadata.response_code)
     }
@@ -142,10 +140,8 @@ fn known_devices_are_served_during_a_flood_from_silent_addresses() -> anyhow::Re
     let home = Bedtime::start(portolan())?;
     home.ask(Laptop, "fd99::4")?;
     home.ask(Phone, PHONE)?;
-    let (server, query) = (
-        home.lan.server_address("fd99::4")?,
-        Query::new(GAME, RecordType::A).encode()?,
-    );
+    let server = home.lan.server_address("fd99::4")?;
+    let query = Query::new(GAME, RecordType::A).encode()?;
     for round in 1..=6 {
         home.lan.on(Router, || {
             fs::write("/proc/sys/net/ipv6/ip_nonlocal_bind", "1")?;
@@ -168,7 +164,8 @@ fn known_devices_are_served_during_a_flood_from_silent_addresses() -> anyhow::Re
 #[test]
 #[ignore = "needs namespaces, dnsmasq, ip"]
 fn a_second_device_behind_a_repeater_is_reported_and_can_be_named() -> anyhow::Result<()> {
-    let (home, second) = (Bedtime::start(portolan())?, "10.99.0.40");
+    let home = Bedtime::start(portolan())?;
+    let second = "10.99.0.40";
     home.lan.ip(Phone, "addr add 10.99.0.40/24 dev eth0")?;
     eventually(|| {
         for source in [PHONE, second] {

@@ -70,10 +70,8 @@ fn only_the_host_names_of_the_server_are_accepted() -> anyhow::Result<()> {
 fn clients_outside_allow_from_need_the_token() -> anyhow::Result<()> {
     let server = start("console {\n allow_from 192.0.2.0/24\n token_file token\n }")?;
     let port = server.ports.health;
-    let (right, wrong) = (
-        format!("Authorization: Bearer {TOKEN}"),
-        "Authorization: Bearer 0123456789abcdef0123456789abcdee",
-    );
+    let right = format!("Authorization: Bearer {TOKEN}");
+    let wrong = "Authorization: Bearer 0123456789abcdef0123456789abcdee";
     for (fields, expected) in [
         (&[][..], 403),
         (&[&*right], 200),
@@ -98,7 +96,8 @@ fn clients_outside_allow_from_need_the_token() -> anyhow::Result<()> {
 #[test]
 fn a_reload_can_move_or_disable_the_console() -> anyhow::Result<()> {
     let mut server = start("console 127.0.0.1:@ready")?;
-    let (health, other) = (server.ports.health, server.ports.ready);
+    let health = server.ports.health;
+    let other = server.ports.ready;
     let pages = |port| status(port, "localhost", "/api/v1/status", &[]);
     ensure!((pages(health)?, pages(other)?) == (404, 200));
     ensure!(status(health, "localhost", "/health", &[])? == 200);

@@ -49,7 +49,8 @@ const ZONES: [&str; 4] = ["example.org.", "example.net.", "example.com.", "inval
 
 #[test]
 fn an_explanation_agrees_with_the_answer_to_each_random_query() -> anyhow::Result<()> {
-    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
+    let engine = EngineFixture::start()?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let names =
         ["app", "*.apps", "both", "mail"].map(|it| format!("{it}.example.org,{it}.example.net"));
     engine.run("web", &names.join(","));
@@ -65,7 +66,8 @@ fn an_explanation_agrees_with_the_answer_to_each_random_query() -> anyhow::Resul
     server
         .ports
         .await_address("app.example.org", [192, 0, 2, 10])?;
-    let (mut random, mut explained) = (SeededRng::new(1), BTreeMap::new());
+    let mut random = SeededRng::new(1);
+    let mut explained = BTreeMap::new();
     let (rounds, min_questions) = case_count((250, 170), (10_000, 850));
     for round in 0..rounds {
         let mut name = [random.pick(&NAME_PREFIXES), random.pick(&ZONES)].concat();

@@ -19,7 +19,8 @@ const APP_QUERY: &str = "name=app.example.org";
 
 #[test]
 fn routers_aliases_and_an_unreachable_engine_are_explained() -> anyhow::Result<()> {
-    let (mut engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
+    let mut engine = EngineFixture::start()?;
+    let upstream = ScriptedUpstream::answering(60)?;
     engine.run_with(
         "web",
         &[
@@ -77,7 +78,8 @@ fn a_lingering_name_is_explained() -> anyhow::Result<()> {
 #[test]
 fn names_of_another_member_are_attributed_to_it_even_when_it_is_unreachable() -> anyhow::Result<()>
 {
-    let (here, there) = (EngineFixture::start()?, EngineFixture::start()?);
+    let here = EngineFixture::start()?;
+    let there = EngineFixture::start()?;
     here.run("web", "app.example.org");
     there.run("app", "app.example.org,wiki.example.org");
     let ports = [free_port(), free_port()];
@@ -142,7 +144,8 @@ fn a_host_without_an_address_is_explained() -> anyhow::Result<()> {
 
 #[test]
 fn a_container_of_a_second_engine_is_not_said_to_be_on_this_host() -> anyhow::Result<()> {
-    let (first, second) = (EngineFixture::start()?, EngineFixture::start()?);
+    let first = EngineFixture::start()?;
+    let second = EngineFixture::start()?;
     second.run("web", "app.example.org");
     let server = first.serve(
         &format!(
@@ -186,7 +189,8 @@ fn with_several_blocks_the_selected_one_is_the_first_step() -> anyhow::Result<()
 
 #[test]
 fn all_directives_that_keep_a_query_from_upstreams_are_reported_at_once() -> anyhow::Result<()> {
-    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
+    let engine = EngineFixture::start()?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let traefik = "traefik-externals {\ndirectory .\nhost_ip 192.0.2.10\n}";
     let forward = format!("forward . {}", upstream.addr());
     for (lines, remedy) in [
@@ -213,7 +217,8 @@ fn all_directives_that_keep_a_query_from_upstreams_are_reported_at_once() -> any
 
 #[test]
 fn status_reports_an_upstream_as_answering_after_its_first_response() -> anyhow::Result<()> {
-    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
+    let engine = EngineFixture::start()?;
+    let upstream = ScriptedUpstream::answering(60)?;
     engine.run("web", "app.example.org");
     let server = engine.serve(&format!("forward . {}", upstream.addr()), &[])?;
     let await_status = |text: &'static str| {
@@ -234,8 +239,12 @@ fn the_step_of_pools_has_the_line_of_the_pool_with_the_name() -> anyhow::Result<
     for zone in ["", "zone example.org"] {
         let server = engine.serve(&format!("{pools}\n{zone}"), &[])?;
         let explanation = api_get(&server, &format!("explain?{APP_QUERY}"))?;
-        let mut steps = explanation["steps"].as_array().into_iter().flatten();
-        let step = steps.find(|it| it["step"] == "pool").context("no step")?;
+        let step = explanation["steps"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|it| it["step"] == "pool")
+            .context("no step")?;
         ensure!(step["written"] == "Corefile:13", "{step}");
     }
     Ok(())

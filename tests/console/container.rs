@@ -121,8 +121,8 @@ fn explain_works_in_a_read_only_container() -> anyhow::Result<()> {
         "explain",
         "nas.example.org",
     ];
-    let output = eventually(|| docker(&explain).ok());
-    let output = output.with_context(|| format!("{:?}", docker(&explain)))?;
+    let output =
+        eventually(|| docker(&explain).ok()).with_context(|| format!("{:?}", docker(&explain)))?;
     let expected = "nas.example.org is 192.0.2.1. The answer comes from line 3 of /Corefile.\n";
     ensure!(output.starts_with(expected), "{output}");
     Ok(())
@@ -136,12 +136,12 @@ fn the_joyride_corefile_serves_the_console_on_its_health_port() -> anyhow::Resul
     let container = ServerContainer::start("joyride", COREFILE_CLUSTER, &options)?;
     let port = docker(&["port", &container.name, "5454/tcp"])?;
     let port = port.trim().rsplit(':').next().context("no port")?.parse()?;
-    let page = eventually(|| {
+    let (_, page) = eventually(|| {
         http::get(port, "/")
             .ok()
             .filter(|(status, _)| *status == 200)
-    });
-    let (_, page) = page.with_context(|| format!("{:?}", http::get(port, "/")))?;
+    })
+    .with_context(|| format!("{:?}", http::get(port, "/")))?;
     ensure!(page.contains("<h1") && page.contains("Portolan"), "{page}");
     Ok(())
 }

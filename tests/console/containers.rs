@@ -147,7 +147,8 @@ fn the_labels_of_a_proxy_decide_the_link() -> anyhow::Result<()> {
 #[test]
 fn the_state_follows_the_container_and_its_engine() -> anyhow::Result<()> {
     let mut engine = EngineFixture::start()?;
-    let (server, control) = (serve(&engine, "healthy_only")?, engine.0.control());
+    let server = serve(&engine, "healthy_only")?;
+    let control = engine.0.control();
     engine.run("web", "web.test");
     control.run(FakeContainer::new("1", LABEL, "a.test").with_health_check());
     let item = await_field(&server, "name-1", "state", &json!("waiting"))?;
@@ -189,10 +190,8 @@ fn the_details_of_a_slow_engine_arrive_with_a_later_request() -> anyhow::Result<
 
 #[test]
 fn timing_a_silent_member_is_shown_with_its_records_within_a_second() -> anyhow::Result<()> {
-    let (engines, seed) = (
-        [EngineFixture::start()?, EngineFixture::start()?],
-        free_port(),
-    );
+    let engines = [EngineFixture::start()?, EngineFixture::start()?];
+    let seed = free_port();
     let start = |engine, name, port| {
         serve(
             engine,
@@ -202,10 +201,8 @@ fn timing_a_silent_member_is_shown_with_its_records_within_a_second() -> anyhow:
             ),
         )
     };
-    let (nas, attic) = (
-        start(&engines[0], "nas", seed)?,
-        start(&engines[1], "attic", free_port())?,
-    );
+    let nas = start(&engines[0], "nas", seed)?;
+    let attic = start(&engines[1], "attic", free_port())?;
     engines[1].run_with(
         "web",
         &[(LABEL, "web.test"), ("com.docker.compose.project", "shop")],
@@ -258,9 +255,12 @@ fn await_field(
 ) -> anyhow::Result<Value> {
     eventually(|| {
         let list = api(server, "GET", "containers")?;
-        let mut items = list["items"].as_array().into_iter().flatten();
-        let item = items.find(|item| item["container"] == container && item[field] == *value);
-        item.cloned()
+        list["items"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|item| item["container"] == container && item[field] == *value)
+            .cloned()
             .with_context(|| format!("{field} of {container} is not {value}: {list}"))
     })
 }

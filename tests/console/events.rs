@@ -56,7 +56,8 @@ impl EventStreamClient {
 
     /// Reads the next event, or returns `None` at the end of the stream.
     fn next(&mut self) -> anyhow::Result<Option<SseEvent>> {
-        let (mut kind, mut id) = (String::new(), None);
+        let mut kind = String::new();
+        let mut id = None;
         while let Some(line) = self.line()? {
             match line.split_once(": ") {
                 Some(("event", value)) => value.clone_into(&mut kind),

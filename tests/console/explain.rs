@@ -193,8 +193,8 @@ fn control_characters_and_html_in_labels_are_escaped() -> anyhow::Result<()> {
     let has_escaped_label = |body: &str| body.contains("\\u{1b}[31m") && body.contains("alert(1)");
     let path = "/explain?name=evil.example.org";
     let page =
-        eventually(|| Some(http::get(port, path).ok()?.1).filter(|page| has_escaped_label(page)));
-    let page = page.with_context(|| format!("{:?}", http::get(port, path)))?;
+        eventually(|| Some(http::get(port, path).ok()?.1).filter(|page| has_escaped_label(page)))
+            .with_context(|| format!("{:?}", http::get(port, path)))?;
     let mut command = Command::new(BINARY);
     command.args([
         "explain",

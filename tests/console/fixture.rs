@@ -247,8 +247,11 @@ impl ConsoleFixture {
             ],
             Some(false) => vec![ScriptedUpstream::silent()?],
         };
-        let forward = upstreams.iter().map(|upstream| upstream.addr().to_string());
-        let forward = forward.collect::<Vec<_>>().join(" ");
+        let forward = upstreams
+            .iter()
+            .map(|upstream| upstream.addr().to_string())
+            .collect::<Vec<_>>()
+            .join(" ");
         let forward = match &*forward {
             "" => String::new(),
             to => format!("cache\n    forward . {to} {{\n        health_check 1s\n    }}"),

@@ -136,10 +136,15 @@ fn lists_are_paginated() -> anyhow::Result<()> {
     ] {
         let all = api_get(&server, list)?;
         let keys = |list: &Value| -> Vec<Value> {
-            let items = list["items"].as_array().into_iter().flatten();
-            items.map(|item| item[key].clone()).collect()
+            list["items"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(|item| item[key].clone())
+                .collect()
         };
-        let (mut after, mut found) = (String::new(), Vec::new());
+        let mut after = String::new();
+        let mut found = Vec::new();
         loop {
             let part = api_get(&server, &format!("{list}?limit=1{after}"))?;
             ensure!(part["total"] == all["total"], "{part}");
@@ -171,7 +176,8 @@ fn upstreams_and_sources_are_listed_with_their_problems() -> anyhow::Result<()> 
     let found = eventually(|| {
         let list = api_get(&server, "upstreams").ok()?;
         let items = list["items"].as_array()?;
-        let (silent, other) = (items.first()?, items.get(1)?);
+        let silent = items.first()?;
+        let other = items.get(1)?;
         let is_it = silent["last_failure"] == "times out"
             && silent["failures"].as_u64() > Some(0)
             && other["state"] == "good"

@@ -27,10 +27,10 @@ fn every_page_is_accessible_when_the_server_is_unhealthy() -> anyhow::Result<()>
 /// Checks the pages of each fixture in the browser, and fails if it finds a problem.
 fn check_pages(fixtures: fn() -> anyhow::Result<Vec<ConsoleFixture>>) -> anyhow::Result<()> {
     let fixtures = fixtures()?;
-    let pages = fixtures
+    let pages: Vec<String> = fixtures
         .iter()
-        .map(|it| format!("{}={}", it.state, it.url()));
-    let pages: Vec<String> = pages.collect();
+        .map(|it| format!("{}={}", it.state, it.url()))
+        .collect();
     let mut arguments = vec!["look"];
     arguments.extend(pages.iter().map(String::as_str));
     let browser = BrowserSession::start(&arguments)?;

@@ -206,8 +206,9 @@ pub(super) fn await_rows(
     let mut list = Value::Null;
     let found = eventually(|| {
         list = api_get(server, &format!("records?{query}")).ok()?;
-        let rows = list["items"].as_array()?.iter();
-        let values: Vec<&str> = rows
+        let values: Vec<&str> = list["items"]
+            .as_array()?
+            .iter()
             .filter_map(|row| row.pointer(field)?.as_str())
             .collect();
         (values == expected && list["total"] == expected.len()).then_some(())

@@ -42,14 +42,16 @@ fn records_check_and_explain_agree_with_the_answers() -> anyhow::Result<()> {
     let variable = |name, default| std::env::var(name).map_or(Ok(default), |text| text.parse());
     let first: u64 = variable("ROUTING_SEED", 1)?;
     let cases = variable("ROUTING_CASES", case_count(DEFAULT_CASES, 40))?;
-    let upstreams = (0..MAX_FORWARDS).map(|number| {
-        ScriptedUpstream::start(move |query| {
-            ReplyBuilder::to(query).a([198, 51, number, 1], 60).send()
+    let upstreams = (0..MAX_FORWARDS)
+        .map(|number| {
+            ScriptedUpstream::start(move |query| {
+                ReplyBuilder::to(query).a([198, 51, number, 1], 60).send()
+            })
         })
-    });
-    let upstreams = upstreams.collect::<anyhow::Result<Vec<_>>>()?;
+        .collect::<anyhow::Result<Vec<_>>>()?;
     let addresses: Vec<SocketAddr> = upstreams.iter().map(|it| it.addr()).collect();
-    let (mut coverage, mut failures) = (VerdictCoverage::default(), Vec::new());
+    let mut coverage = VerdictCoverage::default();
+    let mut failures = Vec::new();
     for seed in first..first + cases {
         let engine = EngineFixture::start()?;
         let case = generate(seed, &addresses, &engine.host());
@@ -84,8 +86,9 @@ fn try_case(
         engine.run_with(&format!("c{number}"), &labels);
     }
     let fixture = TestServer::start_with(&case.corefile, |launch, _| {
-        let files = case.files.iter();
-        files.fold(launch, |launch, (name, text)| launch.file(name, text))
+        case.files
+            .iter()
+            .fold(launch, |launch, (name, text)| launch.file(name, text))
     })?;
     let is_ready = || (api_get(&fixture, "status").ok()?["ready"] == true).then_some(());
     eventually(is_ready).with_context(|| fixture.output())?;
@@ -112,10 +115,11 @@ fn query_names() -> BTreeSet<String> {
         names.extend([format!("x.y.{suffix}"), format!("own.{suffix}")]);
     }
     // The suffix rule turns these into the names below example.org.
-    let below = names
+    let rewritten: Vec<String> = names
         .iter()
-        .filter_map(|it| it.strip_suffix(".example.org."));
-    let rewritten: Vec<String> = below.map(|it| format!("{it}.example.net.")).collect();
+        .filter_map(|it| it.strip_suffix(".example.org."))
+        .map(|it| format!("{it}.example.net."))
+        .collect();
     names.extend(rewritten);
     names
 }
@@ -139,8 +143,10 @@ fn compare_explain(
         fixture,
         &format!("explain?name={name}&to={server}&resolve=true"),
     )?;
-    let records = list(&explained["records"]).filter_map(|it| it.as_str()?.rsplit(' ').next());
-    let values: BTreeSet<String> = records.map(str::to_owned).collect();
+    let values: BTreeSet<String> = list(&explained["records"])
+        .filter_map(|it| it.as_str()?.rsplit(' ').next())
+        .map(str::to_owned)
+        .collect();
     ensure!(
         explained["rcode"] == *rcode && values == addresses,
         "clients get {rcode} {addresses:?}, but explain says {explained}"
@@ -206,8 +212,12 @@ fn compare_check(
     coverage: &mut VerdictCoverage,
 ) -> anyhow::Result<()> {
     let corefile = fixture.ports.fill(&case.corefile);
-    let files = case.files.iter().map(|(name, text)| (&**name, &**text));
-    let files: Vec<_> = files.chain([("Corefile", &*corefile)]).collect();
+    let files: Vec<_> = case
+        .files
+        .iter()
+        .map(|(name, text)| (&**name, &**text))
+        .chain([("Corefile", &*corefile)])
+        .collect();
     let checked = run(&["check", "Corefile"], &files)?;
     checked.ensure_code(0)?;
     let status = api_get(fixture, "status")?;

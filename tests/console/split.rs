@@ -134,8 +134,8 @@ fn a_label_on_the_bare_domain_is_reported_as_hiding_public_records() -> anyhow::
 fn a_public_alias_of_a_local_name_is_explained() -> anyhow::Result<()> {
     let engine = EngineFixture::start()?;
     engine.run("proxy", "ingress.example.org");
-    let (local, public): (Name, Name) =
-        ("ingress.example.org".parse()?, "cdn.example.net".parse()?);
+    let local: Name = "ingress.example.org".parse()?;
+    let public: Name = "cdn.example.net".parse()?;
     let upstream = ScriptedUpstream::start(move |query| {
         let is_keys = query.qname.as_wire().starts_with(b"\x04keys");
         let target = if is_keys { &local } else { &public };
@@ -203,7 +203,8 @@ fn the_recipe_keeps_one_name_public_below_a_local_wildcard() -> anyhow::Result<(
         .into_iter()
         .next()
         .context("no Corefile")?;
-    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
+    let engine = EngineFixture::start()?;
+    let upstream = ScriptedUpstream::answering(60)?;
     engine.run("proxy", "*.example.org");
     let docker = format!(
         "health 127.0.0.1:@health\ndocker-cluster {{\ndocker_socket {}\nhost_ip 192.0.2.10",

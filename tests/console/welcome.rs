@@ -20,7 +20,8 @@ fn await_healthy(server: &TestServer) -> anyhow::Result<Value> {
 
 #[test]
 fn a_new_server_with_upstreams_reports_that_it_has_no_names() -> anyhow::Result<()> {
-    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
+    let engine = EngineFixture::start()?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let server = engine.serve(&format!("forward . {}", upstream.addr()), &[])?;
     let status = await_healthy(&server)?;
     ensure!(status["title"] == "No names yet.", "{status}");

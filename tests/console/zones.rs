@@ -147,8 +147,12 @@ fn the_records_of_a_zone_are_listed_beside_those_of_other_sources() -> anyhow::R
     }
     // All records of a name are on the same page, whatever their owners.
     let apex = api_get(&server, "records?limit=1&after=org")?;
-    let rows = apex["items"].as_array().into_iter().flatten();
-    let types: Vec<_> = rows.map(|row| &row["type"]).collect();
+    let types: Vec<_> = apex["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|row| &row["type"])
+        .collect();
     ensure!(types == ["A", "NS", "SOA", "MX", "CAA"], "{apex}");
     ensure!(apex["next"] == "example.org.", "{apex}");
     Ok(())
@@ -183,7 +187,8 @@ fn labels_are_hidden_by_a_signed_zone_and_by_hosts_files() -> anyhow::Result<()>
 
 #[test]
 fn a_zone_that_is_missing_is_a_cause_and_a_problem() -> anyhow::Result<()> {
-    let (engine, primary) = (EngineFixture::start()?, ScriptedUpstream::silent()?);
+    let engine = EngineFixture::start()?;
+    let primary = ScriptedUpstream::silent()?;
     let lines = format!(
         "file db example.net\nsecondary example.org {{\ntransfer from {}\n}}",
         primary.addr()

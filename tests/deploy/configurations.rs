@@ -44,14 +44,17 @@ fn every_corefile_is_valid_and_all_of_it_is_reached() -> anyhow::Result<()> {
             .arg(&file);
         let ended = run_to_completion(command, "")?;
         ended.ensure_code(0)?;
-        let warnings = ended.stderr.lines().filter(|line| {
-            // These directories exist only on the target host or pod.
-            line.contains("Warning: ")
-                && !line.contains("File does not exist: /etc/hosts.d")
-                && !line.contains("/run/secrets/etcd-")
-                && !line.contains("/var/run/secrets/kubernetes.io/")
-        });
-        let warnings: Vec<&str> = warnings.collect();
+        let warnings: Vec<&str> = ended
+            .stderr
+            .lines()
+            .filter(|line| {
+                // These directories exist only on the target host or pod.
+                line.contains("Warning: ")
+                    && !line.contains("File does not exist: /etc/hosts.d")
+                    && !line.contains("/run/secrets/etcd-")
+                    && !line.contains("/var/run/secrets/kubernetes.io/")
+            })
+            .collect();
         ensure!(warnings.is_empty(), "{warnings:?}");
     }
     Ok(())

@@ -50,8 +50,9 @@ fn every_kustomization_builds_fits_the_schema_and_is_restricted() -> anyhow::Res
         }
     }
     let objects = read(&texts)?;
-    let pods = items(&objects).filter_map(|object| object.pointer("/spec/template/spec"));
-    let pods: Vec<&Value> = pods.collect();
+    let pods: Vec<&Value> = items(&objects)
+        .filter_map(|object| object.pointer("/spec/template/spec"))
+        .collect();
     ensure!(pods.len() >= 6, "{} pods", pods.len());
     for pod in pods {
         ensure_restricted(pod)?;

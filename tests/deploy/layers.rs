@@ -44,9 +44,12 @@ pub(super) fn members() -> anyhow::Result<Vec<Member>> {
             let entry = entry?;
             let manifest = fs::read_to_string(entry.path().join("Cargo.toml"))?;
             let manifest: toml::Table = manifest.parse()?;
-            let table = manifest.get("dependencies").and_then(toml::Value::as_table);
-            let names = table.into_iter().flat_map(toml::Table::keys);
-            let ours = names.filter_map(|name| name.strip_prefix("portolan-"));
+            let ours = manifest
+                .get("dependencies")
+                .and_then(toml::Value::as_table)
+                .into_iter()
+                .flat_map(toml::Table::keys)
+                .filter_map(|name| name.strip_prefix("portolan-"));
             members.push(Member {
                 name: file_name(&entry),
                 group: file_name(&group),
@@ -60,8 +63,10 @@ pub(super) fn members() -> anyhow::Result<Vec<Member>> {
 /// Returns each dependency that breaks the layers, as `user -> used`.
 fn violations(members: &[Member]) -> Vec<String> {
     let layer = |member: &Member| {
-        let index = GROUPS.iter().position(|group| *group == member.group);
-        index.unwrap_or_else(|| panic!("crates/{} is not a known group", member.group))
+        GROUPS
+            .iter()
+            .position(|group| *group == member.group)
+            .unwrap_or_else(|| panic!("crates/{} is not a known group", member.group))
     };
     let by_name: BTreeMap<&str, &Member> = members.iter().map(|it| (&*it.name, it)).collect();
     let mut found = Vec::new();
@@ -91,9 +96,13 @@ fn no_crate_depends_on_a_higher_layer() -> anyhow::Result<()> {
 #[test]
 fn each_job_behind_the_console_knows_only_what_it_needs() -> anyhow::Result<()> {
     let members = members()?;
-    let by_name = BTreeMap::from_iter(members.iter().map(|member| (&*member.name, member)));
+    let by_name: BTreeMap<_, _> = members
+        .iter()
+        .map(|member| (&*member.name, member))
+        .collect();
     for (job, unknown) in UNKNOWN_TO {
-        let (mut pending, mut known) = (vec![*job], BTreeSet::new());
+        let mut pending = vec![*job];
+        let mut known = BTreeSet::new();
         while let Some(name) = pending.pop() {
             assert!(!unknown.contains(&name), "{job} depends on {name}");
             if known.insert(name) {

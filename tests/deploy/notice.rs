@@ -33,7 +33,9 @@ fn version<'a>(lock: &'a str, name: &str) -> anyhow::Result<&'a str> {
 
 #[test]
 fn the_notice_links_to_the_sources_of_copyleft_crates() -> anyhow::Result<()> {
-    let (notice, deny, lock) = (read("NOTICE")?, read("deny.toml")?, read("Cargo.lock")?);
+    let notice = read("NOTICE")?;
+    let deny = read("deny.toml")?;
+    let lock = read("Cargo.lock")?;
     let crates = excepted(&deny);
     ensure!(crates.len() >= 3, "{crates:?}");
     for name in crates {

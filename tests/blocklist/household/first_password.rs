@@ -78,7 +78,8 @@ fn a_code_works_once_from_the_own_pages_and_ends_with_the_process() -> anyhow::R
     site.server.end()?;
 
     let mut site = FilteringServer::with_state(&state, "blocklist")?;
-    let (code, port) = (logged_code(&site)?, site.server.ports.health);
+    let code = logged_code(&site)?;
+    let port = site.server.ports.health;
     site.reload("blocklist;custom-records")?;
     for path in ["/login", "/password", "/clients", "/", "/api/v1/status"] {
         ensure!(!http::get(port, path)?.1.contains(&code), "{path}");
@@ -102,7 +103,8 @@ fn a_code_works_once_from_the_own_pages_and_ends_with_the_process() -> anyhow::R
 
 #[test]
 fn the_code_of_a_new_member_does_not_replace_the_password_of_the_cluster() -> anyhow::Result<()> {
-    let (first, second) = (free_port(), free_port());
+    let first = free_port();
+    let second = free_port();
     let start = |name, port, seed| {
         let directives = format!(
             "docker-cluster {{; docker_socket off; host_ip 192.0.2.5; fallthrough; {}; \

@@ -74,10 +74,8 @@ fn safe_search_answers_with_an_alias_and_its_address() -> anyhow::Result<()> {
 fn a_schedule_follows_the_local_time_across_a_change_of_daylight_saving_time() -> anyhow::Result<()>
 {
     let directory = TempDir::new()?;
-    let (clock, draft) = (
-        directory.path().join("clock"),
-        directory.path().join("draft"),
-    );
+    let clock = directory.path().join("clock");
+    let draft = directory.path().join("draft");
     let set_utc = |time: &str| {
         fs::write(&draft, format!("2027-03-{time}:00\n"))?;
         fs::rename(&draft, &clock)

@@ -11,7 +11,11 @@ use crate::dns::upstream::ScriptedUpstream;
 
 fn values(site: &FilteringServer, name: &str, qtype: RecordType) -> anyhow::Result<String> {
     let answers = site.query(name, qtype)?.answers;
-    Ok(Vec::from_iter(answers.iter().map(|record| record.data.to_string())).join(" "))
+    Ok(answers
+        .iter()
+        .map(|record| record.data.to_string())
+        .collect::<Vec<_>>()
+        .join(" "))
 }
 
 #[test]

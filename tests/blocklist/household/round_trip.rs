@@ -51,7 +51,8 @@ fn pi_hole(random: &mut StdRng) -> anyhow::Result<Vec<u8>> {
         INSERT INTO adlist_by_group VALUES (1, 1);"
         .to_owned();
     for id in 0..8 {
-        let (kind, group) = (random.random_range(0..4), random.random_range(0..2));
+        let kind = random.random_range(0..4);
+        let group = random.random_range(0..2);
         let text = pick(random, if kind < 2 { &SITES } else { &EXPRESSIONS });
         sql += &format!(
             "INSERT INTO domainlist (id, type, domain, enabled, comment) VALUES ({id}, {kind}, '{text}', 1, 'why');
@@ -73,10 +74,8 @@ fn adguard_home(random: &mut StdRng) -> Vec<u8> {
             true => format!("||{}^", pick(random, &SITES)),
             false => format!("/{}/", pick(random, &EXPRESSIONS)),
         };
-        let (start, end) = (
-            pick(random, &["", "@@"]),
-            pick(random, &["", "$important", "$client=127.0.0.7"]),
-        );
+        let start = pick(random, &["", "@@"]);
+        let end = pick(random, &["", "$important", "$client=127.0.0.7"]);
         json!(format!("{start}{pattern}{end}"))
     });
     let rules = Value::from_iter(rules);
@@ -108,11 +107,10 @@ fn backup(random: &mut StdRng) -> Vec<u8> {
 }
 
 fn random_command(random: &mut StdRng) -> String {
-    let (site, expression) = (pick(random, &SITES), pick(random, &EXPRESSIONS));
-    let (action, audience) = (
-        pick(random, &["allow", "deny", "forget"]),
-        pick(random, &["", " --group kids", " --client tablet"]),
-    );
+    let site = pick(random, &SITES);
+    let expression = pick(random, &EXPRESSIONS);
+    let action = pick(random, &["allow", "deny", "forget"]);
+    let audience = pick(random, &["", " --group kids", " --client tablet"]);
     match random.random_range(0..7) {
         0 | 1 => format!("block {action} {site}{audience}"),
         2 | 3 => format!("block {action} /{expression}/{audience}"),
@@ -137,22 +135,21 @@ impl FilteringServer {
     }
 
     fn all_answers(&self) -> anyhow::Result<Vec<String>> {
-        let queries = CLIENTS
+        let answers = CLIENTS
             .into_iter()
-            .flat_map(|client| SITES.map(|site| (client, site)));
-        let answers = queries.map(|(client, site)| {
-            let response = self.query_from(client, site, RecordType::A)?;
-            let values = Vec::from_iter(
-                response
+            .flat_map(|client| SITES.map(|site| (client, site)))
+            .map(|(client, site)| {
+                let response = self.query_from(client, site, RecordType::A)?;
+                let values: Vec<_> = response
                     .answers
                     .iter()
-                    .map(|record| record.data.to_string()),
-            );
-            Ok(format!(
-                "{client} {site} {} {values:?}",
-                response.metadata.response_code
-            ))
-        });
+                    .map(|record| record.data.to_string())
+                    .collect();
+                Ok(format!(
+                    "{client} {site} {} {values:?}",
+                    response.metadata.response_code
+                ))
+            });
         answers.collect()
     }
 
@@ -164,7 +161,7 @@ impl FilteringServer {
         for rule in items(&blocking["rules"]) {
             let options = ["client", "group"]
                 .map(|field| Some(format!(" --{field} {}", rule[field].as_str()?)));
-            let options = String::from_iter(options.into_iter().flatten());
+            let options: String = options.into_iter().flatten().collect();
             let exact = if rule["exact"] == true {
                 " --exact"
             } else {
@@ -196,7 +193,7 @@ impl FilteringServer {
                 record["type"].as_str().unwrap_or_default()
             ));
         }
-        self.change(&Vec::from_iter(lines.iter().map(String::as_str)))?;
+        self.change(&lines.iter().map(String::as_str).collect::<Vec<_>>())?;
         for group in items(&self.json("group --json")?)
             .iter()
             .filter(|group| group["name"] != "default")
@@ -215,10 +212,8 @@ impl FilteringServer {
 #[test]
 fn whatever_is_stored_gives_the_same_answers_after_a_round_trip_and_can_be_removed()
 -> anyhow::Result<()> {
-    let (site, copy) = (
-        FilteringServer::start(DIRECTIVES, &[])?,
-        FilteringServer::start(DIRECTIVES, &[])?,
-    );
+    let site = FilteringServer::start(DIRECTIVES, &[])?;
+    let copy = FilteringServer::start(DIRECTIVES, &[])?;
     let round_trip = |seed| {
         let random = &mut StdRng::seed_from_u64(seed);
         site.restore(&match seed % 3 {
@@ -237,7 +232,8 @@ fn whatever_is_stored_gives_the_same_answers_after_a_round_trip_and_can_be_remov
         );
         copy.restore(saved.to_string().as_bytes())?;
         ensure!(copy.json("backup -")?["settings"] == saved["settings"]);
-        let (expected, found) = (site.all_answers()?, copy.all_answers()?);
+        let expected = site.all_answers()?;
+        let found = copy.all_answers()?;
         ensure!(found == expected, "{found:#?} {expected:#?}");
         site.remove_all()
     };

@@ -31,8 +31,10 @@ fn a_mistake_is_refused_with_its_fix_and_changes_nothing() -> anyhow::Result<()>
     let site = FilteringServer::start("blocklist", &[])?;
     site.add_kids()?;
     let state = || -> anyhow::Result<Vec<String>> {
-        let outputs = ["block", "client", "group"].map(|line| Ok(site.command(line, "")?.stdout));
-        outputs.into_iter().collect()
+        ["block", "client", "group"]
+            .map(|line| Ok(site.command(line, "")?.stdout))
+            .into_iter()
+            .collect()
     };
     let before = state()?;
     for (line, expected) in [

@@ -174,7 +174,8 @@ fn a_temporary_rule_keeps_its_end_across_a_restart_and_a_restore() -> anyhow::Re
     ] {
         clock.shift(hours * HOUR)?;
         let empty = TempDir::new()?;
-        let (restarted, restored) = (start(&state)?, start(&empty)?);
+        let restarted = start(&state)?;
+        let restored = start(&empty)?;
         restored.restore(backup.to_string().as_bytes())?;
         for mut site in [restarted, restored] {
             site.expect(blocked, resolved)?;
@@ -208,12 +209,14 @@ fn without_times(backup: &Value) -> anyhow::Result<Vec<Value>> {
 /// Returns the ends of the settings in a backup, in seconds after midnight.
 fn ends_of(backup: &Value) -> anyhow::Result<Vec<i64>> {
     let settings = backup["settings"].as_array().context("no settings")?;
-    let ends = settings
+    settings
         .iter()
-        .filter_map(|setting| setting["ends"].as_str());
-    ends.map(|end| {
-        let mut parts = end.split(['T', ':', 'Z']).skip(1).take(3);
-        parts.try_fold(0, |sum, part| Ok(sum * 60 + part.parse::<i64>()?))
-    })
-    .collect()
+        .filter_map(|setting| setting["ends"].as_str())
+        .map(|end| {
+            end.split(['T', ':', 'Z'])
+                .skip(1)
+                .take(3)
+                .try_fold(0, |sum, part| Ok(sum * 60 + part.parse::<i64>()?))
+        })
+        .collect()
 }

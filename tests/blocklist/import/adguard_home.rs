@@ -184,7 +184,7 @@ filtering: {filters_update_interval: 12}
 clients: {persistent: [{name: Phone, ids: [192.168.1.7], use_global_settings: true, ignore_querylog: true}]}";
     let import = ImportRun::new("adguard-home", text)?;
     import.ensure_notes("Differs: defaults of AdGuard Home\nDiffers: dns.allowed_clients")?;
-    let lines = Vec::from_iter(import.output.stdout.lines().map(str::trim));
+    let lines: Vec<_> = import.output.stdout.lines().map(str::trim).collect();
     for line in [
         "forward . {$UPSTREAMS:192.0.2.53 tls://192.0.2.54} {",
         "policy sequential",
@@ -220,7 +220,10 @@ querylog: {enabled: false, file_enabled: false, interval: 6h, ignored: [logged.e
 statistics: {enabled: true, interval: 720h, ignored: [clinic.example]}";
     let corefile = ImportRun::new("adguard-home", text)?.output.stdout;
     let lines = corefile.lines().map(str::trim);
-    let directive = Vec::from_iter(lines.skip_while(|line| *line != "querylog {").take(5));
+    let directive: Vec<_> = lines
+        .skip_while(|line| *line != "querylog {")
+        .take(5)
+        .collect();
     let expected = [
         "querylog {",
         "history off",

@@ -33,7 +33,9 @@ fn patched(mut archive: Vec<u8>, offset: usize, bytes: &[u8]) -> anyhow::Result<
 
 #[test]
 fn a_bad_archive_is_refused_with_the_cause() -> anyhow::Result<()> {
-    let (checksum, size, path) = (16, 24, 46);
+    let checksum = 16;
+    let size = 24;
+    let path = 46;
     let good = archive("[dns]", "")?;
     let large = zip(&[(CONFIG, &vec![b' '; (1 << 20) + 1])])?;
     let mut version_5 = Vec::new();
@@ -159,10 +161,8 @@ fn each_entry_beyond_a_limit_of_the_settings_is_named() -> anyhow::Result<()> {
     let lists = (0..=200).map(|n| format!("- url: https://example.org/{n}\n"));
     let regexes = (0..=2_000).map(|n| format!("- /a{n}/\n"));
     let records = (0..=10_000).map(|n| format!("- 192.0.2.1 a{n}.lan\n"));
-    let (lists, rules) = (
-        String::from_iter(lists),
-        String::from_iter(regexes.chain(records)),
-    );
+    let lists = String::from_iter(lists);
+    let rules: String = regexes.chain(records).collect();
     ImportRun::new(
         "adguard-home",
         format!("{YAML}filters:\n{lists}user_rules:\n{rules}"),

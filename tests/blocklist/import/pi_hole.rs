@@ -162,10 +162,8 @@ fn rules_and_records_keep_their_effect_beside_the_ready_set_up() -> anyhow::Resu
 fn a_configuration_that_windows_has_saved_gives_the_same_result() -> anyhow::Result<()> {
     let import = |config: &str| anyhow::Ok(ImportRun::new("pi-hole", archive(config, "")?)?.output);
     let config = CONFIG.replace("UPSTREAM_PORT", "5335");
-    let (plain, saved) = (
-        import(&config)?,
-        import(&format!("\u{feff}{}", config.replace('\n', "\r\n")))?,
-    );
+    let plain = import(&config)?;
+    let saved = import(&format!("\u{feff}{}", config.replace('\n', "\r\n")))?;
     ensure!(plain.stdout.contains("127.0.0.1:5335"), "{plain:?}");
     ensure!(
         saved.stdout == plain.stdout && saved.stderr == plain.stderr,

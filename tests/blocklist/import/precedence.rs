@@ -60,29 +60,30 @@ fn the_rule_that_won_still_wins_or_is_named() -> anyhow::Result<()> {
             clients,
         }
     };
-    let cases = Vec::from_iter((0..CASES).map(|case| [case; 3].map(&mut rule)));
-    let texts = Vec::from_iter(cases.iter().flatten().map(|rule| &rule.text));
+    let cases: Vec<_> = (0..CASES).map(|case| [case; 3].map(&mut rule)).collect();
+    let texts: Vec<_> = cases.iter().flatten().map(|rule| &rule.text).collect();
     let network = HomeNetwork::start()?;
     let config = format!(
         "dns: {{upstream_dns: ['127.0.0.1:UPSTREAM_PORT']}}\nclients: [{{name: tv, ids: [127.0.0.7]}}]\n\
          user_rules: {texts:?}\nschema_version: 12"
     );
     let import = ImportRun::new("adguard-home", network.fill(&config))?;
-    let (server, notes) = (network.migrate(&import)?, &import.output.stderr);
+    let server = network.migrate(&import)?;
+    let notes = &import.output.stderr;
     let subjects = notes
         .lines()
         .filter_map(|note| note.strip_prefix("Differs: ")?.split(": ").next());
-    let named = Vec::from_iter(subjects.flat_map(|subjects| subjects.split("; ")));
+    let named: Vec<_> = subjects.flat_map(|subjects| subjects.split("; ")).collect();
     ensure!(named.len() < CASES / 4, "{notes}");
     for (case, rules) in cases.iter().enumerate() {
         for (name, client) in NAMES
             .iter()
             .flat_map(|name| [1, 7, 8].map(|client| (name, client)))
         {
-            let matching = rules
+            let winner = rules
                 .iter()
-                .filter(|it| it.names.contains(name) && it.clients.contains(&client));
-            let winner = matching.max_by_key(|rule| rule.rank);
+                .filter(|it| it.names.contains(name) && it.clients.contains(&client))
+                .max_by_key(|rule| rule.rank);
             let answer = server.answer(client, &format!("{name}case{case}.test"), RecordType::A)?;
             ensure!(
                 (answer == BLOCKED) == winner.is_some_and(|rule| !rule.text.starts_with("@@"))

@@ -179,7 +179,7 @@ fn a_named_client_is_allowed_by_its_name_which_only_readers_with_rights_see() ->
     let ended = fixture.command("explain ads.example.org --client 192.168.1.57")?;
     let expected = "Run portolan block allow --client kids-tablet ads.example.org for this client \
                     only, or portolan block allow ads.example.org for all clients";
-    let words = Vec::from_iter(ended.stdout.split_whitespace());
+    let words: Vec<_> = ended.stdout.split_whitespace().collect();
     ensure!(words.join(" ").contains(expected), "{ended:?}");
     Ok(())
 }

@@ -99,14 +99,18 @@ impl BlockingFixture {
     /// Runs a command over the server's socket.
     pub(super) fn command(&self, line: &str) -> anyhow::Result<CommandOutput> {
         let line = format!("{line} --at portolan/{}", self.server.ports.dns);
-        run(&Vec::from_iter(line.split(' ')), &[])
+        run(&line.split(' ').collect::<Vec<_>>(), &[])
     }
 
     /// Runs a command that must succeed, and returns its output with single spaces.
     pub(super) fn output(&self, line: &str) -> anyhow::Result<String> {
         let ended = self.command(line)?;
         ended.ensure_code(0)?;
-        Ok(Vec::from_iter(ended.stdout.split_whitespace()).join(" "))
+        Ok(ended
+            .stdout
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" "))
     }
 
     /// Sends a request with the token to a path below `/api/v1`, and returns the status and body.

@@ -16,7 +16,8 @@ const RULES_PATH: &str = "/api/v1/block/rules";
 #[test]
 fn a_post_from_another_origin_or_without_the_token_changes_nothing() -> anyhow::Result<()> {
     let fixture = BlockingFixture::start(WITH_TOKEN)?;
-    let (port, cookie) = (fixture.port(), fixture.log_in()?);
+    let port = fixture.port();
+    let cookie = fixture.log_in()?;
     for (fields, expected) in [
         (&[][..], 401),
         (&[OWN_ORIGIN], 401),
@@ -112,7 +113,8 @@ fn without_a_token_the_console_shows_commands_instead_of_buttons() -> anyhow::Re
 #[test]
 fn the_form_and_the_api_share_the_limit_on_wrong_tokens() -> anyhow::Result<()> {
     let fixture = BlockingFixture::start(WITH_TOKEN)?;
-    let (port, cookie) = (fixture.port(), fixture.log_in()?);
+    let port = fixture.port();
+    let cookie = fixture.log_in()?;
     let status = |field: &str| http::request(port, "GET", RULES_PATH, &[field]).map(|it| it.status);
     // The token is no valid cookie, so cookies offer no way to try tokens.
     ensure!(status(&format!("Cookie: portolan_login={TOKEN}"))? == 401);
@@ -134,7 +136,9 @@ fn the_form_and_the_api_share_the_limit_on_wrong_tokens() -> anyhow::Result<()> 
 #[test]
 fn logging_out_ends_only_that_login_and_its_streams() -> anyhow::Result<()> {
     let fixture = BlockingFixture::start(WITH_TOKEN)?;
-    let (port, cookie, other) = (fixture.port(), fixture.log_in()?, fixture.log_in()?);
+    let port = fixture.port();
+    let cookie = fixture.log_in()?;
+    let other = fixture.log_in()?;
     let stream = open_stream(port, &cookie)?;
     let response = http::post_form(port, "/logout", &[&cookie, OWN_ORIGIN], "")?;
     let cleared = response.field("set-cookie").context("no cookie")?;
@@ -148,7 +152,8 @@ fn logging_out_ends_only_that_login_and_its_streams() -> anyhow::Result<()> {
 #[test]
 fn a_new_token_ends_logins_and_streams_but_a_reload_does_not() -> anyhow::Result<()> {
     let fixture = BlockingFixture::start(WITH_TOKEN)?;
-    let (port, cookie) = (fixture.port(), fixture.log_in()?);
+    let port = fixture.port();
+    let cookie = fixture.log_in()?;
     let streams = [open_stream(port, &cookie)?, open_stream(port, BEARER)?];
     fixture.server.reload(&fixture.corefile)?;
     ensure!(http::request(port, "GET", RULES_PATH, &[&cookie])?.status == 200);

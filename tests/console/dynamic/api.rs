@@ -73,7 +73,8 @@ fn a_change_with_a_stale_condition_is_refused() -> anyhow::Result<()> {
     ensure!(send("PUT", "If-None-Match: *", ONE_VALUE)? == 412);
     let read = fixture.request("GET", PRINTER, &[], "")?;
     let tag = read.field("etag").context("no ETag")?;
-    let (other, current) = (r#"{"values":["192.0.2.8"]}"#, format!("If-Match: {tag}"));
+    let other = r#"{"values":["192.0.2.8"]}"#;
+    let current = format!("If-Match: {tag}");
     ensure!(send("PUT", &format!("If-Match: W/{tag}"), other)? == 412);
     ensure!(send("PUT", "If-Match: \"é\"", other)? == 412);
     ensure!(send("PUT", &format!("If-None-Match: {tag}"), other)? == 400);
@@ -92,11 +93,13 @@ fn a_change_with_a_stale_condition_is_refused() -> anyhow::Result<()> {
 fn values_that_are_added_at_the_same_time_are_all_kept() -> anyhow::Result<()> {
     let fixture = DynamicFixture::start(WITH_TOKEN)?;
     let port = fixture.ports.health;
-    let senders = Vec::from_iter((1..=8).map(|host| {
-        let path = format!("/api/v1/records/{PRINTER}");
-        let body = format!(r#"{{"add":["192.0.2.{host}"]}}"#);
-        thread::spawn(move || http::send(port, "PATCH", &path, &[BEARER], &body))
-    }));
+    let senders: Vec<_> = (1..=8)
+        .map(|host| {
+            let path = format!("/api/v1/records/{PRINTER}");
+            let body = format!(r#"{{"add":["192.0.2.{host}"]}}"#);
+            thread::spawn(move || http::send(port, "PATCH", &path, &[BEARER], &body))
+        })
+        .collect();
     for sender in senders {
         ensure!(sender.join().ok().context("a panic")??.status == 200);
     }
@@ -191,7 +194,7 @@ fn changes_need_the_token_and_the_consoles_own_origin() -> anyhow::Result<()> {
 #[test]
 fn a_large_rrset_is_accepted_up_to_the_limit_of_a_request() -> anyhow::Result<()> {
     let fixture = DynamicFixture::start(WITH_TOKEN)?;
-    let texts = Vec::from_iter((0..20).map(|number| format!("{number:01000}")));
+    let texts: Vec<_> = (0..20).map(|number| format!("{number:01000}")).collect();
     let mut body = json!({"values": texts}).to_string();
     body += &" ".repeat((512 << 10) - body.len());
     fixture.api("PUT", "big.example.org/TXT", &body, 200)?;

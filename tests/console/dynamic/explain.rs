@@ -12,9 +12,12 @@ use crate::support::portolan;
 
 /// Returns the text of the note with this cause in an explanation.
 fn note<'a>(explanation: &'a Value, cause: &str) -> &'a Value {
-    let mut notes = explanation["near"].as_array().into_iter().flatten();
-    let found = notes.find(|note| note["cause"] == cause);
-    found.map_or(&Value::Null, |note| &note["text"])
+    explanation["near"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|note| note["cause"] == cause)
+        .map_or(&Value::Null, |note| &note["text"])
 }
 
 #[test]
@@ -34,8 +37,11 @@ fn explain_names_the_author_of_a_record_and_of_its_deletion() -> anyhow::Result<
         );
         ensure_has(&found["text"], "Key admin set it at ")?;
         ensure_has(&found["text"], " from 127.0.0.1.")?;
-        let mut steps = found["steps"].as_array().into_iter().flatten();
-        let step = steps.find(|step| step["step"] == "dynupdate");
+        let step = found["steps"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|step| step["step"] == "dynupdate");
         ensure_has(
             step.map_or(&Value::Null, |it| &it["text"]),
             "A 192.0.2.9, TTL 60 s",
@@ -74,8 +80,9 @@ fn explain_repeats_the_last_refusal_for_a_name() -> anyhow::Result<()> {
     ensure_has(&found["remedy"], "allow acme ")?;
 
     let update = Update::new(ZONE).if_absent("web", "ANY");
-    let update = update.add("web", 60, "A", "192.0.2.9");
-    update.expect(fixture.udp(), ResponseCode::YXDomain)?;
+    update
+        .add("web", 60, "A", "192.0.2.9")
+        .expect(fixture.udp(), ResponseCode::YXDomain)?;
     let found = fixture.explain("web.example.org", "A", "known")?;
     ensure_has(note(&found, "update_refused"), "got YXDOMAIN")
 }
@@ -102,7 +109,7 @@ fn explain_shows_that_a_challenge_record_stops_a_wildcard() -> anyhow::Result<()
     )?;
     let fix = "record add app.example.org A 192.0.2.10";
     ensure_has(&found["remedy"], &format!("portolan {fix}"))?;
-    fixture.output(&Vec::from_iter(fix.split(' ')))?;
+    fixture.output(&fix.split(' ').collect::<Vec<_>>())?;
     fixture.explain("app.example.org", "A", "dynamic").map(drop)
 }
 
@@ -159,7 +166,7 @@ fn each_zone_is_attributed_to_its_own_directive() -> anyhow::Result<()> {
     let corefile = "example.org:@dns 192.0.2.0/24:@dns {\nbind 127.0.0.1\n\
                     dynupdate example.org\ndynupdate 192.0.2.0/24\n}\n";
     let server = UpdateServer::launch(portolan(), corefile)?;
-    let run = |line: &str| command(&server, &Vec::from_iter(line.split(' ')));
+    let run = |line: &str| command(&server, &line.split(' ').collect::<Vec<_>>());
     run("record set 192.0.2.9 PTR printer.example.org")?.ensure_code(0)?;
     let output = run("explain 192.0.2.9")?.stdout;
     let deciding = output.lines().find(|line| line.starts_with('*'));

@@ -51,7 +51,8 @@ impl FamilyFixture {
     /// Starts members with these names at 14:00 UTC on a Wednesday. Bedtime is from 21:00 to 07:00.
     pub(super) fn start(names: &[&str]) -> anyhow::Result<Self> {
         let (upstream, state) = (ScriptedUpstream::answering(300)?, TempDir::new()?);
-        let (clock, seed) = (ShiftedClock::new()?, free_port());
+        let clock = ShiftedClock::new()?;
+        let seed = free_port();
         // Unix time starts on a Thursday.
         let wednesday = (unix_time()? / WEEK + 2) * WEEK - DAY;
         clock.shift(wednesday + 14 * HOUR - unix_time()?)?;

@@ -16,7 +16,10 @@ fn several_names_can_be_pasted_at_once() -> anyhow::Result<()> {
         family.await_blocked(IPAD, name)?;
         family.await_resolved(PARENT, name)?;
     }
-    let many = Vec::from_iter((0..21).map(|number| format!("n{number}.example"))).join("+");
+    let many = (0..21)
+        .map(|number| format!("n{number}.example"))
+        .collect::<Vec<_>>()
+        .join("+");
     for refused in ["you+tube", &many] {
         family.submit(&format!("action=deny&name={refused}"), 400)?;
     }
@@ -27,7 +30,8 @@ fn several_names_can_be_pasted_at_once() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs root, faketime, nginx"]
 fn several_urls_of_lists_can_be_pasted_at_once() -> anyhow::Result<()> {
-    let (family, lists) = (FamilyFixture::start(&["nas"])?, ListServer::start()?);
+    let family = FamilyFixture::start(&["nas"])?;
+    let lists = ListServer::start()?;
     lists.put("one.txt", "one.example\n")?;
     lists.put("two.txt", "two.example\n")?;
     let urls = [lists.url("one.txt"), lists.url("two.txt")].join("+");
@@ -110,7 +114,8 @@ fn allow_lifts_bedtime_only_if_that_is_asked_for() -> anyhow::Result<()> {
 #[ignore = "needs root, faketime, nginx"]
 fn the_form_and_the_banner_of_a_pause_name_what_stays_on_only_after_a_login() -> anyhow::Result<()>
 {
-    let (family, lists) = (FamilyFixture::start(&["nas"])?, ListServer::start()?);
+    let family = FamilyFixture::start(&["nas"])?;
+    let lists = ListServer::start()?;
     lists.put("grown-ups.txt", "adult.example\n")?;
     let url = lists.url("grown-ups.txt");
     family.change(&format!(
@@ -176,7 +181,8 @@ fn markup_in_the_names_of_devices_and_services_stays_text() -> anyhow::Result<()
     ] {
         family.change(change)?;
     }
-    let (device, service) = ("iPad &#60;b&#62;&#38;", "&#60;script&#62;");
+    let device = "iPad &#60;b&#62;&#38;";
+    let service = "&#60;script&#62;";
     for (path, escaped) in [
         ("/", device),
         ("/clients", device),
@@ -245,7 +251,8 @@ fn the_adult_list_of_one_group_is_offered_to_the_others() -> anyhow::Result<()> 
     let family = FamilyFixture::start(&["nas"])?;
     let page = |path| family.page(path, &[BEARER]);
     family.submit("action=lists/add&groups=kids&source=hagezi-adult", 303)?;
-    let (kids, catalog) = (page("/group?name=kids")?, page("/lists")?);
+    let kids = page("/group?name=kids")?;
+    let catalog = page("/lists")?;
     ensure!(
         kids.contains(SWITCHED_ON) && kids.contains("The list is not loaded"),
         "{kids}"

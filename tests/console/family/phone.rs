@@ -64,7 +64,8 @@ fn a_tap_keeps_the_page_the_place_and_the_focus() -> anyhow::Result<()> {
 fn do_job(phone: &mut BrowserSession, job: &str, text: &str) -> anyhow::Result<()> {
     phone.proceed()?;
     let done = phone.next_message()?;
-    let (taps, page) = (done["taps"].as_u64(), done["text"].as_str());
+    let taps = done["taps"].as_u64();
+    let page = done["text"].as_str();
     ensure!(done["job"] == job && matches!(taps, Some(1..=4)), "{done}");
     ensure!(page.is_some_and(|page| page.contains(text)), "{done}");
     Ok(())
@@ -74,12 +75,16 @@ fn do_job(phone: &mut BrowserSession, job: &str, text: &str) -> anyhow::Result<(
 /// Durations follow the monotonic clock, which a test cannot set.
 fn ensure_ends(family: &FamilyFixture, list: &str, name: &str, minutes: u64) -> anyhow::Result<()> {
     let found = api(&family.members[1], "GET", &format!("block/{list}"))?;
-    let items = found["items"].as_array().into_iter().flatten();
-    let seconds = items.filter(|item| item["name"] == name).find_map(|item| {
-        item["remaining_s"]
-            .as_u64()
-            .or_else(|| item["changes_in_s"].as_u64())
-    });
+    let seconds = found["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|item| item["name"] == name)
+        .find_map(|item| {
+            item["remaining_s"]
+                .as_u64()
+                .or_else(|| item["changes_in_s"].as_u64())
+        });
     ensure!(
         seconds.is_some_and(|seconds| seconds.abs_diff(minutes * 60) < 240),
         "{found}"

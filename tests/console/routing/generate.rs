@@ -123,7 +123,8 @@ impl RoutingCaseGenerator<'_> {
             }
         }
         for _ in 0..self.random.below(3) {
-            let (zone, upstream) = (self.zone(), self.upstreams[self.forwards]);
+            let zone = self.zone();
+            let upstream = self.upstreams[self.forwards];
             let except = match self.random.chance(20) {
                 true => format!(" {{\nexcept {}\n}}", self.random.pick(&ZONES[2..])),
                 false => String::new(),
@@ -149,10 +150,8 @@ impl RoutingCaseGenerator<'_> {
             self.write(&format!("rewrite name {rule}"));
         }
         if self.random.chance(15) {
-            let (rtype, zone) = (
-                self.random.pick(&["A", "ANY"]),
-                self.random.pick(&ZONES[2..]),
-            );
+            let rtype = self.random.pick(&["A", "ANY"]);
+            let zone = self.random.pick(&ZONES[2..]);
             // A template for one type leaves the others to later stages, and only A is queried.
             self.case.has_wildcards |= rtype == "A";
             self.write(&format!(

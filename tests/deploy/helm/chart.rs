@@ -97,8 +97,9 @@ pub(super) fn named<'a>(
 
 /// Returns the Corefile of a component as it is rendered.
 pub(super) fn corefile<'a>(objects: &'a Value, name: &str) -> anyhow::Result<&'a str> {
-    let text = named(objects, "ConfigMap", name)?["data"]["Corefile"].as_str();
-    text.context("no Corefile")
+    named(objects, "ConfigMap", name)?["data"]["Corefile"]
+        .as_str()
+        .context("no Corefile")
 }
 
 /// Returns the Corefile of a component for use outside a pod. It reads the file `kubeconfig`, and

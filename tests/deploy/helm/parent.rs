@@ -46,8 +46,9 @@ fn the_notes_warn_about_state_that_ends_with_its_pod() -> anyhow::Result<()> {
             "corefile": format!(".:1053 {{\n    {directive}\n}}\n"),
             "persistence": {"enabled": is_persistent},
         }}))?;
-        let notes = named(&objects, "ConfigMap", "notes")?["data"]["text"].as_str();
-        let notes = notes.context("no notes")?;
+        let notes = named(&objects, "ConfigMap", "notes")?["data"]["text"]
+            .as_str()
+            .context("no notes")?;
         ensure!(notes.contains("gateway.persistence") == warns, "{notes}");
     }
     Ok(())

@@ -160,7 +160,7 @@ fn ensure_exact_permissions(objects: &Value, name: &str) -> anyhow::Result<()> {
     let granted = granted(objects, name)?;
     let _server = start(objects, name, &api)?;
     eventually(|| {
-        let requested = BTreeSet::from_iter(api.requests("").iter().map(|it| collection(it)));
+        let requested: BTreeSet<_> = api.requests("").iter().map(|it| collection(it)).collect();
         ensure!(requested == granted, "{requested:#?} is not {granted:#?}");
         Ok(())
     })
@@ -174,14 +174,17 @@ fn granted(objects: &Value, name: &str) -> anyhow::Result<BTreeSet<String>> {
     let mut granted = BTreeSet::new();
     for binding in of_kind(objects, "ClusterRoleBinding").chain(of_kind(objects, "RoleBinding")) {
         ensure!(binding["subjects"] == account, "{binding}");
-        let (reference, namespace) = (&binding["roleRef"], &binding["metadata"]["namespace"]);
+        let reference = &binding["roleRef"];
+        let namespace = &binding["metadata"]["namespace"];
         let role = items(objects).find(|role| {
             role["kind"] == reference["kind"]
                 && role["metadata"]["name"] == reference["name"]
                 && role["metadata"]["namespace"] == *namespace
         });
-        let scope = namespace.as_str().map(|it| format!("namespaces/{it}/"));
-        let scope = scope.unwrap_or_default();
+        let scope = namespace
+            .as_str()
+            .map(|it| format!("namespaces/{it}/"))
+            .unwrap_or_default();
         for rule in items(&role.context("no role")?["rules"]) {
             ensure!(rule["verbs"] == json!(["list", "watch"]), "{rule}");
             for group in items(&rule["apiGroups"]).filter_map(Value::as_str) {

@@ -109,16 +109,24 @@ fn each_property_is_in_the_schema_or_documented_as_unavailable() -> anyhow::Resu
     for directive in ["k8s_gateway", "publish", "wan-address"] {
         let page = read(&format!("../docs/reference/directives/{directive}.md"))?;
         let (_, syntax) = page.split_once("## Syntax").context("no syntax")?;
-        let lines = syntax.lines().take_while(|line| *line != "}");
-        let properties: BTreeSet<&str> = lines
+        let properties: BTreeSet<&str> = syntax
+            .lines()
+            .take_while(|line| *line != "}")
             .filter_map(|line| line.strip_prefix("    ")?.split(' ').next())
             .collect();
         let row = format!("| *{directive}* |");
-        let unavailable = manual.lines().find_map(|line| line.strip_prefix(&row));
-        let unavailable = unavailable.context("no row")?.split('`').skip(1).step_by(2);
-        let available = schema["definitions"][directive]["properties"].as_object();
-        let available = available.context("no definition")?.keys();
-        let known = BTreeSet::from_iter(available.map(String::as_str).chain(unavailable));
+        let unavailable = manual
+            .lines()
+            .find_map(|line| line.strip_prefix(&row))
+            .context("no row")?
+            .split('`')
+            .skip(1)
+            .step_by(2);
+        let available = schema["definitions"][directive]["properties"]
+            .as_object()
+            .context("no definition")?
+            .keys();
+        let known: BTreeSet<_> = available.map(String::as_str).chain(unavailable).collect();
         ensure!(
             known == properties,
             "update values.schema.json or helm.md for these properties of {directive}: {:?}",
