@@ -104,8 +104,8 @@ impl DebianContainer {
 
     /// Returns the journal of the portolan service.
     fn log(&self) -> String {
-        let log = self.run("journalctl --unit portolan --no-pager --output cat");
-        log.unwrap_or_else(|error| error.to_string())
+        self.run("journalctl --unit portolan --no-pager --output cat")
+            .unwrap_or_else(|error| error.to_string())
     }
 
     /// Returns the option of `nsenter` that enters the container's network namespace.
@@ -234,8 +234,9 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
 fn the_service_takes_commands_right_after_a_restart_and_reloads() -> anyhow::Result<()> {
     let directory = packages()?;
     let debian = DebianContainer::start(directory.path())?;
-    let output = debian.run(
-        "set -e; dpkg --install /packages/portolan_*-1_*.deb
+    debian
+        .run(
+            "set -e; dpkg --install /packages/portolan_*-1_*.deb
          (echo BIND=127.0.0.1; echo UPSTREAMS=127.0.0.1:9) >/etc/portolan/env
          cp /usr/share/portolan/home/Corefile /etc/portolan/Corefile
          systemctl restart portolan
@@ -243,8 +244,8 @@ fn the_service_takes_commands_right_after_a_restart_and_reloads() -> anyhow::Res
          portolan block deny ads.example.net
          test ! -e /bin/kill
          systemctl reload portolan",
-    );
-    output.with_context(|| debian.log())?;
+        )
+        .with_context(|| debian.log())?;
     eventually(|| {
         let log = debian.log();
         ensure!(log.contains("Reloading complete"), "{log}");
@@ -291,7 +292,7 @@ fn restart_and_upgrade_without_loss(debian: &DebianContainer) -> anyhow::Result<
     kill(Pid::from_raw(load.id().try_into()?), Signal::SIGINT)?;
     let report = String::from_utf8(load.wait_with_output()?.stdout)?;
     restarted.and(is_served)?;
-    let report = Vec::from_iter(report.split_whitespace()).join(" ");
+    let report = report.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(
         report.contains("Queries lost: 0 ") && report.contains("(100.00%) Average packet"),
         "{report}\n{}",
@@ -307,10 +308,8 @@ fn resolves_over_tls(debian: &DebianContainer) -> anyhow::Result<()> {
     let PemIdentity { certificate, key } =
         authority.issue(&["dns.example.org"], CertificateValidity::Current)?;
     let client = include_str!("../../deploy/clients/resolved.conf");
-    let (root, client) = (
-        authority.pem(),
-        client.replace("192.0.2.10", &debian.address),
-    );
+    let root = authority.pem();
+    let client = client.replace("192.0.2.10", &debian.address);
     debian.run(&format!(
         "set -e; mkdir -p /etc/systemd/resolved.conf.d /etc/ssl/certs /usr/lib/ssl; cd /etc/portolan
          echo '{client}' >/etc/systemd/resolved.conf.d/portolan.conf

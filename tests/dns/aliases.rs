@@ -207,8 +207,10 @@ fn explain_shows_the_steps_of_the_alias_and_the_answer_of_its_target() -> anyhow
     let name = alias_of("x.made.example");
     site.ports.await_address(&name, [10, 0, 0, 4])?;
     let explanation = api_get(&site, &format!("explain?name={name}"))?;
-    let steps = explanation["steps"].as_array().into_iter().flatten();
-    let answering: Vec<_> = steps
+    let answering: Vec<_> = explanation["steps"]
+        .as_array()
+        .into_iter()
+        .flatten()
         .filter(|step| step["result"] == "answers")
         .map(|step| &step["step"])
         .collect();
@@ -255,10 +257,11 @@ fn ask(site: &TestServer, client: [u8; 4], name: &str) -> anyhow::Result<Message
 }
 
 fn addresses(response: &Message) -> String {
-    let records = response
+    let addresses: Vec<String> = response
         .answers
         .iter()
-        .filter(|record| record.record_type() == RecordType::A);
-    let addresses: Vec<String> = records.map(|record| record.data.to_string()).collect();
+        .filter(|record| record.record_type() == RecordType::A)
+        .map(|record| record.data.to_string())
+        .collect();
     addresses.join(" ")
 }

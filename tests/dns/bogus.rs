@@ -17,7 +17,8 @@ use crate::server::TestServer;
 #[test]
 #[ignore = "needs knot, unbound"]
 fn no_other_upstream_overrules_a_validator() -> anyhow::Result<()> {
-    let (trust, knot) = (TestCa::new()?, Knot::start()?);
+    let trust = TestCa::new()?;
+    let knot = Knot::start()?;
     // `ilude.com` is not signed, so a trust anchor for it makes all of its names bogus.
     let key = knot.key("signed.test")?;
     let keys = [key.replace("signed.test", "ilude.com"), key];
@@ -28,7 +29,8 @@ fn no_other_upstream_overrules_a_validator() -> anyhow::Result<()> {
     let direct = DnsClient::udp(unbound.addr()).send_query(&query)?;
     assert!(is_verdict(&direct), "{direct:?}");
 
-    let (plain, lax) = (unbound.addr().to_string(), knot.addr());
+    let plain = unbound.addr().to_string();
+    let lax = knot.addr();
     let authority = format!("tls {}", trust.path().display());
     for (validator, transport) in [
         (plain.clone(), ""),

@@ -99,13 +99,12 @@ impl FakeClockServer {
             // would last as long as the offset. An error ends that wait.
             self.server.udp().query("local.test", RecordType::TXT)?;
         }
-        let line = eventually(|| self.server.process.lines().into_iter().nth(count));
-        let line = line.unwrap_or_default();
+        let line =
+            eventually(|| self.server.process.lines().into_iter().nth(count)).unwrap_or_default();
         // Find the RFC 3339 date anywhere in the line.
-        let at = line
-            .find("T")
-            .and_then(|at| line.get(at.checked_sub(10)?..at));
-        at.map(str::to_owned)
+        line.find("T")
+            .and_then(|at| line.get(at.checked_sub(10)?..at))
+            .map(str::to_owned)
             .ok_or_else(|| anyhow::anyhow!("no date in {line:?}"))
     }
 
@@ -168,7 +167,8 @@ fn cache_entries_expire_during_a_suspend() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs faketime"]
 fn upstream_certificates_are_verified_against_the_current_clock() -> anyhow::Result<()> {
-    let (trust, runtime) = (TestCa::new()?, Runtime::new()?);
+    let trust = TestCa::new()?;
+    let runtime = Runtime::new()?;
     let backend = ScriptedUpstream::answering(0)?;
     let identity = trust.identity(NAME, CertificateValidity::Current)?;
     let front = runtime.block_on(TlsFront::start(&identity, backend.addr()))?;

@@ -146,7 +146,8 @@ fn a_router_gets_the_same_answers_through_this_server() -> anyhow::Result<()> {
     let routers =
         [unbound.addr(), server.addr()].map(|addr| DnsmasqRouter::start(addr, addr, &no_cache));
     let [direct, through] = routers;
-    let (direct, through) = (direct?, through?);
+    let direct = direct?;
+    let through = through?;
     let [udp, tcp] = direct.both();
     let whole = tcp;
     let [udp_through, tcp_through] = through.both();
@@ -401,8 +402,10 @@ impl ComparisonSetup {
         {
             return true;
         }
-        let (expected, ours) = (theirs.ttls(), ours.ttls());
-        let (mut below, mut above) = (elapsed, elapsed);
+        let expected = theirs.ttls();
+        let ours = ours.ttls();
+        let mut below = elapsed;
+        let mut above = elapsed;
         if self.mode == DeploymentMode::Cached {
             // The resolver may have refetched a record in the meantime.
             below = self.since.elapsed().as_secs() + TTL_TOLERANCE_SECS;

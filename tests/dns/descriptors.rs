@@ -106,9 +106,9 @@ fn a_thousand_zone_files_share_one_watcher_and_a_few_threads() -> anyhow::Result
     }
 
     let process = format!("/proc/{}", server.pid());
-    let links = fs::read_dir(format!("{process}/fd"))?;
-    let links = links.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
-    let instances = links.filter(|link| link.as_os_str() == "anon_inode:inotify");
+    let instances = fs::read_dir(format!("{process}/fd"))?
+        .filter_map(|entry| fs::read_link(entry.ok()?.path()).ok())
+        .filter(|link| link.as_os_str() == "anon_inode:inotify");
     assert_eq!(instances.count(), 1);
     // UDP workers and the query runtime have a thread for each core.
     let max_threads = 24 + 2 * std::thread::available_parallelism()?.get();
@@ -123,10 +123,8 @@ fn a_thousand_zone_files_share_one_watcher_and_a_few_threads() -> anyhow::Result
 
 #[test]
 fn queries_for_silent_upstreams_leave_descriptors_for_others() -> anyhow::Result<()> {
-    let (healthy, silent) = (
-        ScriptedUpstream::answering(0)?,
-        [ScriptedUpstream::silent()?, ScriptedUpstream::silent()?],
-    );
+    let healthy = ScriptedUpstream::answering(0)?;
+    let silent = [ScriptedUpstream::silent()?, ScriptedUpstream::silent()?];
     let corefile = format!(
         ".:@dns {{\n forward . {}\n}}\noffice.test:@dns {{\n forward . {} {}\n}}\n",
         healthy.addr(),

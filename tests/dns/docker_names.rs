@@ -53,7 +53,8 @@ fn server(engine: &FakeEngine, upstream: &ScriptedUpstream) -> anyhow::Result<Te
 
 #[test]
 fn hosts_come_before_containers_and_containers_before_upstreams() -> anyhow::Result<()> {
-    let (engine, upstream) = (FakeEngine::in_temp_dir()?, ScriptedUpstream::answering(60)?);
+    let engine = FakeEngine::in_temp_dir()?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let server = server(&engine, &upstream)?;
     engine
         .control()
@@ -147,7 +148,8 @@ fn external_target_is_resolved_by_the_upstream() -> anyhow::Result<()> {
 
 #[test]
 fn name_of_a_stopped_container_is_forwarded() -> anyhow::Result<()> {
-    let (engine, upstream) = (FakeEngine::in_temp_dir()?, ScriptedUpstream::answering(60)?);
+    let engine = FakeEngine::in_temp_dir()?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let corefile = format!(
         ".:@dns {{\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n linger 50ms\n fallthrough\n \
          }}\n forward . {}\n cache\n}}\n",
@@ -169,7 +171,8 @@ fn name_of_a_stopped_container_is_forwarded() -> anyhow::Result<()> {
 
 #[test]
 fn wildcard_lets_unsupported_types_fall_through() -> anyhow::Result<()> {
-    let (engine, upstream) = (FakeEngine::in_temp_dir()?, ScriptedUpstream::answering(60)?);
+    let engine = FakeEngine::in_temp_dir()?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let corefile = format!(
         ".:@dns {{\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n fallthrough\n \
          fallthrough_unsupported\n }}\n forward . {}\n}}\n",

@@ -64,7 +64,8 @@ fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
                 plain.clone().dnssec_ok(true),
                 plain.dnssec_ok(true).checking_disabled(true),
             ] {
-                let (ours, theirs) = (server.tcp().send_query(&query)?, direct.send_query(&query)?);
+                let ours = server.tcp().send_query(&query)?;
+                let theirs = direct.send_query(&query)?;
                 assert_eq!(
                     comparable_parts(&ours),
                     comparable_parts(&theirs),
@@ -87,7 +88,8 @@ fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs unbound"]
 fn an_upstream_is_queried_at_the_path_of_its_url() -> anyhow::Result<()> {
-    let (trust, upstream) = (TestCa::new()?, ScriptedUpstream::answering(60)?);
+    let trust = TestCa::new()?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let identity = trust.identity(NAME, CertificateValidity::Current)?;
     let unbound = Unbound::with_path(&identity, upstream.addr(), "/abc123/Living%20room")?;
     let url = unbound.ports().https_upstream(NAME);

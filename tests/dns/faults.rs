@@ -116,7 +116,8 @@ fn timing_fault_heavy_packet_loss() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs knot, unbound"]
 fn timing_fault_one_upstream_over_tls_is_frozen() -> anyhow::Result<()> {
-    let (trust, knot) = (TestCa::new()?, Knot::start()?);
+    let trust = TestCa::new()?;
+    let knot = Knot::start()?;
     let identity = trust.identity(NAME, CertificateValidity::Current)?;
     let unbounds = [
         Unbound::start(&identity, knot.addr())?,
@@ -221,8 +222,12 @@ fn expect_one_address(answer: &LoadResponse) -> Result<(), String> {
 pub(super) fn print_report(what: &str, report: &LoadReport) {
     let over = |milliseconds: u128| {
         let slow = |answer: &LoadResponse| answer.latency.as_millis() > milliseconds;
-        let answers = report.samples.iter().filter_map(|s| s.answer.as_ref());
-        answers.filter(|answer| slow(answer)).count()
+        report
+            .samples
+            .iter()
+            .filter_map(|s| s.answer.as_ref())
+            .filter(|answer| slow(answer))
+            .count()
     };
     eprintln!(
         "{what}: sent {} lost {} wrong {} p50 {:?} p99 {:?} max {:?}, over 50/200/400 ms: {}/{}/{}",

@@ -50,7 +50,8 @@ fn query_is_forwarded_unchanged() -> anyhow::Result<()> {
     assert_eq!(asked.len(), 3);
     assert_eq!(asked[0].question, b"\x03wWw\x07OuTsIdE\0\0\x1c\0\x01");
     assert_eq!([asked[0].tcp, asked[1].tcp], [false, true]);
-    let (rd, cd) = (0x0100, 0x0010);
+    let rd = 0x0100;
+    let cd = 0x0010;
     let bits: Vec<u16> = asked
         .iter()
         .map(|query| query.flags.0 & (rd | cd))
@@ -213,10 +214,8 @@ fn an_upstream_that_comes_back_is_used_again() -> anyhow::Result<()> {
 
 #[test]
 fn each_zone_has_its_upstream() -> anyhow::Result<()> {
-    let (inner, outer) = (
-        ScriptedUpstream::answering(60)?,
-        ScriptedUpstream::answering(60)?,
-    );
+    let inner = ScriptedUpstream::answering(60)?;
+    let outer = ScriptedUpstream::answering(60)?;
     let corefile = format!(
         ".:@dns {{\n forward a.test {} {{\n except no.a.test\n }}\n forward test {}\n}}\n",
         inner.addr(),

@@ -24,10 +24,8 @@ use crate::server::TestServer;
 #[test]
 fn timing_fault_one_tcp_upstream_sends_incomplete_responses() -> anyhow::Result<()> {
     for (way, script) in INCOMPLETE_RESPONSES {
-        let (broken, sound) = (
-            ScriptedUpstream::start(script)?,
-            ScriptedUpstream::answering(60)?,
-        );
+        let broken = ScriptedUpstream::start(script)?;
+        let sound = ScriptedUpstream::answering(60)?;
         let server = TestServer::start(&format!(
             ".:@dns {{\n forward . {} {} {{\n force_tcp\n }}\n}}\n",
             broken.addr(),
@@ -41,7 +39,8 @@ fn timing_fault_one_tcp_upstream_sends_incomplete_responses() -> anyhow::Result<
 
 #[test]
 fn timing_fault_one_tls_upstream_sends_incomplete_responses() -> anyhow::Result<()> {
-    let (trust, runtime) = (TestCa::new()?, Runtime::new()?);
+    let trust = TestCa::new()?;
+    let runtime = Runtime::new()?;
     let identity = trust.identity(NAME, CertificateValidity::Current)?;
     let sound = ScriptedUpstream::answering(60)?;
     let good = runtime.block_on(TlsFront::start(&identity, sound.addr()))?;

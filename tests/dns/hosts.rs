@@ -310,7 +310,10 @@ fn a_file_that_is_never_closed_is_served_in_the_end() -> anyhow::Result<()> {
 
 #[test]
 fn a_reverse_lookup_always_starts_with_the_first_name_of_the_file() -> anyhow::Result<()> {
-    let aliases = Vec::from_iter((0..200).map(|number| format!("a{number}.test"))).join(" ");
+    let aliases = (0..200)
+        .map(|number| format!("a{number}.test"))
+        .collect::<Vec<_>>()
+        .join(" ");
     let hosts = format!("192.0.2.1 server.test git.test\n192.0.2.2 server.test {aliases}\n");
     let server = TestServer::with_hosts(&corefile("", ""), &hosts)?;
     for (client, host, count) in [(server.udp(), 1, 2), (server.tcp(), 2, 128)] {

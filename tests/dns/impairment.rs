@@ -60,8 +60,13 @@ impl PacketLottery {
             };
             return is_hit;
         }
-        let question = packet.octets.iter().skip(payload_start(packet) + 12);
-        let name: Vec<u8> = question.copied().take_while(|&octet| octet != 0).collect();
+        let name: Vec<u8> = packet
+            .octets
+            .iter()
+            .skip(payload_start(packet) + 12)
+            .copied()
+            .take_while(|&octet| octet != 0)
+            .collect();
         // Health checks all ask for the root, and no client waits for them.
         if name.is_empty() {
             return is_drawn;
@@ -213,10 +218,8 @@ fn timing_fault_damage_anywhere_breaks_nothing() -> anyhow::Result<()> {
 fn damaged(packet: &CapturedPacket, rng: &mut SeededRng, limit: usize) -> Vec<u8> {
     let mut octets = packet.octets.clone();
     let data = payload_start(packet);
-    let (length, limited) = (
-        octets.len().saturating_sub(data).min(limit),
-        limit != usize::MAX,
-    );
+    let length = octets.len().saturating_sub(data).min(limit);
+    let limited = limit != usize::MAX;
     if length == 0 {
         return octets;
     }

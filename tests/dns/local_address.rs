@@ -115,8 +115,9 @@ fn client_address_is_logged_in_its_own_family() -> anyhow::Result<()> {
         assert_eq!(addresses(&response), ips(&["192.0.2.7"]));
     }
     let logged = || {
-        let lines = server.process.lines();
-        let about: Vec<String> = lines
+        let about: Vec<String> = server
+            .process
+            .lines()
             .into_iter()
             .filter(|line| line.contains("local.test."))
             .collect();

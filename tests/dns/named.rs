@@ -10,7 +10,8 @@ pub(super) fn validating_bind(
     behind: SocketAddr,
     keys: &[String],
 ) -> anyhow::Result<OutsideServer> {
-    let (ip, port) = (behind.ip(), behind.port());
+    let ip = behind.ip();
+    let port = behind.port();
     let mut launch = servers::bind()
         .options(&format!(
             "forwarders {{ {ip} port {port}; }}; forward only;"

@@ -16,11 +16,12 @@ fn query_threads_have_priority_over_source_threads() -> anyhow::Result<()> {
     let seen = eventually(|| {
         let seen = threads(server.process.pid()).ok()?;
         let has = |name: &str| seen.keys().any(|it| it.starts_with(name));
-        let (control, own) = (seen.get("control")?, seen.get("portolan")?.first()?);
+        let control = seen.get("control")?;
+        let own = seen.get("portolan")?.first()?;
         let yields = control.iter().all(|it| it > own);
         (has("query") && has("udp") && control.len() > 1 && yields).then_some(seen)
-    });
-    let seen = seen.context("no such threads, or none yields")?;
+    })
+    .context("no such threads, or none yields")?;
     let own = seen.get("portolan").context("no first thread")?;
     let [own] = own.as_slice() else {
         bail!("{seen:?}");
@@ -48,8 +49,9 @@ fn udp_workers_have_short_time_slices_where_linux_supports_them() -> anyhow::Res
             let path = thread?.path();
             let is_worker = fs::read_to_string(path.join("comm"))?.starts_with("udp");
             let state = fs::read_to_string(path.join("sched")).unwrap_or_default();
-            let mut lines = state.lines();
-            let is_short = lines.any(|it| it.starts_with("se.slice") && it.ends_with(" 100000"));
+            let is_short = state
+                .lines()
+                .any(|it| it.starts_with("se.slice") && it.ends_with(" 100000"));
             ensure!(is_short == (is_worker && is_supported), "{state}");
             workers += usize::from(is_worker);
         }

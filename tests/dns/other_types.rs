@@ -16,7 +16,8 @@ const PROPERTIES: &str = "fallthrough\nfallthrough_unsupported";
 
 #[test]
 fn containers_hosts_and_custom_records_follow_one_rule() -> anyhow::Result<()> {
-    let (upstream, engine) = (public_zone()?, EngineFixture::start()?);
+    let upstream = public_zone()?;
+    let engine = EngineFixture::start()?;
     let forward = format!("forward . {}\ncache", upstream.addr());
     let start =
         |directive: &str| TestServer::start(&format!(".:@dns {{\n{directive}\n{forward}\n}}\n"));
@@ -53,8 +54,10 @@ fn containers_hosts_and_custom_records_follow_one_rule() -> anyhow::Result<()> {
             // The first query goes to the upstream, and the others to the cache.
             for client in [server.udp(), server.udp(), server.tcp()] {
                 let response = client.query(name, qtype)?;
-                let records = response.answers.iter().chain(&response.additionals);
-                let types: Vec<_> = records
+                let types: Vec<_> = response
+                    .answers
+                    .iter()
+                    .chain(&response.additionals)
                     .map(hickory_proto::rr::Record::record_type)
                     .collect();
                 ensure!(
@@ -68,7 +71,8 @@ fn containers_hosts_and_custom_records_follow_one_rule() -> anyhow::Result<()> {
 }
 
 fn public_zone() -> anyhow::Result<ScriptedUpstream> {
-    let (mail, target): (Name, Name) = ("mail.example.org".parse()?, "house.example.net".parse()?);
+    let mail: Name = "mail.example.org".parse()?;
+    let target: Name = "house.example.net".parse()?;
     ScriptedUpstream::start(move |query| {
         let reply = ReplyBuilder::to(query);
         let alias = || ReplyBuilder::to(query).answer(Rtype::CNAME, 300, target.as_wire());

@@ -15,7 +15,8 @@ use crate::support::portolan;
 /// Other names resolve to 192.0.2.N, where N is the length of the first label.
 fn upstream() -> anyhow::Result<ScriptedUpstream> {
     let alias = |name: &str| -> anyhow::Result<Name> { Ok(name.parse()?) };
-    let (edge, till) = (alias("edge.old.test")?, alias("till.old.test")?);
+    let edge = alias("edge.old.test")?;
+    let till = alias("till.old.test")?;
     ScriptedUpstream::start(move |query| {
         let target = match query.question.get(..5) {
             Some(b"\x03cdn\x04") => &edge,
@@ -57,8 +58,9 @@ fn cname_target_is_rewritten() -> anyhow::Result<()> {
                 ("far.test.", "abcde.new.test.", "192.0.2.5"),
             ] {
                 let response = client.query(name, RecordType::A)?;
-                let records = response.answers.iter();
-                let records: Vec<String> = records
+                let records: Vec<String> = response
+                    .answers
+                    .iter()
                     .map(|it| format!("{} {}", it.name, it.data))
                     .collect();
                 let expected = [format!("{name} {target}"), format!("{target} {address}")];
@@ -77,7 +79,8 @@ fn cname_target_is_rewritten() -> anyhow::Result<()> {
 
 #[test]
 fn an_unchanged_cname_target_is_looked_up_again() -> anyhow::Result<()> {
-    let (nas, edge): (Name, Name) = ("nas.test".parse()?, "edge.test".parse()?);
+    let nas: Name = "nas.test".parse()?;
+    let edge: Name = "edge.test".parse()?;
     let upstream = ScriptedUpstream::start(move |query| {
         let reply = ReplyBuilder::to(query);
         let target = match query.qname.to_string().as_str() {

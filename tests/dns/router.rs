@@ -100,7 +100,8 @@ fn logged_queries(server: &TestServer, name: &str, qtype: &str) -> usize {
 #[test]
 #[ignore = "needs dnsmasq, knot"]
 fn router_resolves_container_names_and_public_names() -> anyhow::Result<()> {
-    let (knot, engine) = (Knot::start()?, FakeEngine::in_temp_dir()?);
+    let knot = Knot::start()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let server = server(&engine, knot.addr())?;
     engine
         .control()
@@ -151,7 +152,8 @@ fn router_resolves_container_names_and_public_names() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs dnsmasq"]
 fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
-    let (upstream, engine) = (ScriptedUpstream::answering(60)?, FakeEngine::in_temp_dir()?);
+    let upstream = ScriptedUpstream::answering(60)?;
+    let engine = FakeEngine::in_temp_dir()?;
     let server = server(&engine, upstream.addr())?;
     engine
         .control()
@@ -196,7 +198,8 @@ fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
 #[ignore = "needs dnsmasq"]
 fn all_queries_succeed_during_container_churn() -> anyhow::Result<()> {
     for further in [&[][..], &["--cache-size=0"]] {
-        let (upstream, engine) = (ScriptedUpstream::answering(60)?, FakeEngine::in_temp_dir()?);
+        let upstream = ScriptedUpstream::answering(60)?;
+        let engine = FakeEngine::in_temp_dir()?;
         let server = server(&engine, upstream.addr())?;
         let control = engine.control();
         for number in 0..5 {

@@ -263,8 +263,8 @@ fn a_valid_cookie_is_exempt_and_is_learned_from_a_truncated_response() -> anyhow
             let cookie = first
                 .split("COOKIE: ")
                 .nth(1)
-                .and_then(|it| it.split(' ').next());
-            let cookie = cookie.context("no cookie")?;
+                .and_then(|it| it.split(' ').next())
+                .context("no cookie")?;
             for _ in 0..10 {
                 let exempt = query(REMOTE, cookie)?;
                 ensure!(
@@ -295,7 +295,8 @@ fn cookies_fit_the_response_or_truncate_it_and_bad_ones_are_refused() -> anyhow:
                 &[cookie, "+bufsize=512", "+ignore", "large.example.org"],
             )
         };
-        let (without, with) = (large("+nocookie")?, large("+cookie")?);
+        let without = large("+nocookie")?;
+        let with = large("+cookie")?;
         ensure!(without.contains("ANSWER: 28"), "{without}");
         ensure!(with.contains(" tc ") && with.contains("(good)"), "{with}");
         let short = dig_from(

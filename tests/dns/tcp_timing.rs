@@ -36,7 +36,8 @@ fn timing_silent_connections_are_closed_after_ten_seconds() -> anyhow::Result<()
     let mut used = server.tcp().connect()?;
     used.pipeline(&[Query::new("local.test", RecordType::A)])?;
     time_until_closed(&mut fresh)?;
-    let (taken, limit) = (start.elapsed(), time_limit(Duration::from_secs(11)));
+    let taken = start.elapsed();
+    let limit = time_limit(Duration::from_secs(11));
     assert!(
         (Duration::from_millis(9_500)..limit).contains(&taken),
         "{taken:?}"

@@ -121,7 +121,8 @@ fn ensure_changes_are_followed(kind: PeerKind, signed: bool) -> anyhow::Result<(
 #[test]
 fn secondary_added_by_a_reload_is_notified() -> anyhow::Result<()> {
     let [first, second] = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0"));
-    let (first, second) = (first?, second?);
+    let first = first?;
+    let second = second?;
     let to = |socket: &UdpSocket| socket.local_addr().map(|at| format!("to {at}\n"));
     let is_notified = |socket: &UdpSocket| {
         socket.set_read_timeout(Some(TEST_TIMEOUT))?;
@@ -290,14 +291,15 @@ fn timing_a_large_zone_is_whole_each_time_under_load() -> anyhow::Result<()> {
             answered
         });
         let worker = || {
-            let counts = (0..20).map(|_| count_records(&server, all));
-            counts.collect::<anyhow::Result<Vec<usize>>>()
+            (0..20)
+                .map(|_| count_records(&server, all))
+                .collect::<anyhow::Result<Vec<usize>>>()
         };
         let workers: Vec<_> = (0..5).map(|_| scope.spawn(worker)).collect();
         let counts = workers
             .into_iter()
-            .map(|worker| worker.join().expect("it ends"));
-        let counts = counts.collect::<anyhow::Result<Vec<_>>>();
+            .map(|worker| worker.join().expect("it ends"))
+            .collect::<anyhow::Result<Vec<_>>>();
         is_over.store(true, Ordering::Relaxed);
         let answered = load.join().expect("it ends");
         assert_eq!(counts?.concat(), [all; 100]);

@@ -78,7 +78,8 @@ fn a_response_passes_unchanged() -> anyhow::Result<()> {
     for (client, direct) in server.both().into_iter().zip(direct) {
         for (name, qtype) in QUESTIONS {
             for query in variants(name, *qtype) {
-                let (ours, theirs) = (client.send_query(&query)?, direct.send_query(&query)?);
+                let ours = client.send_query(&query)?;
+                let theirs = direct.send_query(&query)?;
                 assert_eq!(
                     comparable_parts(&ours),
                     comparable_parts(&theirs),
@@ -144,7 +145,8 @@ fn a_response_passes_unchanged_through_the_cache() -> anyhow::Result<()> {
     for round in 0..2 {
         for (name, qtype) in QUESTIONS {
             for query in variants(name, *qtype) {
-                let (ours, theirs) = (server.tcp().send_query(&query)?, direct.send_query(&query)?);
+                let ours = server.tcp().send_query(&query)?;
+                let theirs = direct.send_query(&query)?;
                 assert_eq!(
                     without_ttls(ours),
                     without_ttls(theirs),

@@ -109,10 +109,12 @@ fn cname_chain_is_compressed_to_fit_a_datagram() -> anyhow::Result<()> {
     let names = (0..6).map(name).collect::<Result<Vec<_>, _>>()?;
     let first = names[0].clone();
     let upstream = ScriptedUpstream::start(move |query| {
-        let aliases = names.iter().zip(&names[1..]);
-        let reply = aliases.fold(ReplyBuilder::to(query), |reply, (alias, target)| {
-            reply.answer_of(alias, Rtype::CNAME, 60, target.as_wire())
-        });
+        let reply = names
+            .iter()
+            .zip(&names[1..])
+            .fold(ReplyBuilder::to(query), |reply, (alias, target)| {
+                reply.answer_of(alias, Rtype::CNAME, 60, target.as_wire())
+            });
         let reply = reply.answer_of(&names[5], Rtype::A, 60, &[192, 0, 2, 9]);
         reply.send()
     })?;

@@ -43,7 +43,8 @@ fn await_started(site: &TestServer) -> anyhow::Result<()> {
 
 #[test]
 fn recent_names_and_denied_siblings_are_limited_on_every_path() -> anyhow::Result<()> {
-    let (upstream, engine) = (upstream()?, EngineFixture::start()?);
+    let upstream = upstream()?;
+    let engine = EngineFixture::start()?;
     engine.run(
         "web",
         "public-old.example.org,old.example.org,*.dev.example.org",
@@ -68,7 +69,8 @@ fn recent_names_and_denied_siblings_are_limited_on_every_path() -> anyhow::Resul
     for site in &sites {
         site.ports
             .await_address("public-old.example.org", [203, 0, 113, 5])?;
-        let (udp, tcp) = (site.ports.client(), DnsClient::tcp(site.ports.server()));
+        let udp = site.ports.client();
+        let tcp = DnsClient::tcp(site.ports.server());
         for (name, rtype, is_limited) in [
             ("old.example.org", RecordType::A, true),
             ("public-old.example.org", RecordType::A, true),
@@ -95,7 +97,8 @@ fn recent_names_and_denied_siblings_are_limited_on_every_path() -> anyhow::Resul
 #[test]
 fn the_siblings_of_hosts_names_are_limited_only_where_containers_can_appear() -> anyhow::Result<()>
 {
-    let (upstream, engine) = (upstream()?, EngineFixture::start()?);
+    let upstream = upstream()?;
+    let engine = EngineFixture::start()?;
     let directives = format!(
         "hosts {{\n192.0.2.7 nas.example.org\n{PROPERTIES}\n}}\nforward . {}",
         upstream.addr()
@@ -113,11 +116,9 @@ fn the_siblings_of_hosts_names_are_limited_only_where_containers_can_appear() ->
 
 #[test]
 fn a_name_that_another_member_had_is_limited() -> anyhow::Result<()> {
-    let (upstream, here, there) = (
-        upstream()?,
-        EngineFixture::start()?,
-        EngineFixture::start()?,
-    );
+    let upstream = upstream()?;
+    let here = EngineFixture::start()?;
+    let there = EngineFixture::start()?;
     there.run("web", "public.example.org");
     let ports = [free_port(), free_port()];
     let properties = format!("{PROPERTIES}\n{}", member("here", ports[0], ports[1]));
@@ -159,7 +160,8 @@ fn a_zone_files_denial_or_wildcard_is_limited_for_a_name_that_was_local() -> any
 
 #[test]
 fn wildcards_expected_names_and_denials_in_home_arpa_are_limited() -> anyhow::Result<()> {
-    let (upstream, engine) = (upstream()?, EngineFixture::start()?);
+    let upstream = upstream()?;
+    let engine = EngineFixture::start()?;
     engine.run("web", "old.example.org,old.example.net,*.proxy.example");
     engine.run_with(
         "alias",

@@ -149,7 +149,8 @@ impl UnboundPorts {
 
 /// Prepares a resolver that forwards all queries to `behind`.
 fn forwarder(behind: SocketAddr) -> ServerBuilder {
-    let (ip, port) = (behind.ip(), behind.port());
+    let ip = behind.ip();
+    let port = behind.port();
     servers::unbound()
         .options("rrset-roundrobin: no\nminimal-responses: no\nlocal-zone: test. nodefault")
         .config(&format!(

@@ -27,7 +27,8 @@ fn upstream_packets(
     server: &TestServer,
     code: ResponseCode,
 ) -> anyhow::Result<Vec<CapturedPacket>> {
-    let (before, port) = (capture.packets().len(), server.addr().port());
+    let before = capture.packets().len();
+    let port = server.addr().port();
     for number in 0..3 {
         let start = clock();
         let query = Query::new(&format!("n{number}.{SECRET}.example"), RecordType::A).edns(1232);

@@ -114,10 +114,8 @@ fn zone_without_secondaries_starts_with_the_serial_of_its_file() -> anyhow::Resu
 fn each_view_has_the_serial_of_its_own_file() -> anyhow::Result<()> {
     let corefile = "lan.test:@dns {\n view udp {\n expr proto() == 'udp'\n }\n file db\n}\n\
                     lan.test:@dns {\n file other\n}\n";
-    let (db, other) = (
-        format!("{ZONE_HEADER}{ZONE}"),
-        format!("{ZONE_HEADER}www A 192.0.2.9\n"),
-    );
+    let db = format!("{ZONE_HEADER}{ZONE}");
+    let other = format!("{ZONE_HEADER}www A 192.0.2.9\n");
     let server = TestServer::launch(portolan().file("db", &db).file("other", &other), corefile)?;
     for client in server.both() {
         let soa = client.query("lan.test", RecordType::SOA)?;
@@ -339,7 +337,8 @@ fn a_reload_keeps_zones_whose_directive_stays() -> anyhow::Result<()> {
 
 #[test]
 fn zones_of_two_blocks_have_separate_metrics() -> anyhow::Result<()> {
-    let (other, metrics) = (free_port(), free_port());
+    let other = free_port();
+    let metrics = free_port();
     let corefile = format!(
         "lan.test:@dns {{\n file db\n prometheus 127.0.0.1:{metrics}\n}}\nlan.test:{other} {{\n file small\n}}\n"
     );

@@ -87,12 +87,15 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
         for name in ["app.example.org", "host.example.org"] {
             let mut found = Vec::new();
             let is_right = || {
-                let both = [RecordType::A, RecordType::AAAA].map(|qtype| ask(name, qtype));
-                found = both.into_iter().collect::<anyhow::Result<_>>().ok()?;
+                found = [RecordType::A, RecordType::AAAA]
+                    .map(|qtype| ask(name, qtype))
+                    .into_iter()
+                    .collect::<anyhow::Result<_>>()
+                    .ok()?;
                 (found == expected).then_some(())
             };
-            let right = eventually(is_right);
-            right.with_context(|| format!("{name}: {found:?}\n{}", server.output()))?;
+            eventually(is_right)
+                .with_context(|| format!("{name}: {found:?}\n{}", server.output()))?;
         }
         ensure!(
             start.elapsed() < time_limit(UPDATE_DEADLINE),

@@ -61,7 +61,8 @@ type GenerationStartTimes = Vec<Instant>;
 #[test]
 #[ignore = "needs idle-cores"]
 fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
-    let (engine, pair) = (FakeEngine::in_temp_dir()?, FakeEngine::in_temp_dir()?);
+    let engine = FakeEngine::in_temp_dir()?;
+    let pair = FakeEngine::in_temp_dir()?;
     let control = engine.control();
     for (id, target) in [("pair-1", "192.0.2.1"), ("pair-2", "192.0.2.2")] {
         pair.control()
@@ -197,13 +198,16 @@ fn check_order(
     {
         let answer = sample.answer.as_ref().context("a lost query")?;
         let seen: Vec<usize> = answer.addresses.iter().filter_map(generation).collect();
-        let (first, last) = (seen.iter().min(), seen.iter().max());
-        let (first, last) = (*first.context("no address")?, *last.context("no address")?);
+        let first = seen.iter().min();
+        let last = seen.iter().max();
+        let first = *first.context("no address")?;
+        let last = *last.context("no address")?;
         let arrived_at = sample.sent_at + answer.latency;
         // Each container ends with its own inspection, so those that are overdue end in any order.
         let is_overdue = |number: usize| {
-            let replaced_at = generations.get(number + 1);
-            replaced_at.is_some_and(|at| *at + LINGER <= arrived_at)
+            generations
+                .get(number + 1)
+                .is_some_and(|at| *at + LINGER <= arrived_at)
         };
         ensure!(
             (first..last).all(|number| seen.contains(&number) || is_overdue(number)),
@@ -214,7 +218,8 @@ fn check_order(
     let mut arrived = answers.clone();
     arrived.sort_unstable_by_key(|(_, at, _, _)| *at);
     let mut arrived = arrived.into_iter().peekable();
-    let (mut oldest, mut newest) = (0, 0);
+    let mut oldest = 0;
+    let mut newest = 0;
     let mut staleness = Duration::ZERO;
     for (sent_at, _, first, last) in answers {
         while let Some((_, _, first, last)) = arrived.next_if(|(_, at, _, _)| *at < sent_at) {

@@ -46,10 +46,8 @@ fn a_container_on_a_bridge_network_is_listed_by_its_name() -> anyhow::Result<()>
         &nameserver,
     ];
     engine.docker(&[&["exec", &container.name], &query[..]].concat())?;
-    let (address, at) = (
-        container.address(&network)?,
-        format!("portolan/{}", server.ports.dns),
-    );
+    let address = container.address(&network)?;
+    let at = format!("portolan/{}", server.ports.dns);
     let await_name = |name: &str| {
         eventually(|| {
             let output = run(&["clients", "--json", "--at", &at, &address], &[])?;
@@ -77,14 +75,16 @@ fn queries_that_all_come_from_dockers_gateway_are_a_problem() -> anyhow::Result<
     let engine = DockerEngine::connect()?;
     let network = DockerNetwork::new(&engine, "gateway")?;
     // The binary under test needs the machine's C library.
-    let libraries = ["/lib", "/lib64"]
+    let mounts: Vec<String> = ["/lib", "/lib64"]
         .into_iter()
-        .filter(|it| Path::new(it).exists());
-    let mounts: Vec<String> = libraries
+        .filter(|it| Path::new(it).exists())
         .map(|it| format!("--volume={it}:{it}:ro"))
         .collect();
-    let options = mounts.iter().map(String::as_str);
-    let options: Vec<&str> = options.chain(["--publish=127.0.0.1::54/udp"]).collect();
+    let options: Vec<&str> = mounts
+        .iter()
+        .map(String::as_str)
+        .chain(["--publish=127.0.0.1::54/udp"])
+        .collect();
     let container = network.run("server", &options)?;
     engine.docker(&["cp", BINARY, &format!("{}:/portolan", container.name)])?;
     let start = "echo '.:54 {\n clients\n health :8080\n whoami\n}' | /portolan -conf stdin";

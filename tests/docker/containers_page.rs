@@ -45,7 +45,8 @@ const CONTAINERS: [(usize, &str, &str, &str); 10] = [
 fn an_application_on_another_host_and_the_reason_for_a_missing_name_are_two_taps_away()
 -> anyhow::Result<()> {
     let site = SimulatedLan::start(2)?;
-    let (nas, attic) = (&site.machines[0], &site.machines[1]);
+    let nas = &site.machines[0];
+    let attic = &site.machines[1];
     let start = |machine: &SimulatedHost, name: &str| {
         let corefile = corefile(machine, name, nas.address());
         machine.enter(|| portolan().corefile(&corefile).file("token", TOKEN).start())
@@ -57,13 +58,12 @@ fn an_application_on_another_host_and_the_reason_for_a_missing_name_are_two_taps
     let command = |arguments: &[&str]| nas.enter(|| Ok(run_with_input(arguments, &[], "")?.stdout));
     eventually(|| {
         let list: Value = serde_json::from_str(&command(&["containers", "--json"])?)?;
-        let urls = Value::from_iter(
-            list["items"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .map(|item| item["url"].clone()),
-        );
+        let urls: Value = list["items"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|item| item["url"].clone())
+            .collect();
         let expected = json!([
             "http://jellyfin.home.arpa:8096/",
             "https://music.home.arpa/",
@@ -123,12 +123,16 @@ fn run(machine: &SimulatedHost, name: &str, project: &str, options: &str) -> any
         line += &format!(" -lcom.docker.compose.project={project}");
     }
     let script = format!("echo This is {name}. >index.html; exec /bin/busybox httpd -f");
-    let arguments = Vec::from_iter(line.split(' ').chain([IMAGE, "/bin/sh", "-c", &script]));
+    let arguments: Vec<_> = line
+        .split(' ')
+        .chain([IMAGE, "/bin/sh", "-c", &script])
+        .collect();
     machine.engine().docker(&arguments).map(drop)
 }
 
 fn corefile(machine: &SimulatedHost, name: &str, seed: &str) -> String {
-    let (engine, address) = (machine.engine(), machine.address());
+    let engine = machine.engine();
+    let address = machine.address();
     format!(
         ".:54 {{
             health :8080

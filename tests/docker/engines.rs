@@ -30,7 +30,8 @@ const CONTAINERS: usize = 5_000;
 fn engines_share_names_and_keep_their_own() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let [one, two] = ["one.sock", "two.sock"].map(|name| directory.path().join(name));
-    let (one, two) = (FakeEngine::start_at(&one)?, FakeEngine::start_at(&two)?);
+    let one = FakeEngine::start_at(&one)?;
+    let two = FakeEngine::start_at(&two)?;
     // Cloned engines can have the same container ID.
     one.control()
         .run(container("c1", "both.example.org one.example.org"));

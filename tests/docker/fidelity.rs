@@ -31,8 +31,8 @@ fn containers_and_their_events_agree_with_a_real_engine() -> anyhow::Result<()> 
     let pair = EnginePair::start()?;
     let control = pair.fake.control();
     let agree = |step: &str| {
-        let containers = pair.agreed(EngineReader::containers);
-        containers.with_context(|| format!("after {step}"))
+        pair.agreed(EngineReader::containers)
+            .with_context(|| format!("after {step}"))
     };
     // The check of this container never runs, so only the operations change its health.
     let web = pair.run("web", "--health-cmd true --health-interval 1h")?;
@@ -136,7 +136,8 @@ impl EnginePair {
     /// Starts the engines.
     fn start() -> anyhow::Result<Self> {
         let site = SimulatedLan::start(1)?;
-        let (real, fake) = (site.machines[0].engine(), FakeEngine::in_temp_dir()?);
+        let real = site.machines[0].engine();
+        let fake = FakeEngine::in_temp_dir()?;
         let readers = [
             EngineReader::connect(real.host())?,
             EngineReader::connect(&fake.host())?,

@@ -125,11 +125,14 @@ fn check(scenario: &ComposeScenario) -> anyhow::Result<()> {
     let project = ComposeProject::new(scenario.title, &own_zone(scenario.file))?;
     let server = start_server(&COREFILE.replace("LINE", &own_zone(scenario.line)))?;
     project.compose(&["up", "-d"])?;
-    let names = scenario.names.iter().map(|(name, service)| {
-        let name = own_zone(&name.replace("PROJECT", project.name()));
-        (name, *service)
-    });
-    let names: Vec<(String, &str)> = names.collect();
+    let names: Vec<(String, &str)> = scenario
+        .names
+        .iter()
+        .map(|(name, service)| {
+            let name = own_zone(&name.replace("PROJECT", project.name()));
+            (name, *service)
+        })
+        .collect();
     let mut former = BTreeSet::new();
     let mut await_all = || -> anyhow::Result<BTreeSet<IpAddr>> {
         for (name, service) in &names {

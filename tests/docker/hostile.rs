@@ -33,7 +33,8 @@ fn hostile_labels_are_logged_once_counted_and_ignored() -> anyhow::Result<()> {
     for number in 0..10_000 {
         write!(many, "n{number}.x.org,")?;
     }
-    let (mut warned, mut last) = (0, None);
+    let mut warned = 0;
+    let mut last = None;
     for (label, counted) in [
         ("x".repeat(10_240), 1.0),
         (many, 2.0),

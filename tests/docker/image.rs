@@ -228,7 +228,8 @@ fn timing_image_defaults_behave_like_joyride() -> anyhow::Result<()> {
     let version = project.exec(&["wget", "-q", "-O-", "http://localhost:8081/version"])?;
     ensure!(version.contains("\"git_commit\":\""), "{version}");
 
-    let (started, resident) = (project.start_time()?, project.resident_kib()?);
+    let started = project.start_time()?;
+    let resident = project.resident_kib()?;
     report(&format!(
         "image {} octets; banner {started:?} after the container's start; {resident} KiB resident",
         image.size()?

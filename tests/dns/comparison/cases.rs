@@ -173,8 +173,11 @@ impl QueryCase {
             (self.authentic_data, 0x0020),
             (self.checking_disabled, 0x0010),
         ];
-        let set = flags.iter().filter(|(is_set, _)| *is_set);
-        let flags: u16 = set.map(|(_, bit)| bit).sum();
+        let flags: u16 = flags
+            .iter()
+            .filter(|(is_set, _)| *is_set)
+            .map(|(_, bit)| bit)
+            .sum();
         let additionals = u16::from(self.edns.is_some());
         let mut query = Vec::new();
         for word in [id, flags, 1, 0, 0, additionals] {

@@ -114,16 +114,20 @@ impl ParsedResponse {
     pub(super) fn has_synthesized_cname(&self) -> bool {
         let [answers, ..] = &self.sections;
         let has = |rtype, is_old: fn(u32) -> bool| {
-            let mut lines = answers.iter();
-            lines.any(|line| line.rtype == rtype && is_old(line.ttl))
+            answers
+                .iter()
+                .any(|line| line.rtype == rtype && is_old(line.ttl))
         };
         has(DNAME, |_| true) && has(CNAME, |ttl| ttl == 0)
     }
 
     /// Returns the TTLs of all records, in sorted record order.
     pub(super) fn ttls(&self) -> Vec<u64> {
-        let lines = self.sections.iter().flatten();
-        lines.map(|line| u64::from(line.ttl)).collect()
+        self.sections
+            .iter()
+            .flatten()
+            .map(|line| u64::from(line.ttl))
+            .collect()
     }
 }
 
@@ -179,7 +183,8 @@ impl ParsedOpt {
         };
         let mut errors = Vec::new();
         while reader.at < line.data.len() {
-            let (code, length) = (reader.word()?, reader.word()?);
+            let code = reader.word()?;
+            let length = reader.word()?;
             let data = reader.octets(usize::from(length))?;
             if code == OPTION_EDE {
                 let info = data.first_chunk::<2>().context("a short extended error")?;
@@ -245,8 +250,10 @@ impl<'a> WireCursor<'a> {
     /// Reads a record, and returns whether it is the OPT record.
     fn record(&mut self) -> anyhow::Result<(ParsedRecord, bool)> {
         let owner = self.name()?;
-        let (rtype, class) = (self.word()?, self.word()?);
-        let (high, low) = (self.word()?, self.word()?);
+        let rtype = self.word()?;
+        let class = self.word()?;
+        let high = self.word()?;
+        let low = self.word()?;
         let end = usize::from(self.word()?) + self.at;
         let mut data = Vec::new();
         let (before, names) = names_in(rtype);
@@ -304,8 +311,11 @@ fn name_text(name: &[u8]) -> String {
 
 /// Formats the opcode, response code and flags.
 fn flags(word: u16) -> String {
-    let set = FLAGS.iter().filter(|(_, bit)| word & bit != 0);
-    let names: Vec<&str> = set.map(|(name, _)| *name).collect();
+    let names: Vec<&str> = FLAGS
+        .iter()
+        .filter(|(_, bit)| word & bit != 0)
+        .map(|(name, _)| *name)
+        .collect();
     format!(
         "opcode {} code {} {}",
         word >> 11 & 15,

@@ -97,10 +97,8 @@ fn timing_a_denied_name_resolves_within_five_seconds_of_being_added() -> anyhow:
 #[test]
 #[ignore = "needs bind, dig, unbound"]
 fn delegations_are_secure_with_a_ds_and_insecure_without() -> anyhow::Result<()> {
-    let (key, child) = (
-        DnssecKeyFiles::recommended()?,
-        DnssecKeyFiles::new("-a 15 -f KSK kid.example.org")?,
-    );
+    let key = DnssecKeyFiles::recommended()?;
+    let child = DnssecKeyFiles::new("-a 15 -f KSK kid.example.org")?;
     let parent = format!(
         "{ZONE}kid NS ns\n{}\nplain NS ns\n*.far CNAME mail.kid\n",
         child.ds()?
@@ -136,10 +134,8 @@ fn delegations_are_secure_with_a_ds_and_insecure_without() -> anyhow::Result<()>
 fn an_alias_of_a_wildcard_keeps_its_proof_on_the_way_to_another_block() -> anyhow::Result<()> {
     let zone = format!("{ZONE}*.far CNAME mail.example.net.\n");
     let launch = |launch: ProcessBuilder| launch.file("db", &zone);
-    let (key, blocks) = (
-        DnssecKeyFiles::recommended()?,
-        "example.net:@dns {\nfile db\n}\n",
-    );
+    let key = DnssecKeyFiles::recommended()?;
+    let blocks = "example.net:@dns {\nfile db\n}\n";
     let fixture = start_with_blocks(&key, blocks, &launch)?;
     fixture.check_response(
         "x.far A +dnssec",
@@ -169,10 +165,8 @@ fn wildcards_validate_even_with_directives_that_change_responses() -> anyhow::Re
 #[test]
 #[ignore = "needs bind, dig, unbound"]
 fn the_addresses_of_a_clients_network_are_signed_by_themselves() -> anyhow::Result<()> {
-    let (key, docker) = (
-        DnssecKeyFiles::recommended()?,
-        "localise_queries 127.0.0.0/8",
-    );
+    let key = DnssecKeyFiles::recommended()?;
+    let docker = "localise_queries 127.0.0.0/8";
     let lines = "hosts {\n127.0.0.9 both.example.org\n192.0.2.9 both.example.org\n}";
     let fixture = SignedZoneFixture::start(
         &[&key],

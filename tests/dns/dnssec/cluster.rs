@@ -12,7 +12,8 @@ use super::validators::transfer_and_verify;
 #[ignore = "needs bind, dig, ldns"]
 fn timing_members_share_serials_and_send_no_changes_of_each_others_signatures() -> anyhow::Result<()>
 {
-    let (key, ports) = (DnssecKeyFiles::recommended()?, [free_port(), free_port()]);
+    let key = DnssecKeyFiles::recommended()?;
+    let ports = [free_port(), free_port()];
     let member = |number: usize| {
         let docker = &format!(
             "cluster_enabled true\ncluster_bind_addr 127.0.0.1\nnode_name n{number}\n\
@@ -31,7 +32,8 @@ fn timing_members_share_serials_and_send_no_changes_of_each_others_signatures() 
             },
         )
     };
-    let (one, other) = (member(0)?, member(1)?);
+    let one = member(0)?;
+    let other = member(1)?;
     let agreed = |name| {
         one.run(name)?;
         eventually(|| {

@@ -17,10 +17,8 @@ fn compact_denials_validate_and_deny_no_other_name() -> anyhow::Result<()> {
     // Two adjacent names of 255 bytes, with no possible name between them.
     let tail = format!("{0}.{0}.{0}", "x".repeat(63));
     let [long, neighbor] = ["a", "b"].map(|last| format!("{}{last}.{tail}", "x".repeat(48)));
-    let (key, zone) = (
-        DnssecKeyFiles::recommended()?,
-        format!("{ZONE}{neighbor} A 192.0.2.99\n"),
-    );
+    let key = DnssecKeyFiles::recommended()?;
+    let zone = format!("{ZONE}{neighbor} A 192.0.2.99\n");
     let launch = |launch: ProcessBuilder| launch.file("db", &zone);
     let plan = SignedZoneOptions {
         dnssec: "denial compact",

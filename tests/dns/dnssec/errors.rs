@@ -41,14 +41,10 @@ fn assert_exits(
 #[test]
 #[ignore = "needs bind"]
 fn an_unsignable_key_or_zone_is_rejected_with_its_position() -> anyhow::Result<()> {
-    let (key, weak) = (
-        DnssecKeyFiles::recommended()?,
-        DnssecKeyFiles::new("-a 8 -b 1024 example.org")?,
-    );
-    let (foreign, sha1) = (
-        DnssecKeyFiles::new("-a 13 example.net")?,
-        DnssecKeyFiles::new("-a 5 -b 1024 example.org")?,
-    );
+    let key = DnssecKeyFiles::recommended()?;
+    let weak = DnssecKeyFiles::new("-a 8 -b 1024 example.org")?;
+    let foreign = DnssecKeyFiles::new("-a 13 example.net")?;
+    let sha1 = DnssecKeyFiles::new("-a 5 -b 1024 example.org")?;
     let presigned = format!("{ZONE}@ RRSIG SOA 13 2 60 2 1 1 example.org. AAAA\n");
     let hashed = format!("{ZONE}@ NSEC3PARAM 1 0 0 -\n");
     for (key, zone, text) in [

@@ -104,7 +104,9 @@ impl SignedZoneFixture {
         plan: SignedZoneOptions<'_>,
     ) -> anyhow::Result<Self> {
         require(&["dig"])?;
-        let (engine, health, metrics) = (FakeEngine::in_temp_dir()?, free_port(), free_port());
+        let engine = FakeEngine::in_temp_dir()?;
+        let health = free_port();
+        let metrics = free_port();
         let SignedZoneOptions {
             dnssec,
             docker,

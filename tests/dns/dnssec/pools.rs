@@ -18,11 +18,12 @@ const TARGETS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
 #[test]
 #[ignore = "needs bind, dig, unbound"]
 fn timing_each_address_of_a_pool_is_signed_once_whatever_its_ttl() -> anyhow::Result<()> {
-    let (key, port) = (DnssecKeyFiles::recommended()?, free_port());
-    let listeners = TARGETS
+    let key = DnssecKeyFiles::recommended()?;
+    let port = free_port();
+    let mut listeners = TARGETS
         .iter()
-        .map(|target| TcpListener::bind((*target, port)));
-    let mut listeners = listeners.collect::<Result<Vec<_>, _>>()?;
+        .map(|target| TcpListener::bind((*target, port)))
+        .collect::<Result<Vec<_>, _>>()?;
     let pool = format!(
         "pool lb.example.org {{\ntarget {}\ncheck tcp {port}\ninterval 1s\nfall 100\nttl 6\nanswer 1\n}}",
         TARGETS.join(" ")

@@ -50,10 +50,8 @@ fn ds(fixture: &SignedZoneFixture) -> anyhow::Result<String> {
 #[ignore = "needs bind, dig, ldns, unbound"]
 fn timing_a_zone_signing_key_is_published_activated_and_retired() -> anyhow::Result<()> {
     let entry = DnssecKeyFiles::new("-a 13 -L 1 -f KSK example.org")?;
-    let (old, new) = (
-        DnssecKeyFiles::new("-a 13 example.org")?,
-        DnssecKeyFiles::new("-a 13 -G example.org")?,
-    );
+    let old = DnssecKeyFiles::new("-a 13 example.org")?;
+    let new = DnssecKeyFiles::new("-a 13 -G example.org")?;
     let fixture = SignedZoneFixture::with(&[&entry, &old, &new], TRANSFER)?;
     let validators = Validators::new(fixture.addr(), &entry)?;
     await_keys(&fixture, 2, "SOA", &[&old])?;
@@ -77,10 +75,8 @@ fn timing_a_zone_signing_key_is_published_activated_and_retired() -> anyhow::Res
 #[test]
 #[ignore = "needs bind, dig, ldns, unbound"]
 fn timing_a_single_key_is_replaced_and_cds_signals_the_parent() -> anyhow::Result<()> {
-    let (old, new) = (
-        DnssecKeyFiles::recommended()?,
-        DnssecKeyFiles::new("-a 13 -G -f KSK example.org")?,
-    );
+    let old = DnssecKeyFiles::recommended()?;
+    let new = DnssecKeyFiles::new("-a 13 -G -f KSK example.org")?;
     let fixture = SignedZoneFixture::start(
         &[&old, &new],
         SignedZoneOptions {

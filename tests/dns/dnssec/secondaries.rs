@@ -112,7 +112,8 @@ fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Resul
     };
     let (begin, mut rounds, mut own_transfers) = (clock(), 0, 0.0);
     while rounds < 2 * servers.len() || begin.elapsed() < soak_time(0) {
-        let (new, old) = (name(rounds + 5), name(rounds));
+        let new = name(rounds + 5);
+        let old = name(rounds);
         fixture
             .engine
             .control()
@@ -152,7 +153,8 @@ fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Resul
     transfer_and_verify(fixture.addr())?;
     for (at, ..) in &servers {
         eventually(|| {
-            let (copy, zone) = (records(*at)?, records(fixture.addr())?);
+            let copy = records(*at)?;
+            let zone = records(fixture.addr())?;
             ensure!(copy == zone, "{copy:#?} instead of {zone:#?}");
             Ok(())
         })?;
@@ -171,7 +173,8 @@ fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Resul
 #[ignore = "needs bind, dig, faketime, knot, ldns"]
 fn timing_signatures_outlast_the_zone_on_a_secondary_for_thirty_days() -> anyhow::Result<()> {
     let library = program::faketime_library()?;
-    let (key, at) = (DnssecKeyFiles::recommended()?, free_address());
+    let key = DnssecKeyFiles::recommended()?;
+    let at = free_address();
     let offset = key.directory.path().join("offset");
     let set_clock = |days: i32| {
         fs::write(offset.with_extension("new"), format!("{days:+}d\n"))?;
@@ -217,7 +220,8 @@ fn timing_signatures_outlast_the_zone_on_a_secondary_for_thirty_days() -> anyhow
     holds(at, 30)?;
     eventually(|| {
         let signature = |server| dig_in_zone(server, "ns A +dnssec +short");
-        let (own, copy) = (signature(fixture.addr())?, signature(at)?);
+        let own = signature(fixture.addr())?;
+        let copy = signature(at)?;
         ensure!(own == copy, "{copy} instead of {own}");
         Ok(())
     })?;

@@ -29,7 +29,8 @@ const CONTAINER_COUNT: u32 = 600;
 #[ignore = "needs idle-cores, bind, dig, knot, nsd"]
 fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
     let kinds = PeerKind::ALL.map(|kind| (kind, free_address()));
-    let (engine, metrics) = (FakeEngine::in_temp_dir()?, free_port());
+    let engine = FakeEngine::in_temp_dir()?;
+    let metrics = free_port();
     let to: String = kinds.iter().map(|(_, at)| format!(" {at}")).collect();
     let corefile = format!(
         "example.org:@dns {{\n zone\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n linger 0s\n }}\n \
@@ -37,13 +38,14 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
         engine.property()
     );
     let server = TestServer::launch(portolan(), &corefile)?;
-    let secondaries = kinds.into_iter();
-    let secondaries = secondaries.map(|(kind, at)| {
-        let peer = kind.secondary(at, server.addr(), false)?;
-        peer.await_copy(server.addr())?;
-        Ok((kind, peer))
-    });
-    let secondaries = secondaries.collect::<anyhow::Result<Vec<_>>>()?;
+    let secondaries = kinds
+        .into_iter()
+        .map(|(kind, at)| {
+            let peer = kind.secondary(at, server.addr(), false)?;
+            peer.await_copy(server.addr())?;
+            Ok((kind, peer))
+        })
+        .collect::<anyhow::Result<Vec<_>>>()?;
     for is_there in [true, false] {
         let begin = clock();
         match is_there {

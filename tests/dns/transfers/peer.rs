@@ -44,11 +44,15 @@ impl PeerKind {
     ) -> anyhow::Result<()> {
         let test = &test;
         thread::scope(|scope| {
-            let threads = Self::ALL.map(|kind| (kind, scope.spawn(move || test(kind))));
-            threads.into_iter().try_for_each(|(kind, thread)| {
-                let result = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
-                result.with_context(|| format!("with {kind:?}"))
-            })
+            Self::ALL
+                .map(|kind| (kind, scope.spawn(move || test(kind))))
+                .into_iter()
+                .try_for_each(|(kind, thread)| {
+                    thread
+                        .join()
+                        .unwrap_or_else(|panic| resume_unwind(panic))
+                        .with_context(|| format!("with {kind:?}"))
+                })
         })
     }
 
@@ -209,7 +213,8 @@ impl TransferPeer {
         let wanted = || transfer(of, &["-y", &key]);
         let same = || (transfer(self.addr(), &[]).ok()? == wanted().ok()?).then_some(());
         eventually(same).with_context(|| {
-            let (own, wanted) = (transfer(self.addr(), &[]), wanted());
+            let own = transfer(self.addr(), &[]);
+            let wanted = wanted();
             format!(
                 "no copy within {TEST_TIMEOUT:?}: {own:?}\nof {wanted:?}\n{}",
                 self.output()
@@ -226,8 +231,10 @@ pub(crate) fn transfer(from: SocketAddr, options: &[&str]) -> anyhow::Result<BTr
     )?;
     ensure!(text.contains(";; XFR size"), "{text}");
     let is_record = |line: &&str| !line.is_empty() && !line.starts_with(';');
-    let records = text.lines().filter(is_record);
-    let records = records.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+    let records = text
+        .lines()
+        .filter(is_record)
+        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
     Ok(records
         .filter(|record| !record.contains(" ANY TSIG "))
         .collect())

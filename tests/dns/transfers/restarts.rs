@@ -67,13 +67,16 @@ fn timing_secondaries_in_a_network_converge_after_random_restarts() -> anyhow::R
 
 fn run(is_listed: bool) -> anyhow::Result<()> {
     let setting = |name, default| std::env::var(name).map_or(Ok(default), |it| it.parse::<u64>());
-    let (rounds, seed) = (setting("RESTART_ROUNDS", 4)?, setting("RESTART_SEED", 1)?);
-    let (mut fleet, mut random) = (ServerFleet::new(is_listed)?, SeededRng::new(seed));
+    let rounds = setting("RESTART_ROUNDS", 4)?;
+    let seed = setting("RESTART_SEED", 1)?;
+    let mut fleet = ServerFleet::new(is_listed)?;
+    let mut random = SeededRng::new(seed);
     fleet.converge(&mut random)?;
     for round in 1..=rounds {
-        let result = fleet.disturb(&mut random);
-        let result = result.and_then(|()| fleet.converge(&mut random));
-        result.with_context(|| format!("seed {seed}, round {round}:\n{}", fleet.output()))?;
+        fleet
+            .disturb(&mut random)
+            .and_then(|()| fleet.converge(&mut random))
+            .with_context(|| format!("seed {seed}, round {round}:\n{}", fleet.output()))?;
     }
     Ok(())
 }
@@ -123,16 +126,18 @@ impl ServerFleet {
             self.start(order.swap_remove(random.below(order.len())))?;
             self.check_serial()?;
         }
-        let containers = self.containers.iter();
-        let containers = containers.map(|n| format!("c{n}.example.org."));
+        let containers = self.containers.iter().map(|n| format!("c{n}.example.org."));
         let others = [format!("edit{}.", self.edits), "ns.".into(), String::new()];
         let others = others.map(|label| label + "example.org.");
         let expected: BTreeSet<String> = containers.chain(others).collect();
         eventually(|| {
             self.refresh()?;
             let zone = transfer(self.addresses[PRIMARY], &[])?;
-            let owners = zone.iter().filter_map(|record| record.split(' ').next());
-            let owners: BTreeSet<String> = owners.map(str::to_owned).collect();
+            let owners: BTreeSet<String> = zone
+                .iter()
+                .filter_map(|record| record.split(' ').next())
+                .map(str::to_owned)
+                .collect();
             ensure!(owners == expected, "{zone:#?} instead of {expected:?}");
             for server in [PORTOLAN, BIND, KNOT] {
                 let copy = transfer(self.addresses[server], &[])?;
@@ -148,7 +153,8 @@ impl ServerFleet {
             return Ok(());
         }
         println!("start server {server}");
-        let (at, primary) = (self.addresses[server], self.addresses[PRIMARY]);
+        let at = self.addresses[server];
+        let primary = self.addresses[PRIMARY];
         let file = self.directory.path().join(format!("copy{server}"));
         self.running[server] = Some(match server {
             BIND => RunningServer::Other(PeerKind::Bind.secondary_with(at, primary, false, &file)?),
@@ -204,7 +210,8 @@ impl ServerFleet {
     }
 
     fn toggle_container(&mut self, number: usize) {
-        let (id, control) = (format!("c{number}"), self.engine.control());
+        let id = format!("c{number}");
+        let control = self.engine.control();
         println!("start or remove container {id}");
         if self.containers.remove(&number) {
             control.destroy(&id);

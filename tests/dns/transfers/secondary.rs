@@ -62,7 +62,8 @@ fn await_address(server: &TestServer, last: u8) -> anyhow::Result<()> {
 #[ignore = "needs bind, dig, knot, nsd"]
 fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
     PeerKind::test_each(|kind| {
-        let (at, metrics) = (free_address(), free_port());
+        let at = free_address();
+        let metrics = free_port();
         // BIND sends the whole zone if a change is larger than the zone.
         let hosts: String = (0..100).map(|n| format!("host{n} A 192.0.2.1\n")).collect();
         let text = |last: u8| zone(last.into(), 86400, last) + &hosts;
@@ -117,15 +118,18 @@ fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs cpu-time, bind, dig, knot, nsd"]
 fn timing_three_hundred_transfers_are_whole() -> anyhow::Result<()> {
-    let (at, metrics) = (free_address(), free_port());
+    let at = free_address();
+    let metrics = free_port();
     let hosts: String = (0..1000)
         .map(|n| format!("host{n} A 192.0.2.1\n"))
         .collect();
     let text = zone(1, 86400, 1) + &hosts;
-    let (mut peers, mut directives) = (Vec::new(), String::new());
+    let mut peers = Vec::new();
+    let mut directives = String::new();
     for kind in PeerKind::ALL {
-        let zones = (0..100).map(|n| format!("z{n}.{kind:?}.test").to_lowercase());
-        let zones: Vec<String> = zones.collect();
+        let zones: Vec<String> = (0..100)
+            .map(|n| format!("z{n}.{kind:?}.test").to_lowercase())
+            .collect();
         let peer = kind.primary(&zones, &text, at)?;
         directives.push_str(&format!(
             " secondary {} {{\n transfer from {} key xfr\n }}\n",
@@ -157,7 +161,8 @@ fn timing_large_zone_is_always_transferred_completely() -> anyhow::Result<()> {
     let hosts: String = (0..40_000)
         .map(|n| format!("host{n} A 192.0.2.1\n"))
         .collect();
-    let (at, metrics) = (free_address(), free_port());
+    let at = free_address();
+    let metrics = free_port();
     let _primary = primary(at, &(zone(1, 86400, 1) + &hosts))?;
     let corefile = format!(
         "example.org:@dns {{\n secondary {{\n transfer from {at}\n }}\n prometheus 127.0.0.1:{metrics}\n}}\n"
@@ -181,7 +186,8 @@ fn timing_large_zone_is_always_transferred_completely() -> anyhow::Result<()> {
 fn timing_server_is_ready_once_each_first_transfer_succeeds_or_fails() -> anyhow::Result<()> {
     // This primary accepts connections but never answers.
     let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
-    let (there, ready) = (free_address(), free_port());
+    let there = free_address();
+    let ready = free_port();
     let _primary = primary(there, &zone(1, 86400, 1))?;
     let start = |primary: SocketAddr| {
         TestServer::start(&format!(
@@ -257,7 +263,8 @@ fn timing_secondary_zone_expires_only_without_its_primary() -> anyhow::Result<()
     };
     eventually(is_gone).with_context(|| copy.output())?;
     // A stall can only delay the expiry. The gauge has whole seconds.
-    let (now, expiry) = (UNIX_EPOCH.elapsed()?.as_secs_f64(), expiry()?);
+    let now = UNIX_EPOCH.elapsed()?.as_secs_f64();
+    let expiry = expiry()?;
     ensure!(now + 1.0 >= expiry, "expired at {now} instead of {expiry}");
     copy.process.wait_for_line("zone has expired")?;
     // The zone is served again when the primary returns, even with the same serial.
@@ -358,7 +365,8 @@ fn stored_zone_is_served_without_the_primary() -> anyhow::Result<()> {
 /// Reloads a server with `from` replaced by `to` in its Corefile.
 fn reload(server: &TestServer, from: &str, to: &str) -> anyhow::Result<()> {
     let reloads = || server.output().matches("Reloading complete").count();
-    let (file, before) = (server.process.directory().join("Corefile"), reloads());
+    let file = server.process.directory().join("Corefile");
+    let before = reloads();
     std::fs::write(&file, std::fs::read_to_string(&file)?.replace(from, to))?;
     server.process.signal(Signal::SIGUSR1)?;
     eventually(|| (reloads() > before).then_some(())).with_context(|| server.output())
@@ -384,7 +392,8 @@ fn an_unsigned_notify_from_the_primary_triggers_a_signed_query() -> anyhow::Resu
 
 #[test]
 fn reload_that_changes_the_key_or_primary_keeps_the_zone() -> anyhow::Result<()> {
-    let (old, new) = (free_address(), free_address());
+    let old = free_address();
+    let new = free_address();
     let process = primary(old, &zone(7, 86400, 7))?;
     let copy = TestServer::start(&format!(
         "example.org:@dns {{\nsecondary {{\ntransfer from {old}\n}}\n\
@@ -408,7 +417,8 @@ fn reload_that_changes_the_key_or_primary_keeps_the_zone() -> anyhow::Result<()>
 
 #[test]
 fn view_with_another_primary_does_not_inherit_the_zone() -> anyhow::Result<()> {
-    let (at, down) = (free_address(), free_address());
+    let at = free_address();
+    let down = free_address();
     let _primary = primary(at, &zone(1, 86400, 1))?;
     let copy = secondary(&[at], "")?;
     await_address(&copy, 1)?;

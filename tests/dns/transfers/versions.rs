@@ -92,7 +92,8 @@ fn timing_hundred_containers_in_ten_seconds_cause_at_most_four_notifies() -> any
 #[ignore = "needs dig, faketime, knot"]
 fn timing_a_secondary_follows_a_restart_with_the_clock_an_hour_back() -> anyhow::Result<()> {
     let library = program::faketime_library()?;
-    let (primary, at) = (free_address(), free_address());
+    let primary = free_address();
+    let at = free_address();
     let corefile = format!(
         "example.org:{} {{\n zone\n hosts hosts\n transfer {{\n to {at}\n }}\n}}\n",
         primary.port()

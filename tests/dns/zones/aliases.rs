@@ -84,7 +84,8 @@ fn without_rd_the_aliases_of_a_zone_are_not_followed_upstream() -> anyhow::Resul
 
 #[test]
 fn without_rd_the_alias_of_a_container_is_not_followed_upstream() -> anyhow::Result<()> {
-    let (upstream, engine) = (denying()?, EngineFixture::start()?);
+    let upstream = denying()?;
+    let engine = EngineFixture::start()?;
     let target = ("portolan.target", "gone.example.net");
     engine.run_with(
         "alias",
@@ -131,6 +132,9 @@ fn without_rd_the_alias_of_a_template_survives_a_refusing_upstream() -> anyhow::
 /// Counts the queries for targets, as opposed to health checks.
 fn target_query_count(upstream: &ScriptedUpstream) -> usize {
     let asked = upstream.received_queries();
-    let names = asked.iter().map(|it| it.qname.to_string());
-    names.filter(|name| name.starts_with("gone.")).count()
+    asked
+        .iter()
+        .map(|it| it.qname.to_string())
+        .filter(|name| name.starts_with("gone."))
+        .count()
 }

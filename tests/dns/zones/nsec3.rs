@@ -73,7 +73,9 @@ fn unbound_validates_what_it_validates_from_bind_with_opt_out() -> anyhow::Resul
 /// Serves a zone as `file` and as `secondary`, through an incremental change and a new salt.
 fn compare_with_bind(options: &[&str]) -> anyhow::Result<()> {
     require(&["dnssec-signzone"])?;
-    let (key, at, metrics) = (DnssecKeyFiles::recommended()?, free_address(), free_port());
+    let key = DnssecKeyFiles::recommended()?;
+    let at = free_address();
+    let metrics = free_port();
     let mut text = sign(&key, ZONE, options, "-")?;
     let bind = PeerKind::Bind.primary(&["example.org".to_owned()], &text, at)?;
     let corefile = format!(

@@ -104,8 +104,9 @@ impl EngineReader {
             let mut stream = pin!(self.docker.events(Some(options)));
             let mut events = Vec::new();
             loop {
-                let next = timeout(TEST_TIMEOUT, stream.next()).await?;
-                let message = next.context("the stream ended")??;
+                let message = timeout(TEST_TIMEOUT, stream.next())
+                    .await?
+                    .context("the stream ended")??;
                 let is_last = message.action.as_deref() == Some(last);
                 events.push(event(message));
                 if is_last {
@@ -130,8 +131,11 @@ impl EngineReader {
         for service in services {
             let mut own = Vec::new();
             for task in tasks.iter().filter(|task| task.service_id == service.id) {
-                let node = nodes.iter().find(|node| node.id == task.node_id);
-                let node = node.and_then(|it| it.status.clone()).context("no node")?;
+                let node = nodes
+                    .iter()
+                    .find(|node| node.id == task.node_id)
+                    .and_then(|it| it.status.clone())
+                    .context("no node")?;
                 own.push(json!({
                     "state": task.status.as_ref().and_then(|it| it.state),
                     "node": node.state,
@@ -213,14 +217,17 @@ fn shared_network(mode: Option<String>) -> Option<String> {
 fn addresses(
     networks: Option<HashMap<String, EndpointSettings>>,
 ) -> BTreeMap<String, Option<String>> {
-    let networks = networks.into_iter().flatten();
-    networks.map(|(name, it)| (name, it.ip_address)).collect()
+    networks
+        .into_iter()
+        .flatten()
+        .map(|(name, it)| (name, it.ip_address))
+        .collect()
 }
 
 fn filters(filters: &[(&str, &[&str])]) -> HashMap<String, Vec<String>> {
     let owned = |words: &[&str]| words.iter().copied().map(str::to_owned).collect();
-    let filters = filters.iter();
     filters
+        .iter()
         .map(|&(name, values)| (name.to_owned(), owned(values)))
         .collect()
 }

@@ -58,7 +58,8 @@ fn list(version: usize) -> anyhow::Result<String> {
 #[ignore = "needs the static binary: just test-packaged"]
 fn two_million_names_are_refreshed_in_128_megabytes_without_losing_a_query() -> anyhow::Result<()> {
     let (engine, image) = ready()?;
-    let (lists, upstream) = (ListServer::start()?, ScriptedUpstream::start(respond)?);
+    let lists = ListServer::start()?;
+    let upstream = ScriptedUpstream::start(respond)?;
     lists.put("ads.txt", list(0)?)?;
     let addr = SocketAddr::from((Ipv4Addr::new(127, 86, 5, 1), free_port()));
     // Without compression, the whole text passes through the container's page cache as well.

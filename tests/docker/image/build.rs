@@ -122,11 +122,15 @@ pub(super) fn copy_sources(paths: &[&str], directory: &Path) -> anyhow::Result<(
 /// Adds the shared libraries of a debug build to a build context. A static binary has none.
 fn add_libraries(binary: &Path, context: &Path) -> anyhow::Result<()> {
     let listing = String::from_utf8(program::command("ldd").arg(binary).output()?.stdout)?;
-    let libraries = Vec::from_iter(listing.split_whitespace().filter(|it| it.starts_with('/')));
+    let libraries: Vec<_> = listing
+        .split_whitespace()
+        .filter(|it| it.starts_with('/'))
+        .collect();
     if libraries.is_empty() {
         return Ok(());
     }
-    let (directory, dockerfile) = (context.join("libraries"), context.join("Dockerfile"));
+    let directory = context.join("libraries");
+    let dockerfile = context.join("Dockerfile");
     fs::create_dir(&directory)?;
     let copied = program::command("cp")
         .arg("--parents")

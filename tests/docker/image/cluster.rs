@@ -136,8 +136,7 @@ fn two_hosts_of_one_name_share_names_in_the_network_of_the_host() -> anyhow::Res
                 .then_some(())
         };
         // The warning appears only after both members have run for ten seconds.
-        let found = eventually(has_warning);
-        found.with_context(|| format!("{:?}", logs(project.machine)))?;
+        eventually(has_warning).with_context(|| format!("{:?}", logs(project.machine)))?;
         project.down()?;
     }
     Ok(())
@@ -223,11 +222,12 @@ impl ClusterFixture {
     /// Waits until `host` answers `name` with `expected`. The error includes the logs of both
     /// servers.
     fn await_answer(&self, host: &str, name: &str, expected: &str) -> anyhow::Result<()> {
-        let answer = self.site.await_answer(host, name, expected);
-        answer.with_context(|| {
-            let logs: Vec<_> = self.site.machines.iter().map(logs).collect();
-            format!("{logs:#?}")
-        })
+        self.site
+            .await_answer(host, name, expected)
+            .with_context(|| {
+                let logs: Vec<_> = self.site.machines.iter().map(logs).collect();
+                format!("{logs:#?}")
+            })
     }
 
     /// Waits until both hosts answer `name` with `expected`.

@@ -26,7 +26,9 @@ fn a_house_starts_gains_a_second_host_and_moves_to_a_third() -> anyhow::Result<(
         ))?;
         anyhow::Ok(host)
     };
-    let (first, second, third) = (host(0)?, host(1)?, host(2)?);
+    let first = host(0)?;
+    let second = host(1)?;
+    let third = host(2)?;
     start(&first).context("the first host")?;
     join(&first, &second).context("the second host")?;
     for line in [
@@ -63,7 +65,7 @@ fn start(host: &HomeHost<'_>) -> anyhow::Result<()> {
         .lines()
         .skip_while(|line| !line.starts_with("~~~"))
         .skip(1);
-    let commands = Vec::from_iter(block.take_while(|line| !line.starts_with("~~~")));
+    let commands: Vec<_> = block.take_while(|line| !line.starts_with("~~~")).collect();
     ensure!(commands.len() <= 4, "{commands:?}");
     let (start, later): (Vec<_>, Vec<_>) = commands
         .into_iter()
@@ -116,6 +118,7 @@ fn back_up_under_load(host: &HomeHost<'_>) -> anyhow::Result<String> {
 }
 
 fn line_with<'a>(page: &'a str, text: &str) -> anyhow::Result<&'a str> {
-    let line = page.lines().find(|line| line.contains(text));
-    line.with_context(|| format!("the manual has no {text:?}"))
+    page.lines()
+        .find(|line| line.contains(text))
+        .with_context(|| format!("the manual has no {text:?}"))
 }

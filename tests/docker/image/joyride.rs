@@ -152,7 +152,8 @@ const COREFILE: &str = "\
 #[ignore = "needs the static binary: just test-packaged"]
 fn the_compose_file_of_one_host_runs_with_another_image() -> anyhow::Result<()> {
     let (site, image) = super::machines(1)?;
-    let (machine, host) = (&site.machines[0], site.machines[0].address());
+    let machine = &site.machines[0];
+    let host = site.machines[0].address();
     let files = JoyrideFiles::new(&image, SINGLE)?;
     machine.compose(files.path(), &[("HOSTIP", host)], &["up", "--detach"])?;
     let _new = run_labeled_container(machine, "coredns.host.name", "test-coredns.example.com")?;
@@ -269,8 +270,8 @@ fn the_cluster_test_passes_its_five_checks_with_another_image() -> anyhow::Resul
     }
     // Every round queries each server once, so that they rotate their answers in step.
     eventually(|| {
-        let replies = servers.map(|server| ask(server, "app-from-node1.example.com"));
-        let replies = replies
+        let replies = servers
+            .map(|server| ask(server, "app-from-node1.example.com"))
             .into_iter()
             .collect::<anyhow::Result<Vec<String>>>()?;
         let agrees = |answer: &String| !answer.is_empty() && *answer == replies[0];

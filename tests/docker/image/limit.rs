@@ -105,7 +105,8 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
     );
     let begun = project.inspect("{{.State.StartedAt}} {{.State.Pid}}")?;
 
-    let (large, local) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let large = AtomicUsize::new(0);
+    let local = AtomicUsize::new(0);
     let done = AtomicBool::new(false);
     let floods = [start_flood(addr, "n")?, start_flood(addr, "void")?];
     let sent = std::thread::scope(|scope| {
@@ -115,7 +116,8 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
             scope.spawn(move || run_stalled_client(addr, number, done));
         }
         for number in 0..4 {
-            let (done, large) = (&done, &large);
+            let done = &done;
+            let large = &large;
             scope.spawn(move || {
                 for round in 0.. {
                     if done.load(Ordering::Relaxed) {
@@ -140,7 +142,8 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
         asked
     });
     let flooded: usize = floods.map(|flood| flood.wait().sent).iter().sum();
-    let (large, local) = (large.into_inner(), local.into_inner());
+    let large = large.into_inner();
+    let local = local.into_inner();
     let peak = project.peak_kib();
     report(&format!(
         "50 MB: peak {} KiB, {} KiB resident, {} of {flooded} queries upstream, \

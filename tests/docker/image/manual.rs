@@ -60,7 +60,8 @@ struct ServerContainer<'a> {
 #[ignore = "needs the static binary: just test-packaged"]
 fn the_image_is_healthy_with_every_example_of_the_manual() -> anyhow::Result<()> {
     let (engine, image) = super::ready()?;
-    let (examples, files) = (manual_examples()?, example_files()?);
+    let examples = manual_examples()?;
+    let files = example_files()?;
     let for_containers = examples
         .iter()
         .filter(|example| example.text.contains("docker-cluster"))
@@ -68,8 +69,8 @@ fn the_image_is_healthy_with_every_example_of_the_manual() -> anyhow::Result<()>
     ensure!(for_containers >= 30, "only {for_containers} were found");
     let run_all = |share: &[Example]| {
         share.iter().try_for_each(|example| {
-            let outcome = run_example(&engine, &image, example, &files);
-            outcome.with_context(|| format!("{}:\n{}", example.page, example.text))
+            run_example(&engine, &image, example, &files)
+                .with_context(|| format!("{}:\n{}", example.page, example.text))
         })
     };
     thread::scope(|scope| {
@@ -95,7 +96,8 @@ fn a_corefile_at_another_path_and_on_another_port_is_healthy() -> anyhow::Result
 fn a_configuration_in_toml_is_healthy() -> anyhow::Result<()> {
     let (engine, image) = super::ready()?;
     let path = "/config/portolan.toml";
-    let (files, arguments) = ([(path, OTHER_TOML.to_owned())], ["--config", path]);
+    let files = [(path, OTHER_TOML.to_owned())];
+    let arguments = ["--config", path];
     let server = ServerContainer::start(&engine, &image, &[NO_NETWORK], &files, &arguments)?;
     server.await_healthy()?;
     server.await_log("listening on port 1053")
@@ -193,7 +195,8 @@ fn manual_examples() -> anyhow::Result<Vec<Example>> {
 fn example_files() -> anyhow::Result<Vec<MountedFile>> {
     let authority = TestAuthority::new()?;
     let identity = authority.issue(&["dns.example.org"], CertificateValidity::Current)?;
-    let (certificate, key) = (identity.certificate, identity.key);
+    let certificate = identity.certificate;
+    let key = identity.key;
     let stored =
         json!({"certificate": STANDARD.encode(&certificate), "key": STANDARD.encode(&key)});
     let acme = json!({"letsencrypt": {"Certificates": [stored]}});

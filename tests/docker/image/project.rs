@@ -170,8 +170,11 @@ impl ImageProject {
 
     pub(super) fn resident_kib(&self) -> anyhow::Result<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid()?))?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let value = line.context("no VmRSS")?.trim();
+        let value = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmRSS:"))
+            .context("no VmRSS")?
+            .trim();
         Ok(value.trim_end_matches(" kB").parse()?)
     }
 
@@ -181,7 +184,8 @@ impl ImageProject {
         let groups = fs::read_to_string(format!("/proc/{}/cgroup", self.pid().ok()?)).ok()?;
         groups.lines().find_map(|line| {
             let mut fields = line.splitn(3, ':').skip(1);
-            let (controllers, path) = (fields.next()?, fields.next()?);
+            let controllers = fields.next()?;
+            let path = fields.next()?;
             let file = match controllers {
                 "" => format!("/sys/fs/cgroup{path}/memory.peak"),
                 "memory" => format!("/sys/fs/cgroup/memory{path}/memory.max_usage_in_bytes"),

@@ -42,8 +42,8 @@ fn each_compose_file_of_one_host_answers_for_its_containers() -> anyhow::Result<
     ] {
         let variables = [&settings(machine)?[..], &owned(variables)].concat();
         up(machine, directory.path(), file, &variables)?;
-        let answer = site.await_answer(host, "app.example.org", host);
-        answer.with_context(|| format!("{file}\n{}", logs(machine)))?;
+        site.await_answer(host, "app.example.org", host)
+            .with_context(|| format!("{file}\n{}", logs(machine)))?;
         // Check the server the way the runbook does.
         let health = site.fetch(&format!("http://{host}:8080/health"))?;
         ensure!(health == "OK", "{file}: {health}");
@@ -80,8 +80,8 @@ fn the_compose_file_of_a_cluster_joins_hosts_by_their_own_addresses() -> anyhow:
     let _two = named(two, "two.example.org")?;
     for (machine, _) in machines {
         for (name, owner) in [("one.example.org", one), ("two.example.org", two)] {
-            let answer = site.await_answer(machine.address(), name, owner.address());
-            answer.with_context(|| logs(one) + &logs(two))?;
+            site.await_answer(machine.address(), name, owner.address())
+                .with_context(|| logs(one) + &logs(two))?;
         }
     }
     for (machine, name) in machines {
@@ -105,7 +105,8 @@ pub(super) fn writable_state(machine: &SimulatedHost) -> anyhow::Result<String> 
 fn the_compose_file_for_blocking_applies_a_rule_on_both_hosts_and_also_runs_alone()
 -> anyhow::Result<()> {
     let (site, directory) = ready(2)?;
-    let (directory, [one, two]) = (directory.path(), [&site.machines[0], &site.machines[1]]);
+    let directory = directory.path();
+    let [one, two] = [&site.machines[0], &site.machines[1]];
     let token = directory.join("console.token");
     fs::write(&token, "0123456789abcdef0123456789abcdef\n")?;
     chown(&token, Some(0), Some(1000))?;
@@ -144,7 +145,8 @@ fn the_compose_file_for_blocking_applies_a_rule_on_both_hosts_and_also_runs_alon
         .with_context(|| logs(one) + &logs(two))?;
     }
     eventually(|| {
-        let (queries, clients) = (portolan(one, &["queries"])?, portolan(two, &["clients"])?);
+        let queries = portolan(one, &["queries"])?;
+        let clients = portolan(two, &["clients"])?;
         ensure!(queries.contains("denied.example.org"), "{queries}");
         ensure!(clients.contains("10.99.0.3"), "{clients}");
         Ok(())
@@ -251,8 +253,8 @@ fn named(machine: &SimulatedHost, name: &str) -> anyhow::Result<TestContainer> {
 
 /// Returns the server's last 20 log lines.
 fn logs(machine: &SimulatedHost) -> String {
-    let logs = machine
+    machine
         .engine()
-        .docker(&["logs", "--tail", "20", "portolan"]);
-    logs.unwrap_or_default()
+        .docker(&["logs", "--tail", "20", "portolan"])
+        .unwrap_or_default()
 }

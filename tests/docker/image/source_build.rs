@@ -93,8 +93,12 @@ fn a_rebuild_compiles_only_what_has_changed() -> anyhow::Result<()> {
 
     let without_binary = ["--target", "prebuilt", "--tag", "empty"];
     build.run(&without_binary)?;
-    let error = build.engine.docker(&["run", "--rm", "empty"]).err();
-    let error = error.context("it runs")?.to_string();
+    let error = build
+        .engine
+        .docker(&["run", "--rm", "empty"])
+        .err()
+        .context("it runs")?
+        .to_string();
     ensure!(error.contains("without a binary in dist/"), "{error}");
     Ok(())
 }
@@ -110,8 +114,10 @@ fn the_image_builds_on_a_small_machine_and_runs_a_home_network() -> anyhow::Resu
     build.upgrade()?;
     let second = build.measure("an upgrade", &mut stages)?;
     for (output, has_dependencies) in [(first, true), (second, false)] {
-        let compiled = output.lines().filter(|line| line.contains("Compiling "));
-        let mut dependencies = compiled.filter(|line| !line.contains("Compiling portolan"));
+        let mut dependencies = output
+            .lines()
+            .filter(|line| line.contains("Compiling "))
+            .filter(|line| !line.contains("Compiling portolan"));
         ensure!(
             dependencies.next().is_some() == has_dependencies,
             "{output}"
@@ -179,7 +185,8 @@ impl SourceBuild {
             build.join().map_err(|_| anyhow!("panicked"))?
         })?;
         drop(lock);
-        let (seconds, peak) = (began.elapsed().as_secs(), peak >> 20);
+        let seconds = began.elapsed().as_secs();
+        let peak = peak >> 20;
         report(&format!("{title}: {seconds} s, {peak} MiB at the peak"));
         ensure!(peak > 0, "the kernel reports no memory for {group}");
 

@@ -70,7 +70,8 @@ fn traefik_proxies_https_and_its_certificate_serves_tls() -> anyhow::Result<()> 
     write_project(&project)?;
     let pebble = start_pebble(&site, &project)?;
 
-    let (client, traefik) = (site.client_address(), program::find("traefik")?);
+    let client = site.client_address();
+    let traefik = program::find("traefik")?;
     let variables = [
         ("PORTOLAN_IMAGE", image.name()),
         ("HOSTIP", machine.address()),
@@ -138,10 +139,10 @@ fn write_project(project: &Path) -> anyhow::Result<()> {
 /// conda-forge's Traefik needs the loader, although `ldd` calls it statically linked.
 fn library_volumes() -> anyhow::Result<String> {
     let listing = String::from_utf8(program::command("ldd").arg("/bin/sh").output()?.stdout)?;
-    let libraries = listing
+    let volumes = listing
         .split_whitespace()
-        .filter(|word| word.starts_with('/'));
-    let volumes = libraries.map(|path| format!("      - {path}:{path}:ro\n"));
+        .filter(|word| word.starts_with('/'))
+        .map(|path| format!("      - {path}:{path}:ro\n"));
     Ok(Vec::from_iter(volumes).concat())
 }
 
@@ -149,14 +150,16 @@ fn library_volumes() -> anyhow::Result<String> {
 fn recipe_block(language: &str) -> anyhow::Result<&'static str> {
     let section = GUIDE.split("\n## ").find(|it| it.starts_with("Traefik\n"));
     let opening = format!("~~~ {language}\n");
-    let block = section.and_then(|it| it.split_once(&opening)?.1.split("~~~").next());
-    block.with_context(|| format!("the guide has no {language} block for Traefik"))
+    section
+        .and_then(|it| it.split_once(&opening)?.1.split("~~~").next())
+        .with_context(|| format!("the guide has no {language} block for Traefik"))
 }
 
 /// Starts Pebble on the client. Writes two files to `project`: `pebble.pem` verifies Pebble's own
 /// endpoints, and `root.pem` the certificates that it issues.
 fn start_pebble(site: &SimulatedLan, project: &Path) -> anyhow::Result<TestProcess> {
-    let (address, authority) = (site.client_address(), TestAuthority::new()?);
+    let address = site.client_address();
+    let authority = TestAuthority::new()?;
     let identity = authority.issue(&[&address], CertificateValidity::Current)?;
     write_world_readable(project, "pebble.pem", authority.pem())?;
     let resolver = format!("{}:53", site.machines[0].address());

@@ -34,7 +34,8 @@ fn an_upgrade_keeps_rules_records_and_history() -> anyhow::Result<()> {
         if !release.has_rules {
             return Ok(());
         }
-        let (engine, site) = (DockerEngine::connect()?, SimulatedLan::start(1)?);
+        let engine = DockerEngine::connect()?;
+        let site = SimulatedLan::start(1)?;
         let internet = FakeInternet::start(&site)?;
         let host = HomeHost::new(&site, 0, &internet)?;
         host.write("local/Corefile", COREFILE)?;

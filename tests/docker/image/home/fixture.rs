@@ -38,7 +38,8 @@ pub(in crate::docker::image) struct HomeHost<'a> {
 impl FakeInternet {
     /// Starts the servers on the client of a network, from which no route leads out.
     pub(in crate::docker::image) fn start(site: &SimulatedLan) -> anyhow::Result<Self> {
-        let (address, authority) = (site.client_address(), TestAuthority::new()?);
+        let address = site.client_address();
+        let authority = TestAuthority::new()?;
         let identity =
             authority.issue(&["raw.githubusercontent.com"], CertificateValidity::Current)?;
         let corefile = format!(
@@ -154,11 +155,10 @@ impl<'a> HomeHost<'a> {
     }
 
     fn logs(&self) -> String {
-        let logs = self
-            .machine
+        self.machine
             .engine()
-            .docker(&["logs", "--tail", "30", "portolan"]);
-        logs.unwrap_or_default()
+            .docker(&["logs", "--tail", "30", "portolan"])
+            .unwrap_or_default()
     }
 }
 
