@@ -12,7 +12,8 @@ use crate::support::portolan;
 fn only_the_pattern_names_of_a_container_in_a_macvlan_network_point_to_it() -> anyhow::Result<()> {
     let site = SimulatedLan::start(1)?;
     let machine = &site.machines[0];
-    let (host, engine) = (machine.address(), machine.engine());
+    let host = machine.address();
+    let engine = machine.engine();
     let corefile = format!(
         ".:54 {{\ndocker-cluster {{\ndocker_socket {}\nhost_ip {host}\nnames {{container}}.home.arpa\nunknown_action nxdomain\n}}\n}}\n",
         engine.host()
@@ -23,7 +24,7 @@ fn only_the_pattern_names_of_a_container_in_a_macvlan_network_point_to_it() -> a
             .wait_for_line("containers with DNS records")
             .map(|_| server)
     };
-    let docker = |line: &str| engine.docker(&Vec::from_iter(line.split(' ')));
+    let docker = |line: &str| engine.docker(&line.split(' ').collect::<Vec<_>>());
     let create = |options: &str| {
         docker(&format!(
             "create --network=lan --stop-signal=KILL {options} {IMAGE} /bin/busybox sleep 1000"

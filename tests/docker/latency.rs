@@ -74,10 +74,8 @@ fn a_start_is_answered_at_once_in_a_zone_timing() -> anyhow::Result<()> {
 #[ignore = "needs docker, idle-cores, busybox"]
 fn the_own_address_is_followed_at_once_timing() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
-    let (first, second) = (
-        DockerNetwork::new(&engine, "x")?,
-        DockerNetwork::new(&engine, "y")?,
-    );
+    let first = DockerNetwork::new(&engine, "x")?;
+    let second = DockerNetwork::new(&engine, "y")?;
     let server = names::start(&format!(
         "{{container}}.lan\ntarget container {}",
         second.name
@@ -114,7 +112,8 @@ fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start_server(corefile)?;
     server.process.wait_for_line("connected to Docker daemon")?;
-    let (mut started, mut died) = (Vec::new(), Vec::new());
+    let mut started = Vec::new();
+    let mut died = Vec::new();
     for number in 0..CONTAINERS {
         let name = format!("n{number}.example.org");
         let label = format!("--label={}={name}", names_label());
@@ -135,7 +134,8 @@ fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
         ("die to NXDOMAIN", &mut died),
     ] {
         times.sort_unstable();
-        let (median, max) = (times[CONTAINERS / 2], times[CONTAINERS - 1]);
+        let median = times[CONTAINERS / 2];
+        let max = times[CONTAINERS - 1];
         eprintln!("{what}: median {median:?}, max {max:?}");
         ensure!(
             median < median_limit(MAX_MEDIAN_LATENCY),

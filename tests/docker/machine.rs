@@ -91,8 +91,7 @@ impl SimulatedHost {
             let state = self.inspect(container, "{{.State.Health.Status}}").ok()?;
             (state == "healthy").then_some(())
         };
-        let healthy = eventually(is_healthy);
-        healthy.with_context(|| {
+        eventually(is_healthy).with_context(|| {
             let state = self.inspect(container, "{{json .State}}");
             let logs = self.engine().docker(&["logs", container]);
             format!("{container} is not healthy: {state:?}\n{logs:?}")

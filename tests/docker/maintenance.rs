@@ -36,10 +36,8 @@ const DOWNTIME: Duration = Duration::from_secs(8);
 #[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn no_answer_is_wrong_across_an_engine_restart_an_upgrade_and_a_crash() -> anyhow::Result<()> {
     let mut site = SimulatedLan::start(1)?;
-    let (address, engine) = (
-        site.machines[0].address().to_owned(),
-        site.machines[0].engine(),
-    );
+    let address = site.machines[0].address().to_owned();
+    let engine = site.machines[0].engine();
     let label = |name: &str| format!("--label=coredns.host.name={name}");
     let _app = engine.run(&["--restart=always", "--stop-signal=KILL", &label(APP)])?;
     // This container ignores SIGTERM, and so delays the end of the engine beyond the linger time.

@@ -126,7 +126,8 @@ fn secrets_in_memory(pid: u32) -> anyhow::Result<usize> {
             continue;
         }
         let (from, to) = range.split_once('-').context("a range")?;
-        let (from, to) = (u64::from_str_radix(from, 16)?, u64::from_str_radix(to, 16)?);
+        let from = u64::from_str_radix(from, 16)?;
+        let to = u64::from_str_radix(to, 16)?;
         let mut octets = vec![0; usize::try_from(to - from)?];
         // Some mappings cannot be read by another process.
         if memory.read_exact_at(&mut octets, from).is_err() {

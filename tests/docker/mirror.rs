@@ -16,7 +16,8 @@ const LABEL: &str = "coredns.host.name";
 #[test]
 fn a_container_that_is_being_replaced_is_one_row_in_its_project() -> anyhow::Result<()> {
     let engine = FakeEngine::in_temp_dir()?;
-    let (control, server) = (engine.control(), start(&engine, "", "")?);
+    let control = engine.control();
+    let server = start(&engine, "", "")?;
     let web = |id, name: &str, state: &str| FakeContainer {
         name: name.to_owned(),
         state: state.to_owned(),
@@ -69,7 +70,8 @@ fn the_list_suggests_the_name_in_an_unread_label_or_one_in_the_zone() -> anyhow:
 
 #[test]
 fn the_name_of_a_proxy_is_mentioned_until_it_is_served() -> anyhow::Result<()> {
-    let (engine, patterns) = (FakeEngine::in_temp_dir()?, "names {container}.example.org");
+    let engine = FakeEngine::in_temp_dir()?;
+    let patterns = "names {container}.example.org";
     let control = engine.control();
     control.put(FakeContainer::new(
         "a",
@@ -90,7 +92,8 @@ fn the_name_of_a_proxy_is_mentioned_until_it_is_served() -> anyhow::Result<()> {
 
 #[test]
 fn a_name_from_a_pattern_takes_over_one_that_is_held_for_an_absent_engine() -> anyhow::Result<()> {
-    let (mut old, new) = (FakeEngine::in_temp_dir()?, FakeEngine::in_temp_dir()?);
+    let mut old = FakeEngine::in_temp_dir()?;
+    let new = FakeEngine::in_temp_dir()?;
     old.control()
         .put(FakeContainer::new("a", LABEL, "name-b.example.org"));
     new.control()
@@ -125,9 +128,12 @@ pub(super) fn await_rows(
 ) -> anyhow::Result<()> {
     eventually(|| {
         let list: Value = serde_json::from_str(&command(server, &["containers", "--json"])?)?;
-        let items = list["items"].as_array().into_iter().flatten();
-        let rows =
-            items.map(|item| Value::from_iter(fields.iter().map(|field| item[field].clone())));
+        let rows = list["items"].as_array().into_iter().flatten().map(|item| {
+            fields
+                .iter()
+                .map(|field| item[field].clone())
+                .collect::<Value>()
+        });
         ensure!(Value::from_iter(rows) == *expected, "{list:#}");
         Ok(())
     })

@@ -129,10 +129,8 @@ fn a_renamed_container_has_both_names_for_a_while() -> anyhow::Result<()> {
     let server = start("{container}.lan")?;
     let lingering = start("{container}.lan\nlinger 10m")?;
     let container = engine.run(&[])?;
-    let (before, after) = (
-        container.name().to_owned(),
-        format!("{}-b", container.name()),
-    );
+    let before = container.name().to_owned();
+    let after = format!("{}-b", container.name());
     server.await_host(&format!("{before}.lan"))?;
     lingering.await_host(&format!("{before}.lan"))?;
     engine.docker(&["rename", &before, &after])?;
@@ -188,7 +186,8 @@ fn name_collision_between_projects_is_logged_if_addresses_differ() -> anyhow::Re
     let on_host = start("{service}.lan")?;
     on_host.await_host("both.lan")?;
     let own = start("{service}.lan\ntarget container")?;
-    let (shop, blog) = (shop.address(&network)?, blog.address(&network)?);
+    let shop = shop.address(&network)?;
+    let blog = blog.address(&network)?;
     own.await_addresses("both.lan", &[&shop, &blog])?;
     let warning = "write names {service}.{project}.lan";
     eventually(|| (own.count(warning) == 1).then_some(())).context("no warning")?;

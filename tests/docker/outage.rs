@@ -54,7 +54,8 @@ fn continuous_readiness_fails_while_the_engine_is_down() -> anyhow::Result<()> {
         let corefile = COREFILE.replace("SOCKET", &engine.host());
         start_server(&corefile.replace("prometheus", &ready))
     };
-    let (monitored, other) = (start("continuously")?, start("until-ready")?);
+    let monitored = start("continuously")?;
+    let other = start("until-ready")?;
     let await_status = |server: &TestServer, expected: u16| {
         let is_so = || (server.ready().ok()?.0 == expected).then_some(());
         eventually(is_so).with_context(|| format!("not {expected}: {}", server.output()))

@@ -16,10 +16,8 @@ use super::server::{HOST_IP, start_server};
 #[ignore = "needs docker, busybox"]
 fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
-    let (first, second) = (
-        DockerNetwork::new(&engine, "a")?,
-        DockerNetwork::new(&engine, "b")?,
-    );
+    let first = DockerNetwork::new(&engine, "a")?;
+    let second = DockerNetwork::new(&engine, "b")?;
     let wanted = &second.name;
     let server = start(&format!("{{container}}.lan\ntarget container {wanted}"))?;
     let own = first.run("own", &[])?;
@@ -86,10 +84,8 @@ fn names_can_point_into_a_macvlan_network() -> anyhow::Result<()> {
     require(&["ip"])?;
     require_root()?;
     let link = VethLink::new()?;
-    let (range, parent) = (
-        format!("--subnet={}.8/29", subnet()),
-        format!("--opt=parent={}", link.0),
-    );
+    let range = format!("--subnet={}.8/29", subnet());
+    let parent = format!("--opt=parent={}", link.0);
     let network = DockerNetwork::with(&engine, "m", &["--driver=macvlan", &range, &parent])?;
     let server = start(&format!(
         "{{container}}.lan\ntarget container {}",

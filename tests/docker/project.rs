@@ -44,12 +44,14 @@ impl ComposeProject {
         write("docker-compose.yml", file)?;
         let label = test_label().replace('=', ": '") + "'";
         let services = project.compose(&["config", "--services"])?;
-        let services = services.lines().map(|service| {
-            let of_test = SERVICE.trim_start_matches('\n');
-            let of_test = of_test.replace("SERVICE", service).replace("IMAGE", IMAGE);
-            of_test.replace("TEST_LABEL", &label)
-        });
-        let services: String = services.collect();
+        let services: String = services
+            .lines()
+            .map(|service| {
+                let of_test = SERVICE.trim_start_matches('\n');
+                let of_test = of_test.replace("SERVICE", service).replace("IMAGE", IMAGE);
+                of_test.replace("TEST_LABEL", &label)
+            })
+            .collect();
         write(
             "docker-compose.override.yml",
             &format!("services:\n{services}"),

@@ -20,7 +20,8 @@ const COREFILE: &str = ".:54 {\n hosts /dev/null {\n 192.0.2.10 app.example.org\
 fn other_containers_the_host_and_the_lan_get_answers_over_udp() -> anyhow::Result<()> {
     let site = SimulatedLan::start(1)?;
     let machine = &site.machines[0];
-    let (engine, host) = (machine.engine(), machine.address());
+    let engine = machine.engine();
+    let host = machine.address();
     let neighbor = run_in_bridge(&engine, "neighbor", &[])?;
     let variants = udp_ports()?;
     ensure!(!variants.is_empty(), "no compose file publishes port 54");
@@ -30,11 +31,13 @@ fn other_containers_the_host_and_the_lan_get_answers_over_udp() -> anyhow::Resul
         let network = run_in_bridge(&engine, "dns", &options)?;
         let server = network.enter(|| portolan().corefile(COREFILE).start())?;
         server.wait_for_line("Portolan-")?;
-        let from_neighbor = neighbor.enter(|| await_answer(host));
-        from_neighbor.with_context(|| format!("{ports:?}, from another container"))?;
+        neighbor
+            .enter(|| await_answer(host))
+            .with_context(|| format!("{ports:?}, from another container"))?;
         for address in [host, "127.0.0.1"] {
-            let from_host = machine.enter(|| await_answer(address));
-            from_host.with_context(|| format!("{ports:?}, from the host"))?;
+            machine
+                .enter(|| await_answer(address))
+                .with_context(|| format!("{ports:?}, from the host"))?;
         }
         site.await_answer(host, "app.example.org", "192.0.2.10")?;
         engine.docker(&["rm", "--force", "dns"])?;
@@ -83,7 +86,6 @@ fn await_answer(address: &str) -> anyhow::Result<()> {
         "+tries=1",
         "app.example.org",
     ]);
-    let answer =
-        eventually(|| (dig.output().ok()?.stdout.trim_ascii() == b"192.0.2.10").then_some(()));
-    answer.with_context(|| format!("no answer from {address}"))
+    eventually(|| (dig.output().ok()?.stdout.trim_ascii() == b"192.0.2.10").then_some(()))
+        .with_context(|| format!("no answer from {address}"))
 }

@@ -16,7 +16,8 @@ fn a_start_costs_one_inspection_and_no_reader_costs_a_request() -> anyhow::Resul
         "target container",
     ] {
         let engine = FakeEngine::in_temp_dir()?;
-        let (control, socket) = (engine.control(), engine.property());
+        let control = engine.control();
+        let socket = engine.property();
         control.put(container("first", "first.example.org"));
         let server = start_server(&format!(
             ".:@dns {{\nclients\ndocker-cluster {{\n{socket}\nhost_ip 192.168.16.61\nlabel NAMES_LABEL\nfallthrough\n{properties}\n}}\n}}"

@@ -19,7 +19,8 @@ const RETRY_TIME: Duration = Duration::from_secs(6);
 #[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn a_stopped_or_recreated_container_gets_its_ports_back() -> anyhow::Result<()> {
     let mut site = SimulatedLan::start(1)?;
-    let (machine, engine) = (&site.machines[0], site.machines[0].engine());
+    let machine = &site.machines[0];
+    let engine = site.machines[0].engine();
     create(machine, "controller", "8080:80")?;
     create(machine, "scanner", "8081:80")?;
     engine.docker(&["start", "controller"])?;
@@ -82,7 +83,8 @@ fn a_server_that_boots_before_the_engine_leaves_port_8081_closed() -> anyhow::Re
 #[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn a_server_that_starts_first_leaves_its_port_to_the_container_that_had_it() -> anyhow::Result<()> {
     let (site, state) = (SimulatedLan::start(1)?, tempfile::tempdir()?);
-    let (machine, engine) = (&site.machines[0], site.machines[0].engine());
+    let machine = &site.machines[0];
+    let engine = site.machines[0].engine();
     let start = || {
         start(
             machine,
@@ -126,7 +128,7 @@ fn create(machine: &SimulatedHost, name: &str, port: &str) -> anyhow::Result<()>
     );
     machine
         .engine()
-        .docker(&Vec::from_iter(line.split(' ')))
+        .docker(&line.split(' ').collect::<Vec<_>>())
         .map(drop)
 }
 

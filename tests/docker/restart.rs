@@ -69,7 +69,8 @@ fn a_frozen_container_keeps_its_names_timing() -> anyhow::Result<()> {
 
 #[test]
 fn recreated_container_loses_no_query_timing() -> anyhow::Result<()> {
-    let (engine, upstream) = (FakeEngine::in_temp_dir()?, PublicUpstream::start()?);
+    let engine = FakeEngine::in_temp_dir()?;
+    let upstream = PublicUpstream::start()?;
     let control = engine.control();
     control.put(container("old", &format!("{APP} old.example.org")));
     let server = start(&engine.host(), "5s", &upstream)?;
@@ -89,7 +90,8 @@ fn under_load(
     linger: &str,
     disturb: impl FnOnce(&TestContainer, &mut dyn FnMut() -> anyhow::Result<()>) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let (engine, upstream) = (DockerEngine::connect()?, PublicUpstream::start()?);
+    let engine = DockerEngine::connect()?;
+    let upstream = PublicUpstream::start()?;
     let app = engine.run_named(APP)?;
     let server = start(engine.host(), linger, &upstream)?;
     let load = steady_load(server.addr(), APP)?;

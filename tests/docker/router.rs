@@ -150,8 +150,9 @@ fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::
         control.start(id);
         await_more_queries(&load)?;
     }
-    let outcome = load.stop().ensure_all_correct(1);
-    outcome.with_context(|| format!("{further:?}\n{}\n{}", router.output(), server.output()))
+    load.stop()
+        .ensure_all_correct(1)
+        .with_context(|| format!("{further:?}\n{}\n{}", router.output(), server.output()))
 }
 
 /// Checks that an answer has the expected address for `name`.

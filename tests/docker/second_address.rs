@@ -14,7 +14,8 @@ const SECOND: &str = "198.51.100.33";
 fn names_point_to_the_address_at_which_their_ports_are_published() -> anyhow::Result<()> {
     let site = SimulatedLan::start(1)?;
     let machine = &site.machines[0];
-    let (engine, first) = (machine.engine(), machine.address());
+    let engine = machine.engine();
+    let first = machine.address();
     for command in [
         format!("address add {SECOND}/32 dev lo"),
         format!("route replace default via {}", site.client_address()),
@@ -25,7 +26,7 @@ fn names_point_to_the_address_at_which_their_ports_are_published() -> anyhow::Re
     }
     let run = |name: &str, options: &str| {
         let command = format!("run -d --name {name} {options} {IMAGE} /bin/busybox sleep 300");
-        engine.docker(&Vec::from_iter(command.split_whitespace()))
+        engine.docker(&command.split_whitespace().collect::<Vec<_>>())
     };
     run("listed", &format!("-p {SECOND}:80:80"))?;
     let corefile = format!(

@@ -31,7 +31,8 @@ const NO_LEADER: (u16, &str) = (500, "The swarm does not have a leader.");
 #[test]
 fn names_point_to_where_a_service_is_reached() -> anyhow::Result<()> {
     let engine = FakeEngine::in_temp_dir()?;
-    let (target, host) = ("portolan.target", &["192.168.16.61"][..]);
+    let target = "portolan.target";
+    let host = &["192.168.16.61"][..];
     let in_stack = service("lan").with("com.docker.stack.namespace", "web");
     let rule = FakeService::new(
         "rule",
@@ -84,7 +85,8 @@ fn names_point_to_where_a_service_is_reached() -> anyhow::Result<()> {
 #[test]
 fn names_follow_tasks_and_labels() -> anyhow::Result<()> {
     let engine = FakeEngine::in_temp_dir()?;
-    let (control, server) = (engine.control(), start(&engine, "", "")?);
+    let control = engine.control();
+    let server = start(&engine, "", "")?;
     let app = || service("app").with_host_port().with("portolan.ttl", "soon");
     control.deploy(app());
     server.await_addresses(APP, &["192.0.2.1"])?;
@@ -105,7 +107,8 @@ fn names_follow_tasks_and_labels() -> anyhow::Result<()> {
 #[test]
 fn a_service_without_tasks_lingers_and_yields_to_one_that_runs() -> anyhow::Result<()> {
     let engine = FakeEngine::in_temp_dir()?;
-    let (control, server) = (engine.control(), start(&engine, "linger 1h", "")?);
+    let control = engine.control();
+    let server = start(&engine, "linger 1h", "")?;
     control.deploy(service("app").with_host_port());
     server.await_addresses(APP, &["192.0.2.1"])?;
     control.deploy(service("app").with_host_port().on(&[]));
@@ -181,7 +184,8 @@ fn a_worker_names_its_tasks_and_services_while_it_is_promoted() -> anyhow::Resul
 #[test]
 fn names_stay_while_a_manager_cannot_list_services() -> anyhow::Result<()> {
     let mut engine = FakeEngine::in_temp_dir()?;
-    let (control, server) = (engine.control(), start(&engine, "", "")?);
+    let control = engine.control();
+    let server = start(&engine, "", "")?;
     control.deploy(service("app"));
     server.await_host(APP)?;
     let starting = "This node is not a swarm manager. Manager is being prepared";
@@ -206,7 +210,8 @@ fn names_stay_while_a_manager_cannot_list_services() -> anyhow::Result<()> {
 fn published_names_outlive_a_start_without_a_leader() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let engine = FakeEngine::in_temp_dir()?;
-    let (control, publish) = (engine.control(), mock.directive("webhook", ""));
+    let control = engine.control();
+    let publish = mock.directive("webhook", "");
     control.put_service(FakeService::new("app", "external-dns.io/hostname", APP).with_host_port());
     let first = start(&engine, "", &publish)?;
     mock.await_values("webhook", "app", "A 192.0.2.1")?;
@@ -226,7 +231,8 @@ fn published_names_outlive_a_start_without_a_leader() -> anyhow::Result<()> {
 #[test]
 fn a_changed_check_replaces_the_one_before() -> anyhow::Result<()> {
     let engine = FakeEngine::in_temp_dir()?;
-    let (control, server) = (engine.control(), start(&engine, "", "")?);
+    let control = engine.control();
+    let server = start(&engine, "", "")?;
     let checked = |port: u16| {
         let app = service("app").with("portolan.target", "127.0.0.1");
         app.with("portolan.check", &format!("tcp:{port} interval=1s fall=1"))

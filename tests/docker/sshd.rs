@@ -74,7 +74,8 @@ impl Sshd {
     pub(super) fn start(engine: &str) -> anyhow::Result<Self> {
         program::require_root()?;
         program::require(&["ssh-keygen", "docker", "unshare", "mount"])?;
-        let (client, server) = (program::find("ssh")?, program::find("sshd")?);
+        let client = program::find("ssh")?;
+        let server = program::find("sshd")?;
         let (directory, port) = (TempDir::new()?, free_port());
         let path = |name: &str| directory.path().join(name);
         let fill = |text: &str| {

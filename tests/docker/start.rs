@@ -92,7 +92,8 @@ fn a_server_that_starts_loses_no_query_timing() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs idle-cores"]
 fn the_first_answers_wait_for_a_late_engine_timing() -> anyhow::Result<()> {
-    let (engine, upstream) = (FakeEngine::in_temp_dir()?, PublicUpstream::start()?);
+    let engine = FakeEngine::in_temp_dir()?;
+    let upstream = PublicUpstream::start()?;
     let names: Vec<String> = (0..10).map(|n| format!("n{n}.example.org")).collect();
     for (number, name) in names.iter().enumerate() {
         engine.control().put(container(&format!("c{number}"), name));

@@ -74,7 +74,8 @@ fn follow_a_service(last: ProcessBuilder) -> anyhow::Result<()> {
         docker(worker, &format!("swarm join --token {token} {leader}"))?;
         docker(worker, "info -f {{.Swarm.NodeID}}")
     };
-    let (second_id, third_id) = (join(second)?, join(third)?);
+    let second_id = join(second)?;
+    let third_id = join(third)?;
     let servers = [
         serve(portolan(), manager, leader, "swarm")?,
         serve(portolan(), second, leader, "swarm")?,
@@ -151,7 +152,8 @@ fn serve(
     seed: &str,
     more: &str,
 ) -> anyhow::Result<TestProcess> {
-    let (engine, address) = (machine.engine(), machine.address());
+    let engine = machine.engine();
+    let address = machine.address();
     // Swarm uses port 7946 on every node.
     let corefile = format!(
         ".:54 {{

@@ -178,7 +178,8 @@ impl Drop for HostShell<'_> {
 fn contains_lines(printed: &str, expected: &str) -> bool {
     let mut wanted = expected.lines().filter(|line| !line.is_empty());
     wanted.all(|wanted| {
-        let mut lines = printed.lines();
-        lines.any(|line| line.split_whitespace().eq(wanted.split_whitespace()))
+        printed
+            .lines()
+            .any(|line| line.split_whitespace().eq(wanted.split_whitespace()))
     })
 }

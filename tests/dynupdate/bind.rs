@@ -59,7 +59,8 @@ struct ServerPair {
 #[ignore = "needs cpu-time, bind, dig"]
 fn random_updates_have_the_same_results_as_in_bind() -> anyhow::Result<()> {
     let setting = |name, default| std::env::var(name).map_or(Ok(default), |it| it.parse::<u32>());
-    let (cases, seed) = (setting("UPDATE_CASES", 400)?, setting("UPDATE_SEED", 1)?);
+    let cases = setting("UPDATE_CASES", 400)?;
+    let seed = setting("UPDATE_SEED", 1)?;
     let servers = ServerPair {
         portolan: UpdateServer::seeded(SEED_ZONE)?,
         bind: TransferPeer::dynamic_primary(SEED_ZONE)?,
@@ -91,7 +92,8 @@ impl ServerPair {
     /// Sends an update to both servers, and compares their response codes and then their answers
     /// for the RRsets that the update names.
     fn compare_update(&self, update: &RandomUpdate) -> anyhow::Result<ResponseCode> {
-        let (portolan, bind) = (self.portolan.addr(), self.bind.addr());
+        let portolan = self.portolan.addr();
+        let bind = self.bind.addr();
         let ours = update.message.send(DnsClient::udp(portolan))?;
         let theirs = send_to_bind(bind, update)?;
         ensure!(
@@ -99,7 +101,8 @@ impl ServerPair {
             "BIND responds {theirs:?}, Portolan {ours:?}"
         );
         for (name, rtype) in &update.rrsets {
-            let (ours, theirs) = (rrset(portolan, name, rtype)?, rrset(bind, name, rtype)?);
+            let ours = rrset(portolan, name, rtype)?;
+            let theirs = rrset(bind, name, rtype)?;
             ensure!(
                 ours == theirs,
                 "{name} {rtype}: BIND answers {theirs:?}, Portolan {ours:?}"
@@ -113,8 +116,8 @@ impl ServerPair {
         let theirs = eventually(|| zone(self.bind.addr()))?;
         eventually(|| {
             let ours = zone(self.portolan.addr())?;
-            let missing = Vec::from_iter(theirs.difference(&ours));
-            let extra = Vec::from_iter(ours.difference(&theirs));
+            let missing: Vec<_> = theirs.difference(&ours).collect();
+            let extra: Vec<_> = ours.difference(&theirs).collect();
             ensure!(
                 ours == theirs,
                 "only in BIND: {missing:#?}\nonly in Portolan: {extra:#?}"
@@ -129,31 +132,36 @@ impl ServerPair {
 fn send_to_bind(server: SocketAddr, update: &RandomUpdate) -> anyhow::Result<ResponseCode> {
     let mut message = update.message.encode()?;
     sign(&mut message, "xfr")?;
-    let response = DnsClient::udp(server).exchange(&message)?;
-    let response = response.context("BIND does not respond")?;
+    let response = DnsClient::udp(server)
+        .exchange(&message)?
+        .context("BIND does not respond")?;
     let flags = response.get(3).context("the response has no header")?;
     Ok(ResponseCode::from_low(flags & 0x0f))
 }
 
 /// Returns the TTLs and values that a server answers for a name and a type, without a serial.
 fn rrset(server: SocketAddr, name: &str, rtype: &str) -> anyhow::Result<BTreeSet<(u32, String)>> {
-    let (name, rtype) = (absolute(name), record_type(rtype)?);
+    let name = absolute(name);
+    let rtype = record_type(rtype)?;
     let response = DnsClient::udp(server).query(&name, rtype)?;
     let is_wanted = |record: &&Record| {
         record.record_type() == rtype && record.name.to_ascii().eq_ignore_ascii_case(&name)
     };
-    let records = response.answers.iter().filter(is_wanted);
-    let values = records.map(|record| match &record.data {
-        RData::SOA(soa) => (record.ttl, format!("{} {}", soa.mname, soa.refresh)),
-        data => (record.ttl, data.to_string().to_lowercase()),
-    });
+    let values = response
+        .answers
+        .iter()
+        .filter(is_wanted)
+        .map(|record| match &record.data {
+            RData::SOA(soa) => (record.ttl, format!("{} {}", soa.mname, soa.refresh)),
+            data => (record.ttl, data.to_string().to_lowercase()),
+        });
     Ok(values.collect())
 }
 
 /// Transfers the zone, and returns its records in lower case and without the serial.
 fn zone(server: SocketAddr) -> anyhow::Result<BTreeSet<String>> {
     let records = transfer(server, &[])?.into_iter().map(|record| {
-        let mut fields = Vec::from_iter(record.split(' '));
+        let mut fields: Vec<_> = record.split(' ').collect();
         if let [_, _, _, "SOA", _, _, serial, ..] = fields.as_mut_slice() {
             *serial = "-";
         }

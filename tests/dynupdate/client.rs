@@ -151,7 +151,7 @@ impl Update {
             u16::try_from(self.updates.len())?,
             1,
         ];
-        let mut message = Vec::from_iter(header.into_iter().flat_map(u16::to_be_bytes));
+        let mut message: Vec<_> = header.into_iter().flat_map(u16::to_be_bytes).collect();
         message.extend(Name::from_ascii(&self.zone)?.to_bytes()?);
         message.extend(b"\0\x06\0\x01");
         for record in self.prerequisites.iter().chain(&self.updates) {
@@ -202,8 +202,9 @@ pub(crate) fn send_bytes(
     let mut response = client.exchange(&message)?.context("no response")?;
     ensure!(response.get(..2) == message.get(..2), "another message ID");
     if let Some(mut exchange) = exchange {
-        let verified = exchange.verify(&mut response, unix_time().as_secs());
-        verified.with_context(|| format!("response {response:02x?}"))?;
+        exchange
+            .verify(&mut response, unix_time().as_secs())
+            .with_context(|| format!("response {response:02x?}"))?;
     }
     let response = Message::from_vec(&response)?;
     Ok(UpdateReply {
@@ -241,7 +242,7 @@ fn encode_data(rtype: RecordType, text: &str) -> anyhow::Result<Vec<u8>> {
     // The encoder would compress the second name of a SOA record with an offset into its own
     // buffer, which is wrong in a message.
     if let (RecordType::SOA, [primary, mailbox, numbers @ ..]) =
-        (rtype, Vec::from_iter(text.split(' ')).as_slice())
+        (rtype, text.split(' ').collect::<Vec<_>>().as_slice())
     {
         let mut data = Name::from_ascii(primary)?.to_bytes()?;
         data.extend(Name::from_ascii(mailbox)?.to_bytes()?);

@@ -35,8 +35,9 @@ fn prerequisites_see_a_container_and_updates_cannot_change_it() -> anyhow::Resul
     let (server, _engine) = start()?;
     let update = || Update::new(ZONE);
     let claim = update().if_absent("app", "ANY");
-    let claim = claim.add("app", 60, "A", "192.0.2.9");
-    claim.expect(server.udp(), ResponseCode::YXDomain)?;
+    claim
+        .add("app", 60, "A", "192.0.2.9")
+        .expect(server.udp(), ResponseCode::YXDomain)?;
     let check = update().if_present("app", "A").if_equal("app", "A", HOST);
     check.apply(server.udp())?;
     for refused in [

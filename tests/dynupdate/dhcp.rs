@@ -152,8 +152,9 @@ impl DhcpFixture {
             (&reverse, "PTR"),
             (&reverse, "DHCID"),
         ] {
-            let gone = self.dns.await_values(name, rtype, &[]);
-            gone.with_context(|| self.server.output())?;
+            self.dns
+                .await_values(name, rtype, &[])
+                .with_context(|| self.server.output())?;
         }
         Ok(())
     }

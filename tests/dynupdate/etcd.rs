@@ -34,11 +34,13 @@ fn of_two_hosts_that_claim_a_name_at_once_only_one_succeeds() -> anyhow::Result<
     let hosts = [start_host(&etcd)?, start_host(&etcd)?];
     let start = unix_time().as_secs();
     for round in 0..20 {
-        let (name, barrier) = (format!("claimed{round}"), Barrier::new(2));
+        let name = format!("claimed{round}");
+        let barrier = Barrier::new(2);
         let claim = |host: usize| {
             let update = Update::new(ZONE).if_absent(&name, "ANY");
             let update = update.add(&name, 60, "A", &format!("192.0.2.{host}"));
-            let (barrier, client) = (&barrier, hosts[host].tcp());
+            let barrier = &barrier;
+            let client = hosts[host].tcp();
             move || {
                 barrier.wait();
                 update.send(client).map(|reply| reply.rcode)
@@ -69,7 +71,8 @@ fn of_two_hosts_that_claim_a_name_at_once_only_one_succeeds() -> anyhow::Result<
 fn another_host_serves_and_deletes_a_record_whose_host_is_down() -> anyhow::Result<()> {
     require(&["nsupdate"])?;
     let etcd = EtcdCluster::start(1)?;
-    let (mut first, second) = (start_host(&etcd)?, start_host(&etcd)?);
+    let mut first = start_host(&etcd)?;
+    let second = start_host(&etcd)?;
     first.nsupdate("update add printer.example.org 60 A 192.0.2.9")?;
     first.kill()?;
     await_values(second.addr(), "printer", "A", &["192.0.2.9"])?;
@@ -146,7 +149,8 @@ fn an_update_beyond_the_limits_of_a_transaction_is_refused() -> anyhow::Result<(
 fn the_store_uses_a_client_certificate_and_a_password() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start_with_tls()?;
     etcd.enable_auth("open sesame")?;
-    let (endpoint, tls) = (etcd.endpoint_property(), etcd.tls_property());
+    let endpoint = etcd.endpoint_property();
+    let tls = etcd.tls_property();
     let properties = format!(
         "{ALLOW_ADMIN}\nstore etcd /dns/\n{endpoint}\n{tls}\ncredentials root \"open sesame\""
     );

@@ -93,7 +93,7 @@ impl UpdateServer {
     /// Runs `portolan record` with the words of `line` against this server.
     pub(crate) fn record(&self, line: &str) -> anyhow::Result<CommandOutput> {
         let line = format!("record {line} --at portolan/{}", self.ports.dns);
-        run(&Vec::from_iter(line.split(' ')), &[])
+        run(&line.split(' ').collect::<Vec<_>>(), &[])
     }
 
     /// Ends the server with SIGKILL.
@@ -181,7 +181,8 @@ pub(crate) fn run_updater(
     if let Some(key) = key {
         command.args(["-y", &format!("hmac-sha256:{key}:{SECRET}")]);
     }
-    let (address, port) = (server.ip(), server.port());
+    let address = server.ip();
+    let port = server.port();
     run_to_completion(
         command,
         &format!("server {address} {port}\n{commands}\nsend\n"),
@@ -198,8 +199,10 @@ pub(crate) fn values(server: SocketAddr, name: &str, rtype: &str) -> anyhow::Res
         matches!(rcode, ResponseCode::NoError | ResponseCode::NXDomain),
         "{name}: {response:?}"
     );
-    let records = response.answers.iter();
-    let records = records.filter(|record| record.record_type() == rtype);
+    let records = response
+        .answers
+        .iter()
+        .filter(|record| record.record_type() == rtype);
     let mut values = Vec::from_iter(records.map(|record| record.data.to_string()));
     values.sort();
     Ok(values)

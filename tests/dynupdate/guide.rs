@@ -106,9 +106,11 @@ impl GuideHost {
 pub(super) fn block(guide: &str, text: &str) -> anyhow::Result<String> {
     let guides = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guides");
     let page = fs::read_to_string(guides.join(guide))?;
-    let mut blocks = page.split("~~~").skip(1).step_by(2);
-    let found = blocks.find(|block| block.contains(text));
-    let (_language, block) = found
+    let (_language, block) = page
+        .split("~~~")
+        .skip(1)
+        .step_by(2)
+        .find(|block| block.contains(text))
         .and_then(|block| block.split_once('\n'))
         .with_context(|| format!("{guide} has no block with {text:?}"))?;
     Ok(block

@@ -99,13 +99,17 @@ pub(crate) fn ensure_kills_lose_nothing(server: &mut UpdateServer) -> anyhow::Re
         server.start_again()?;
         let records = eventually(|| transfer(server.addr(), &[]))?;
         let owners = |rtype: &str| -> BTreeSet<String> {
-            let of_type = records.iter().filter(|record| record.contains(rtype));
-            let labels = of_type.filter_map(|record| record.split('.').next());
-            let written = labels.filter(|label| label.starts_with("round"));
-            written.map(str::to_owned).collect()
+            records
+                .iter()
+                .filter(|record| record.contains(rtype))
+                .filter_map(|record| record.split('.').next())
+                .filter(|label| label.starts_with("round"))
+                .map(str::to_owned)
+                .collect()
         };
-        let (addresses, texts) = (owners(" IN A "), owners(" IN TXT "));
-        let lost = Vec::from_iter(acknowledged.difference(&addresses));
+        let addresses = owners(" IN A ");
+        let texts = owners(" IN TXT ");
+        let lost: Vec<_> = acknowledged.difference(&addresses).collect();
         ensure!(lost.is_empty(), "kill {round} has lost {lost:?}");
         let halves = Vec::from_iter(addresses.symmetric_difference(&texts));
         ensure!(halves.is_empty(), "kill {round} has split {halves:?}");
@@ -120,7 +124,8 @@ fn write_during(
     round: usize,
     disturb: impl FnOnce(&AtomicUsize) -> anyhow::Result<()>,
 ) -> anyhow::Result<RoundOutcome> {
-    let (count, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let count = AtomicUsize::new(0);
+    let is_over = AtomicBool::new(false);
     let write = |writer: usize| {
         let mut outcome = RoundOutcome::default();
         while !is_over.load(Ordering::Relaxed) && outcome.errors.is_empty() {
@@ -140,7 +145,9 @@ fn write_during(
     };
     thread::scope(|scope| {
         let write = &write;
-        let writers = Vec::from_iter((0..WRITERS).map(|it| scope.spawn(move || write(it))));
+        let writers: Vec<_> = (0..WRITERS)
+            .map(|it| scope.spawn(move || write(it)))
+            .collect();
         let disturbed = disturb(&count);
         is_over.store(true, Ordering::Relaxed);
         let mut all = RoundOutcome::default();

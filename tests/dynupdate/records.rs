@@ -107,7 +107,7 @@ fn adding_an_existing_record_changes_only_the_ttl_of_its_rrset() -> anyhow::Resu
     ensure!(server.serial()? == serial, "nothing has changed");
     add(42).apply(server.udp())?;
     let response = server.udp().query(&absolute("a"), RecordType::A)?;
-    let ttls = Vec::from_iter(response.answers.iter().map(|record| record.ttl));
+    let ttls: Vec<_> = response.answers.iter().map(|record| record.ttl).collect();
     ensure!(ttls == [42, 42], "{response:?}");
     ensure!(eventually(|| server.serial().is_ok_and(|it| it > serial)));
     Ok(())
@@ -117,7 +117,8 @@ fn adding_an_existing_record_changes_only_the_ttl_of_its_rrset() -> anyhow::Resu
 fn an_update_of_only_the_serial_is_served() -> anyhow::Result<()> {
     let server = UpdateServer::seeded(SEED)?;
     let response = server.udp().query(ZONE, RecordType::SOA)?;
-    let (soa, serial) = (response.answers[0].data.to_string(), server.serial()?);
+    let soa = response.answers[0].data.to_string();
+    let serial = server.serial()?;
     let wanted = serial + 1_000_000;
     let soa = soa.replace(&serial.to_string(), &wanted.to_string());
     let update = Update::new(ZONE).add("@", response.answers[0].ttl, "SOA", &soa);
@@ -138,7 +139,10 @@ fn a_signed_query_right_after_the_reply_gets_the_record_signed() -> anyhow::Resu
         let mut response = server.udp().exchange(&query)?.context("no response")?;
         exchange.verify(&mut response, unix_time().as_secs())?;
         let answers = Message::from_vec(&response)?.answers;
-        let found = Vec::from_iter(answers.iter().map(|record| record.data.to_string()));
+        let found: Vec<_> = answers
+            .iter()
+            .map(|record| record.data.to_string())
+            .collect();
         ensure!(found == [address.as_str()], "{found:?}");
         // An unsigned query takes the fast path.
         ensure!(server.ports.address(&absolute("host"))? == Some(address.parse()?));
@@ -154,8 +158,10 @@ fn a_search_for_the_zone_finds_an_authoritative_soa_only_at_the_apex() -> anyhow
     for name in ["_acme-challenge.app", "app", "absent", "@"] {
         let query = Query::new(&absolute(name), RecordType::SOA).recursion_desired(false);
         let response = server.tcp().send_query(&query)?;
-        let mut answers = response.answers.iter();
-        let has_soa = answers.any(|record| matches!(record.data, RData::SOA(_)));
+        let has_soa = response
+            .answers
+            .iter()
+            .any(|record| matches!(record.data, RData::SOA(_)));
         ensure!(response.metadata.authoritative, "{response:?}");
         ensure!(has_soa == (name == "@"), "{response:?}");
     }
@@ -197,7 +203,9 @@ fn large_updates_are_accepted_over_udp_and_tcp() -> anyhow::Result<()> {
     let text = "x".repeat(200);
     for (client, size) in [(server.udp(), 3_000), (server.tcp(), 60_000)] {
         // Each record takes a little more than 230 bytes.
-        let names = Vec::from_iter((0..=size / 230).map(|number| format!("r{number}.s{size}")));
+        let names: Vec<_> = (0..=size / 230)
+            .map(|number| format!("r{number}.s{size}"))
+            .collect();
         let add = |update: Update, name: &String| update.add(name, 60, "TXT", &text);
         let update = names.iter().fold(Update::new(ZONE), add);
         ensure!(update.encode()?.len() >= size);

@@ -15,8 +15,10 @@ fn one_forbidden_record_among_fifty_refuses_all_of_them() -> anyhow::Result<()> 
     let server = UpdateServer::launch(portolan(), &corefile("allow dhcp * A", ""))?;
     let add = |update: Update, number| update.add(&format!("h{number}"), 60, "A", "192.0.2.9");
     let permitted = (1..50).fold(Update::new(ZONE).key("dhcp"), add);
-    let update = permitted.clone().add("h50", 60, "TXT", "forbidden");
-    let reply = update.expect(server.tcp(), ResponseCode::Refused)?;
+    let reply = permitted
+        .clone()
+        .add("h50", 60, "TXT", "forbidden")
+        .expect(server.tcp(), ResponseCode::Refused)?;
     ensure!(reply.ede.is_some(), "{reply:?}");
     await_line(&server.process, &["dhcp", "h50.example.org", "TXT"])?;
     for number in 1..50 {
@@ -47,8 +49,9 @@ fn the_log_shows_a_rule_that_permits_the_refused_update() -> anyhow::Result<()> 
 fn an_update_for_the_wrong_zone_is_notauth_and_the_log_names_the_right_one() -> anyhow::Result<()> {
     for zone in [".", "sub.example.org"] {
         let server = UpdateServer::start()?;
-        let update = Update::new(zone).add("a.sub.example.org.", 60, "A", "192.0.2.9");
-        let reply = update.expect(server.udp(), ResponseCode::NotAuth);
+        let reply = Update::new(zone)
+            .add("a.sub.example.org.", 60, "A", "192.0.2.9")
+            .expect(server.udp(), ResponseCode::NotAuth);
         ensure!(reply.context(zone)?.ede.is_some(), "{zone}");
         await_line(&server.process, &["admin", " example.org"])?;
         server.ensure_values("a.sub", "A", &[])?;
@@ -64,8 +67,10 @@ fn an_unsigned_repetition_of_an_accepted_update_is_refused() -> anyhow::Result<(
     let update = Update::new(ZONE).add("a", 60, "A", "192.0.2.9");
     update.apply(server.udp())?;
     for client in server.both() {
-        let unsigned = update.clone().unsigned();
-        let reply = unsigned.expect(client, ResponseCode::Refused)?;
+        let reply = update
+            .clone()
+            .unsigned()
+            .expect(client, ResponseCode::Refused)?;
         ensure!(reply.ede.is_some(), "{reply:?}");
     }
     let script = "zone example.org\nupdate delete a.example.org";

@@ -65,7 +65,8 @@ fn the_secondary_of_the_guide_serves_the_records_while_the_primary_is_down() -> 
 #[ignore = "needs bind, dig"]
 fn an_update_of_a_signed_zone_validates_on_the_primary_and_on_bind() -> anyhow::Result<()> {
     program::require(&["delv"])?;
-    let (key, at) = (DnssecKeyFiles::recommended()?, free_address());
+    let key = DnssecKeyFiles::recommended()?;
+    let at = free_address();
     let directives = format!(
         "zone {{\nns ns.example.org 192.0.2.53\n}}\ndnssec {{\nkey file {}\n}}",
         key.stem

@@ -88,7 +88,7 @@ fn run_seeds(uses_etcd: bool) -> anyhow::Result<()> {
 fn run(seed: u64, uses_etcd: bool) -> anyhow::Result<usize> {
     let secondary = free_address();
     let mut site = Site::start(seed, uses_etcd, secondary)?;
-    let ports = Vec::from_iter(site.hosts.iter().map(|host| host.ports.dns));
+    let ports: Vec<_> = site.hosts.iter().map(|host| host.ports.dns).collect();
     let bind = TransferPeer::eager_secondary(secondary, &ports)?;
     site.back_up()?;
     for number in 0..STEPS {
@@ -104,8 +104,11 @@ fn run(seed: u64, uses_etcd: bool) -> anyhow::Result<usize> {
     }
     let followed = eventually(|| {
         let copy = transfer(secondary, &[])?;
-        let mut hosts = site.running().into_iter().map(|at| site.hosts[at].addr());
-        let is_equal = hosts.any(|host| transfer(host, &[]).is_ok_and(|own| own == copy));
+        let is_equal = site
+            .running()
+            .into_iter()
+            .map(|at| site.hosts[at].addr())
+            .any(|host| transfer(host, &[]).is_ok_and(|own| own == copy));
         ensure!(is_equal, "the secondary has {copy:#?}");
         Ok(())
     });
@@ -282,8 +285,9 @@ impl Site {
         eventually(|| {
             // This fails if no change was lost.
             self.hosts[at].record(&format!("recover {ZONE}{flag}"))?;
-            let mut hosts = self.running().into_iter();
-            hosts.try_for_each(|at| probe.apply(self.hosts[at].tcp()))
+            self.running()
+                .into_iter()
+                .try_for_each(|at| probe.apply(self.hosts[at].tcp()))
         })
     }
 

@@ -104,7 +104,8 @@ fn certificate_is_selected_by_sni_or_else_by_address() -> anyhow::Result<()> {
 #[test]
 fn an_expired_certificate_of_a_proxy_is_a_warning_only_once_a_client_needs_it() -> anyhow::Result<()>
 {
-    let (authority, old) = (TestAuthority::new()?, "old.example.com");
+    let authority = TestAuthority::new()?;
+    let old = "old.example.com";
     let stored = acme(&[
         authority.issue(&[old], CertificateValidity::Expired)?,
         authority.issue(&[NAME], CertificateValidity::Current)?,

@@ -102,7 +102,8 @@ fn timing_chromium_finds_a_container() -> anyhow::Result<()> {
         ensure_client_connects(|fixture, page| {
             trust(fixture, ".pki/nssdb")?;
             // Chromium reads policies only from `/etc`, so write the equivalent settings.
-            let (mode, templates) = (&policy["DnsOverHttpsMode"], fixture.url() + template);
+            let mode = &policy["DnsOverHttpsMode"];
+            let templates = fixture.url() + template;
             let state = json!({"dns_over_https": {"mode": mode, "templates": templates}});
             fs::write(fixture.path("Local State"), state.to_string())?;
             // Chromium gives up a lookup after some seconds, or if it is still reading its network

@@ -17,7 +17,8 @@ fn a_file_has_the_queries_across_reloads_and_restarts() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
     let upstream = runtime.block_on(FakeUpstream::answering())?;
     let file = tempfile::NamedTempFile::new()?;
-    let (path, upstream) = (file.path().display(), upstream.addr());
+    let path = file.path().display();
+    let upstream = upstream.addr();
     for starts in 1..=2 {
         let mut fixture = EncryptedFixture::start(&format!(
             "dnstap file://{path} full {{\n identity nas\n}}\nforward . {upstream}"

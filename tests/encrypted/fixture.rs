@@ -69,7 +69,9 @@ impl EncryptedFixture {
         engine
             .control()
             .run(FakeContainer::new("web", "joyride.host.name", WEB));
-        let (tls, https, socket) = (free_port(), free_port(), engine.property());
+        let tls = free_port();
+        let https = free_port();
+        let socket = engine.property();
         let quic = if directives.contains("tls off") {
             String::new()
         } else {
@@ -170,14 +172,14 @@ impl EncryptedFixture {
 
     /// Waits until the server presents a valid certificate for `name`.
     pub(super) fn await_certificate(&self, name: &str) -> anyhow::Result<()> {
-        let shown = eventually(|| ensure_resolves(&mut self.connect(name).ok()?).ok());
-        shown.with_context(|| format!("none for {name}:\n{}", self.site.output()))
+        eventually(|| ensure_resolves(&mut self.connect(name).ok()?).ok())
+            .with_context(|| format!("none for {name}:\n{}", self.site.output()))
     }
 
     /// Waits until the sum of the matching `series` equals `value`.
     pub(super) fn await_metric(&self, series: &str, value: f64) -> anyhow::Result<()> {
-        let is_there = eventually(|| (self.site.metric(series).ok()? == value).then_some(()));
-        is_there.with_context(|| format!("{series} is {:?}, not {value}", self.site.metric(series)))
+        eventually(|| (self.site.metric(series).ok()? == value).then_some(()))
+            .with_context(|| format!("{series} is {:?}, not {value}", self.site.metric(series)))
     }
 }
 

@@ -127,7 +127,8 @@ fn timing_a_dropped_query_has_its_status_at_once() -> anyhow::Result<()> {
 #[test]
 fn timing_a_flood_of_resets_ends_its_own_connection_alone() -> anyhow::Result<()> {
     let fixture = EncryptedFixture::start("")?;
-    let (mut flooding, mut other) = (connect(&fixture)?, connect(&fixture)?);
+    let mut flooding = connect(&fixture)?;
+    let mut other = connect(&fixture)?;
     let mut flood = Vec::new();
     for stream in (1..).step_by(2).take(1000) {
         flood.extend(post(stream)?);
@@ -156,7 +157,8 @@ fn timing_a_flood_of_resets_ends_its_own_connection_alone() -> anyhow::Result<()
 #[test]
 fn a_reload_breaks_no_open_stream() -> anyhow::Result<()> {
     let fixture = EncryptedFixture::start("timeouts {\n read 1m\n}")?;
-    let (mut over_https, mut over_tls) = (connect(&fixture)?, fixture.connect(NAME)?);
+    let mut over_https = connect(&fixture)?;
+    let mut over_tls = fixture.connect(NAME)?;
     ensure_resolves(&mut over_tls)?;
     over_https.write_all(&post(1)?)?;
     fixture.site.process.signal(Signal::SIGUSR1)?;

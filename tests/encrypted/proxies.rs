@@ -116,7 +116,8 @@ fn only_the_last_forwarded_address_from_a_trusted_proxy_is_used() -> anyhow::Res
         &format!("tls off\n{TRUST_LOCAL_PROXY}"),
         |launch| launch,
     )?;
-    let (url, get) = (fixture.url().replace("https", "http"), https::get(WHO)?);
+    let url = fixture.url().replace("https", "http");
+    let get = https::get(WHO)?;
     for (sender, expected) in [("127.0.0.1", "203.0.113.7"), ("127.0.0.9", "127.0.0.9")] {
         for version in ["--http1.1", "--http2-prior-knowledge"] {
             let forwarded = "-H 'x-forwarded-for: 192.168.1.2, 203.0.113.7'";
@@ -149,7 +150,8 @@ fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<
         &format!("tls {{\n caddy {data}\n}}"),
         |launch| launch,
     )?;
-    let (front, port) = (free_port(), behind.https);
+    let front = free_port();
+    let port = behind.https;
     let config = format!(
         "{{\n admin off\n local_certs\n skip_install_trust\n auto_https disable_redirects\n}}\n\
          {NAME}:{front} {{\n bind 127.0.0.1\n reverse_proxy /dns-query 127.0.0.1:{port}\n}}\n"
@@ -160,10 +162,8 @@ fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<
         .file("Caddyfile", &config)
         .start()?;
     await_port(&caddy, front)?;
-    let (root, get) = (
-        format!("{data}/caddy/pki/authorities/local/root.crt"),
-        https::get(WHO)?,
-    );
+    let root = format!("{data}/caddy/pki/authorities/local/root.crt");
+    let get = https::get(WHO)?;
     let over_tls = format!(
         "dig @127.0.0.1 -p {} +tls-ca={root} +tls-hostname={NAME} {WEB}",
         beside.tls
@@ -186,7 +186,8 @@ fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<
 /// Relays datagrams to `port`, prefixed with [`HEADER`], and relays the responses back. Returns
 /// only on error.
 async fn relay<T>(socket: UdpSocket, port: u16) -> anyhow::Result<T> {
-    let (mut buffer, mut client) = (vec![0; 2048], local(0));
+    let mut buffer = vec![0; 2048];
+    let mut client = local(0);
     loop {
         let (length, sender) = socket.recv_from(&mut buffer).await?;
         if sender == local(port) {

@@ -20,7 +20,8 @@ use crate::server::TestServer;
 
 #[test]
 fn protocol_errors_close_the_connection_with_code_2() -> anyhow::Result<()> {
-    let (fixture, runtime) = (EncryptedFixture::start("")?, Runtime::new()?);
+    let fixture = EncryptedFixture::start("")?;
+    let runtime = Runtime::new()?;
     let good = framed(&query(WEB))?;
     let keepalive = framed(&query(WEB).edns(1232).option(11, &[]))?;
     for octets in [
@@ -42,16 +43,15 @@ fn protocol_errors_close_the_connection_with_code_2() -> anyhow::Result<()> {
 
 #[test]
 fn max_connections_closes_the_longest_idle() -> anyhow::Result<()> {
-    let (fixture, runtime) = (
-        EncryptedFixture::start("quic {\n max_connections 1\n}")?,
-        Runtime::new()?,
-    );
+    let fixture = EncryptedFixture::start("quic {\n max_connections 1\n}")?;
+    let runtime = Runtime::new()?;
     let open = || {
         let connection = runtime.block_on(connect(&fixture, fixture.tls))?;
         runtime.block_on(exchange(&connection, &framed(&query(WEB))?))?;
         anyhow::Ok(connection)
     };
-    let (first, _second) = (open()?, open()?);
+    let first = open()?;
+    let _second = open()?;
     let reason = runtime.block_on(first.closed());
     ensure!(
         matches!(&reason, ConnectionError::ApplicationClosed(close) if close.error_code == 4_u8.into()),
@@ -62,10 +62,8 @@ fn max_connections_closes_the_longest_idle() -> anyhow::Result<()> {
 
 #[test]
 fn a_connection_outlives_a_dropped_query_and_a_reload() -> anyhow::Result<()> {
-    let (mut fixture, runtime) = (
-        EncryptedFixture::start("quic {\n max_streams 2\n}")?,
-        Runtime::new()?,
-    );
+    let mut fixture = EncryptedFixture::start("quic {\n max_streams 2\n}")?;
+    let runtime = Runtime::new()?;
     let connection = runtime.block_on(connect(&fixture, fixture.tls))?;
     let send = |name| runtime.block_on(exchange(&connection, &framed(&query(name))?));
     ensure_contains(
@@ -102,7 +100,8 @@ fn a_zone_is_transferred_over_quic_and_tls_and_not_over_https() -> anyhow::Resul
     let transfer = framed(&Query::new("example.com", RecordType::AXFR).id(0))?;
     let octets = Runtime::new()?
         .block_on(async { exchange(&connect(&fixture, fixture.tls).await?, &transfer).await })?;
-    let (mut rest, mut records) = (&octets[..], 0);
+    let mut rest = &octets[..];
+    let mut records = 0;
     while !rest.is_empty() {
         records += receive(&mut rest)?.answers.len();
     }

@@ -238,14 +238,16 @@ fn timing_the_probe_of_android_is_answered_in_time_from_a_cold_cache() -> anyhow
 
 #[test]
 fn encryption_has_no_thread_of_its_own_with_or_without_a_listener() -> anyhow::Result<()> {
-    let (tls, https) = (free_port(), free_port());
+    let tls = free_port();
+    let https = free_port();
     let plain = TestServer::start(".:@dns {\n bind 127.0.0.1\n whoami\n}")?;
     let encrypted = TestServer::start(&format!(
         ".:@dns tls://.:{tls} https://.:{https} quic://.:{tls} {{\n bind 127.0.0.1\n tls self\n whoami\n}}"
     ))?;
     // A new thread has the name of its parent for a moment.
     eventually(|| {
-        let (without, with) = (threads(&plain)?, threads(&encrypted)?);
+        let without = threads(&plain)?;
+        let with = threads(&encrypted)?;
         let names = ["admin", "log-writer", "portolan", "query", "udp"];
         ensure!(without.keys().map(String::as_str).eq(names), "{without:?}");
         ensure!(without == with, "{without:?} {with:?}");

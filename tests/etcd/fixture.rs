@@ -87,10 +87,10 @@ impl Site {
     /// Runs `dig` with a query such as `web.example.org A`, and returns its output with single
     /// spaces.
     pub(super) fn dig(&self, query: &str) -> anyhow::Result<String> {
-        let output = dig(self.server.addr(), &Vec::from_iter(query.split(' ')))?;
+        let output = dig(self.server.addr(), &query.split(' ').collect::<Vec<_>>())?;
         let lines = output
             .lines()
-            .map(|it| Vec::from_iter(it.split_whitespace()).join(" "));
+            .map(|it| it.split_whitespace().collect::<Vec<_>>().join(" "));
         Ok(Vec::from_iter(lines).join("\n"))
     }
 
@@ -102,7 +102,9 @@ impl Site {
         for transport in ["+nocookie", "+tcp"] {
             let output = self.dig(&format!("{query} {transport} +noall +comments +answer"))?;
             let lines = output.lines().filter(|line| !line.starts_with(';'));
-            let mut found = Vec::from_iter(lines.filter_map(|line| line.splitn(4, ' ').nth(3)));
+            let mut found: Vec<_> = lines
+                .filter_map(|line| line.splitn(4, ' ').nth(3))
+                .collect();
             found.sort_unstable();
             let has_rcode = output.contains(&format!("status: {rcode},"));
             ensure!(
@@ -134,10 +136,11 @@ impl Site {
 
     /// Returns the number of calls of a gRPC method that etcd has received.
     pub(super) fn calls(&self, method: &str) -> anyhow::Result<u64> {
-        let (metrics, label) = (self.etcd.metrics()?, format!("grpc_method=\"{method}\""));
-        let mut lines = metrics.lines();
-        let line =
-            lines.find(|it| it.starts_with("grpc_server_started_total") && it.contains(&label));
+        let metrics = self.etcd.metrics()?;
+        let label = format!("grpc_method=\"{method}\"");
+        let line = metrics
+            .lines()
+            .find(|it| it.starts_with("grpc_server_started_total") && it.contains(&label));
         let count = line.and_then(|line| line.rsplit(' ').next());
         Ok(count
             .with_context(|| format!("no count of {method}"))?

@@ -47,7 +47,8 @@ fn status_explain_and_records_name_the_keys() -> anyhow::Result<()> {
         ("web/x1", r#"{"host":"192.0.2.21","targetstrip":1}"#),
         ("db/sub", &host("192.0.2.22")),
     ])?;
-    let (server, lease) = (&site.server, site.etcd.grant_lease(600)?);
+    let server = &site.server;
+    let lease = site.etcd.grant_lease(600)?;
     site.etcd
         .put_leased(&key("leased"), &host("192.0.2.23"), lease)?;
     let contact = format!("Last contact with {} at", site.etcd.urls()[0]);

@@ -13,7 +13,8 @@ use crate::problems::{await_cleared, await_raised};
 #[ignore = "needs dig, etcd"]
 fn timing_changes_and_the_end_of_a_lease_are_visible_within_a_second() -> anyhow::Result<()> {
     let site = Site::start(&[("web", &host("192.0.2.1"))])?;
-    let (ports, limit) = (site.server.ports, time_limit(Duration::from_secs(1)));
+    let ports = site.server.ports;
+    let limit = time_limit(Duration::from_secs(1));
     let lease = site.etcd.grant_lease(600)?;
     site.etcd
         .put_leased(&key("web"), &host("192.0.2.2"), lease)?;
@@ -28,7 +29,8 @@ fn timing_changes_and_the_end_of_a_lease_are_visible_within_a_second() -> anyhow
     )));
     ensure!(start.elapsed() < limit, "{:?}", start.elapsed());
     // The key gets its short lease only after it has been seen.
-    let (brief, value) = (key("brief"), host("192.0.2.3"));
+    let brief = key("brief");
+    let value = host("192.0.2.3");
     site.etcd.put(&brief, &value)?;
     ports.await_address("brief.example.org", [192, 0, 2, 3])?;
     site.etcd

@@ -162,7 +162,8 @@ fn a_restart_without_a_change_writes_nothing() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs time-namespaces"]
 fn without_a_state_directory_forwarded_ttls_are_short_only_after_a_boot() -> anyhow::Result<()> {
-    let (upstream, engine) = (ScriptedUpstream::answering(1_800)?, EngineFixture::start()?);
+    let upstream = ScriptedUpstream::answering(1_800)?;
+    let engine = EngineFixture::start()?;
     let corefile = format!(
         ".:@dns {{\nhealth 127.0.0.1:@health\ndocker-cluster {{\n{}\ntarget container lan\nfallthrough\n}}\nforward . {}\n}}\n",
         engine.0.property(),

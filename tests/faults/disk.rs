@@ -34,10 +34,8 @@ impl SmallDisk {
     }
 
     pub(super) fn make_read_only(&self) -> anyhow::Result<()> {
-        let (pid, mount) = (
-            self.holder.pid().to_string(),
-            self.holder.directory().join("disk"),
-        );
+        let pid = self.holder.pid().to_string();
+        let mount = self.holder.directory().join("disk");
         let mount = mount.to_string_lossy();
         let arguments = [
             "--target",

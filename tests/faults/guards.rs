@@ -83,7 +83,10 @@ fn a_standby_does_not_condemn_an_upstream_that_ignores_the_root() -> anyhow::Res
 }
 
 fn sites(count: usize) -> String {
-    Vec::from_iter((0..count).map(|number| format!("www.site{number}.com\n"))).concat()
+    (0..count)
+        .map(|number| format!("www.site{number}.com\n"))
+        .collect::<Vec<_>>()
+        .concat()
 }
 
 fn start(

@@ -27,11 +27,9 @@ impl Host {
     /// Starts a server that forwards and has `directives`, in which a semicolon ends a line and `@disk`
     /// is the state directory.
     pub(super) fn start(directives: &str) -> anyhow::Result<Self> {
-        let (disk, clock, upstream) = (
-            SmallDisk::new()?,
-            ShiftedClock::new()?,
-            ScriptedUpstream::answering(60)?,
-        );
+        let disk = SmallDisk::new()?;
+        let clock = ShiftedClock::new()?;
+        let upstream = ScriptedUpstream::answering(60)?;
         let directives = directives
             .replace(';', "\n")
             .replace("@disk", &disk.path().to_string_lossy());
@@ -70,7 +68,7 @@ impl Host {
     /// Runs a command over the server's socket.
     pub(super) fn run(&self, line: &str, input: &str) -> anyhow::Result<CommandOutput> {
         let line = format!("{line} --at portolan/{}", self.server.ports.dns);
-        run_with_input(&Vec::from_iter(line.split(' ')), &[], input)
+        run_with_input(&line.split(' ').collect::<Vec<_>>(), &[], input)
     }
 
     /// Runs a command that must succeed, and returns its output.

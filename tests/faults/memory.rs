@@ -153,11 +153,10 @@ impl LimitedServer {
     }
 
     fn ensure_answers(&self) -> anyhow::Result<()> {
-        let answered = self
-            .server
+        self.server
             .ports
-            .await_address("local.test", [192, 0, 2, 7]);
-        answered.with_context(|| format!("{:.5000}", self.server.output()))
+            .await_address("local.test", [192, 0, 2, 7])
+            .with_context(|| format!("{:.5000}", self.server.output()))
     }
 }
 
@@ -167,7 +166,7 @@ fn hosts_files_that_do_not_fit_are_refused() -> anyhow::Result<()> {
     let deep = "a.".repeat(100);
     for prefix in ["", &deep] {
         let lines = (0..).map(|number| format!("0.0.0.0 {prefix}h{number}.org\n"));
-        let text = String::from_iter(lines.take((64 << 20) / (prefix.len() + 22)));
+        let text: String = lines.take((64 << 20) / (prefix.len() + 22)).collect();
         let site = LimitedServer::start("", &[("large", &text)])?;
         await_raised(&site.server, "file_too_large", REFUSAL)?;
         site.ensure_answers()?;
@@ -211,9 +210,9 @@ fn zones_that_do_not_fit_at_the_start_leave_the_other_names_answered() -> anyhow
 #[test]
 #[ignore = "needs cgroups, idle-cores"]
 fn a_reload_keeps_a_hosts_file_that_does_not_fit_beside_its_loaded_copy() -> anyhow::Result<()> {
-    let text = String::from_iter(
-        (0..17_000).map(|number| format!("192.0.2.9 {}h{number}.org\n", "a.".repeat(20))),
-    );
+    let text: String = (0..17_000)
+        .map(|number| format!("192.0.2.9 {}h{number}.org\n", "a.".repeat(20)))
+        .collect();
     let site = LimitedServer::start("", &[("large", &text)])?;
     let name = format!("{}h7.org", "a.".repeat(20));
     site.server.ports.await_address(&name, [192, 0, 2, 9])?;
@@ -228,8 +227,13 @@ fn a_reload_keeps_a_hosts_file_that_does_not_fit_beside_its_loaded_copy() -> any
 #[test]
 #[ignore = "needs cgroups, idle-cores"]
 fn a_transfer_that_does_not_fit_is_refused() -> anyhow::Result<()> {
-    let text = Vec::from_iter((0..16).map(|_| "x".repeat(250))).join(" ");
-    let zone = String::from_iter((0..16_000).map(|number| format!("h{number} TXT {text}\n")));
+    let text = (0..16)
+        .map(|_| "x".repeat(250))
+        .collect::<Vec<_>>()
+        .join(" ");
+    let zone: String = (0..16_000)
+        .map(|number| format!("h{number} TXT {text}\n"))
+        .collect();
     let command = portolan().file("zone", &(SOA.to_owned() + &zone));
     let primary = TestServer::launch(
         command,
@@ -249,10 +253,8 @@ fn a_transfer_that_does_not_fit_is_refused() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs cgroups, idle-cores, etcd"]
 fn keys_in_etcd_that_do_not_fit_are_refused() -> anyhow::Result<()> {
-    let (etcd, value) = (
-        EtcdCluster::start(1)?,
-        json!({"text": "x".repeat(47_000)}).to_string(),
-    );
+    let etcd = EtcdCluster::start(1)?;
+    let value = json!({"text": "x".repeat(47_000)}).to_string();
     for batch in 0..70 {
         etcd.put_many(
             (0..20).map(|number| (format!("/skydns/org/example/h{batch}-{number}"), &value)),

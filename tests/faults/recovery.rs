@@ -27,7 +27,8 @@ fn the_newest_good_of_three_backups_takes_over_and_is_reported_until_it_is_dismi
     for number in 1..=4 {
         host.output(&format!("block deny n{number}.example.net"))?;
         host.until(|host| {
-            let (files, newest) = (host.disk.files(".redb")?, format!("/settings-{number}-"));
+            let files = host.disk.files(".redb")?;
+            let newest = format!("/settings-{number}-");
             ensure!(
                 files.len() == 1 + number.min(3)
                     && files
@@ -118,7 +119,7 @@ fn settings_that_are_deleted_or_overwritten_under_a_running_server_are_stored_ag
     let mut host = Host::start("blocklist")?;
     host.restore(&file_with(rules(5_000, "example.net")).to_string())?;
     let path = host.disk.path().join("settings.redb");
-    let noise = Vec::from_iter(fs::read(&path)?.iter().map(|byte| byte ^ 0x55));
+    let noise: Vec<_> = fs::read(&path)?.iter().map(|byte| byte ^ 0x55).collect();
     fs::write(&path, noise)?;
     host.output("block deny later.example.net")?;
     ensure!(
@@ -303,7 +304,8 @@ fn a_serial_that_a_wrong_clock_has_raised_never_falls_even_on_a_new_host() -> an
 fn the_serial_of_a_seeded_zone_is_passed_on_a_host_without_the_seed() -> anyhow::Result<()> {
     let started: u32 = UNIX_EPOCH.elapsed()?.as_secs().try_into()?;
     let host = Host::start(TRANSFERRED)?;
-    let (mut backup, base) = (file_with([]), 2_026_010_101_u32);
+    let mut backup = file_with([]);
+    let base = 2_026_010_101_u32;
     let soa =
         format!("example.org. 60 IN SOA ns.example.org. admin.example.org. {base} 60 60 600 60");
     backup["zones"] = json!([{"name": "example.org.", "serial": base, "serial_base": base, "records": [soa, "example.org. 60 IN NS ns.example.net."]}]);

@@ -193,7 +193,9 @@ fn a_suspend_counts_for_the_cache() -> anyhow::Result<()> {
 #[ignore = "needs mounts, faketime, nginx"]
 fn a_clock_that_is_ahead_lets_no_list_shrink() -> anyhow::Result<()> {
     let lists = ListServer::start()?;
-    let names = Vec::from_iter((0..500).map(|number| format!("n{number}.example.net\n")));
+    let names: Vec<_> = (0..500)
+        .map(|number| format!("n{number}.example.net\n"))
+        .collect();
     lists.put("ads.txt", names.concat())?;
     let mut host = Host::start(&format!("blocklist {}", lists.url("ads.txt")))?;
     host.await_files(".list", 1)?;
@@ -223,11 +225,9 @@ fn queries_under_a_clock_that_is_behind_stay_in_the_log_after_the_correction() -
 #[test]
 fn the_home_set_up_sends_only_the_names_of_time_servers_in_the_clear_when_tls_fails()
 -> anyhow::Result<()> {
-    let (runtime, backend, plain) = (
-        Runtime::new()?,
-        ScriptedUpstream::answering(60)?,
-        ScriptedUpstream::answering(60)?,
-    );
+    let runtime = Runtime::new()?;
+    let backend = ScriptedUpstream::answering(60)?;
+    let plain = ScriptedUpstream::answering(60)?;
     let authority = TestAuthority::new()?;
     for validity in [CertificateValidity::Current, CertificateValidity::Future] {
         let identity = authority.issue(&["dns.example.net"], validity)?;
@@ -260,12 +260,11 @@ fn the_home_set_up_sends_only_the_names_of_time_servers_in_the_clear_when_tls_fa
             );
         }
     }
-    let names = Vec::from_iter(
-        plain
-            .received_queries()
-            .iter()
-            .map(|query| query.qname.to_string()),
-    );
+    let names: Vec<_> = plain
+        .received_queries()
+        .iter()
+        .map(|query| query.qname.to_string())
+        .collect();
     ensure!(
         !names.iter().any(|name| name.contains("example")),
         "{names:?}"

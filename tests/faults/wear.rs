@@ -33,14 +33,16 @@ fn written_bytes(server: &TestServer) -> anyhow::Result<u64> {
 fn the_query_log_of_a_household_writes_less_than_100_mb_a_day() -> anyhow::Result<()> {
     // The default directory for temporary files may be in memory, where writes are not counted.
     let state = TempDir::new_in(env!("CARGO_TARGET_TMPDIR"))?;
-    let (clock, upstream) = (ShiftedClock::new()?, ScriptedUpstream::answering(3_600)?);
+    let clock = ShiftedClock::new()?;
+    let upstream = ScriptedUpstream::answering(3_600)?;
     let command =
         clock.apply(portolan().env("STATE_DIRECTORY", &state.path().to_string_lossy()))?;
     let corefile = format!(
         ".:@dns {{\nbind 127.0.0.1\nquerylog\ncache\nforward . {}\n}}\n",
         upstream.addr()
     );
-    let (mut random, mut bytes) = (StdRng::seed_from_u64(1), 0);
+    let mut random = StdRng::seed_from_u64(1);
+    let mut bytes = 0;
     for day in 0..=EARLIER_DAYS {
         // The server would doubt a clock that is days ahead.
         drop(fs::remove_dir_all(state.path().join("recovery")));

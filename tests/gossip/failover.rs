@@ -47,7 +47,8 @@ impl FailoverSite {
         let upstream = portolan().corefile(".:53 {\n erratic {\n drop 0\n }\n}\n");
         let upstream = cluster.node(UPSTREAM).host().enter(|| upstream.start())?;
         upstream.wait_for_line("Portolan-")?;
-        let (mut processes, upstream) = (vec![upstream], cluster.network()?.address(UPSTREAM));
+        let mut processes = vec![upstream];
+        let upstream = cluster.network()?.address(UPSTREAM);
         let seeds = vec![cluster.node(0).seed(), cluster.node(1).seed()];
         // An encrypted upstream fails as one over TCP does.
         for (number, priority, transport) in [
@@ -109,7 +110,9 @@ impl FailoverSite {
     /// Returns the longest time without an answer.
     fn ask_until_owned_by(&mut self, owner: usize, name: &str) -> anyhow::Result<Duration> {
         let started = now();
-        let (mut answered, mut longest, mut in_a_row) = (started, Duration::ZERO, 0);
+        let mut answered = started;
+        let mut longest = Duration::ZERO;
+        let mut in_a_row = 0;
         while in_a_row < 20 {
             ensure!(
                 now() < started + TEST_TIMEOUT,

@@ -60,8 +60,10 @@ pub(super) fn await_stored_host(state: &Path, node: &TestNode, other: &str) -> a
 }
 
 pub(super) fn advertised_address(node: &TestNode) -> anyhow::Result<String> {
-    let own = node.members()?.into_iter().next();
-    own.and_then(|member| member.address)
+    node.members()?
+        .into_iter()
+        .next()
+        .and_then(|member| member.address)
         .context("the member has no address")
 }
 

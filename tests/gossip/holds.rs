@@ -83,7 +83,8 @@ fn names_behind_a_firewall_that_rejects_are_held_until_it_opens() -> anyhow::Res
 
 #[test]
 fn held_names_have_a_short_ttl_yield_to_live_ones_and_are_shown_as_held() -> anyhow::Result<()> {
-    let (mut cluster, name) = (on_loopback(2)?, TestCluster::own_name(1));
+    let mut cluster = on_loopback(2)?;
+    let name = TestCluster::own_name(1);
     cluster.start()?;
     cluster.node_mut(1).stop()?;
     let node = cluster.node(0);
@@ -146,8 +147,9 @@ fn configured_times_take_the_place_of_the_hold() -> anyhow::Result<()> {
         cluster.node_mut(number).settings.property(property);
         cluster.start()?;
         end(cluster.node_mut(1))?;
-        let withdrawn = cluster.settle(&[0], &cluster.expected(&[0]), TEST_TIMEOUT);
-        withdrawn.context(property)?;
+        cluster
+            .settle(&[0], &cluster.expected(&[0]), TEST_TIMEOUT)
+            .context(property)?;
     }
     Ok(())
 }
@@ -169,7 +171,8 @@ fn restart_without_engine(end: Ending, is_slow: bool) -> anyhow::Result<()> {
     let mut cluster = on_loopback(2)?;
     cluster.node_mut(1).put("gone", &["gone.cluster.test"]);
     cluster.start()?;
-    let (all, load) = (cluster.all(), query_second_node(&cluster)?);
+    let all = cluster.all();
+    let load = query_second_node(&cluster)?;
     let before = cluster.expected(&all);
     end(cluster.node_mut(1))?;
     if is_slow {

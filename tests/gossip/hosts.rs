@@ -214,7 +214,7 @@ fn timing_a_deaf_host_among_seven_yields_within_25_seconds() -> anyhow::Result<(
     };
     await_check("OK")?;
     let closed = "iptables -A INPUT -p udp --dport 53 -j DROP";
-    host.run(&Vec::from_iter(closed.split(' ')), "")?;
+    host.run(&closed.split(' ').collect::<Vec<_>>(), "")?;
     let start = clock();
     await_check("cannot query this host")?;
     ensure!(start.elapsed() < time_limit(Duration::from_secs(25)));

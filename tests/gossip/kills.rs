@@ -59,7 +59,8 @@ fn two_hundred_kills_cause_no_panic_and_no_wrong_answer() -> anyhow::Result<()> 
     let lines: Vec<String> = nodes.iter().flat_map(|node| node.lines()).collect();
     let count = |text: &str| lines.iter().filter(|line| line.contains(text)).count();
     let kills = CLUSTERS * ROUNDS * KILLS_PER_ROUND;
-    let (panics, renewals) = (count("panic: "), count("forgot dead members"));
+    let panics = count("panic: ");
+    let renewals = count("forgot dead members");
     let rejoins = count("Cluster started") - nodes.len() - kills;
     println!(
         "{kills} kills: {panics} panics, {rejoins} rejoins, {} wrong answers, {renewals} renewals",

@@ -179,7 +179,8 @@ fn loopback_addresses_are_served_only_by_their_own_node() -> anyhow::Result<()> 
     let mixed = FakeContainer::new("mixed", LABEL, "mixed.cluster.test");
     let mixed = mixed.with("portolan.target", "127.0.0.1 192.0.2.77");
     cluster.node(0).control().run(mixed);
-    let (home, known) = (Ipv4Addr::LOCALHOST, Ipv4Addr::new(192, 0, 2, 77));
+    let home = Ipv4Addr::LOCALHOST;
+    let known = Ipv4Addr::new(192, 0, 2, 77);
     cluster.await_propagation(&[0], "local.cluster.test", &[home], TEST_TIMEOUT)?;
     cluster.await_propagation(&[0], "mixed.cluster.test", &[home, known], TEST_TIMEOUT)?;
     // An invalid record does not suppress the container's valid one.

@@ -74,7 +74,8 @@ fn a_stopped_member_of_a_release_is_held_and_only_a_recent_release_holds_others(
     with_each_release(|release| {
         let (mut cluster, _programs) = with_old(release, 3, &[1])?;
         cluster.start()?;
-        let (all, name) = (cluster.all(), TestCluster::own_name(1));
+        let all = cluster.all();
+        let name = TestCluster::own_name(1);
         let address = [cluster.node(1).settings.host_ip];
         cluster.node_mut(1).stop()?;
         await_held(cluster.node(0), "node2")?;
@@ -174,7 +175,8 @@ pub(super) fn with_old(
         let program = programs.path().join(number.to_string());
         symlink(&release.binary, &program)?;
         let node = cluster.node(number);
-        let (node_host, settings) = (node.host().clone(), node.settings.clone());
+        let node_host = node.host().clone();
+        let settings = node.settings.clone();
         let mut node = TestNode::new(&program, node_host, settings)?;
         node.put("self", &[&TestCluster::own_name(number)]);
         *cluster.node_mut(number) = node;

@@ -91,8 +91,7 @@ fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
         let start = clock();
         let expected: [IpAddr; 2] = [v4.parse()?, v6.parse()?];
         for asked in [1, 0] {
-            let right = eventually(|| is_known(asked, &expected).then_some(()));
-            right.with_context(|| {
+            eventually(|| is_known(asked, &expected).then_some(())).with_context(|| {
                 let found = resolve(&cluster, asked, &name);
                 format!(
                     "{asked} says {found:?}, not {v4}\n{}",

@@ -84,7 +84,8 @@ fn name_removed_while_its_node_was_down_stays_removed() -> anyhow::Result<()> {
 fn a_node_that_is_restarted_knows_the_others_when_it_is_ready() -> anyhow::Result<()> {
     let mut cluster = with_dead_hold(on_loopback(3)?, LONG_HOLD);
     cluster.start()?;
-    let (all, mut checked) = (cluster.all(), 0);
+    let all = cluster.all();
+    let mut checked = 0;
     for _ in 0..3 {
         let node = cluster.node_mut(1);
         node.stop()?;

@@ -126,10 +126,8 @@ fn a_member_receives_the_rules_when_a_reload_adds_the_directive() -> anyhow::Res
 #[test]
 fn different_lists_and_hosts_files_are_named_until_they_are_the_same() -> anyhow::Result<()> {
     let directory = tempfile::TempDir::new()?;
-    let (list, hosts) = (
-        directory.path().join("ads.txt"),
-        directory.path().join("lan"),
-    );
+    let list = directory.path().join("ads.txt");
+    let hosts = directory.path().join("lan");
     std::fs::write(&list, format!("{ADS}\n"))?;
     std::fs::write(&hosts, "192.0.2.7 nas.example.org\n")?;
     let extra = [

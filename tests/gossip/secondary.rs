@@ -86,8 +86,9 @@ impl IxfrSecondary {
             false => format!("ixfr={}", self.serial),
         };
         let text = dig(member, &["cluster.test", &question, "+noall", "+answer"])?;
-        let lines = text.lines().filter(|line| !line.starts_with(';'));
-        let records: Vec<Vec<String>> = lines
+        let records: Vec<Vec<String>> = text
+            .lines()
+            .filter(|line| !line.starts_with(';'))
             .map(|line| line.split_whitespace().map(str::to_owned).collect())
             .collect();
         let [soa, body @ .., _] = records.as_slice() else {

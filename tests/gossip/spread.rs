@@ -19,7 +19,8 @@ fn names_come_and_go(nodes: usize, rounds: usize, limit: Duration) -> anyhow::Re
     joined.add(cluster.start()?);
     report("joined", &joined);
     let all = cluster.all();
-    let (mut added, mut removed) = (DurationSeries::default(), DurationSeries::default());
+    let mut added = DurationSeries::default();
+    let mut removed = DurationSeries::default();
     for round in 0..rounds {
         let number = round % nodes;
         let name = format!("round{round}.cluster.test");

@@ -118,10 +118,9 @@ fn every_metric_of_the_page_is_there_and_no_other() -> anyhow::Result<()> {
     ensure!(families.len() > 15, "{families:?}");
     let documented: BTreeSet<&str> = families.iter().map(|(name, _)| *name).collect();
     let metrics = cluster.node(0).metrics()?;
-    let types = metrics
+    let there: BTreeSet<&str> = metrics
         .lines()
-        .filter_map(|line| line.strip_prefix("# TYPE "));
-    let there: BTreeSet<&str> = types
+        .filter_map(|line| line.strip_prefix("# TYPE "))
         .filter_map(|line| line.split(' ').next())
         .filter(|name| name.starts_with("portolan_cluster_"))
         .collect();

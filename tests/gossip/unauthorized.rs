@@ -43,8 +43,8 @@ fn await_reason(cluster: &TestCluster, stranger: usize, word: &str) -> anyhow::R
         is_seen && is_about && line.contains(word)
     };
     let find = || {
-        let nodes = [stranger, 0, 1].map(|number| cluster.node(number));
-        nodes
+        [stranger, 0, 1]
+            .map(|number| cluster.node(number))
             .into_iter()
             .find_map(|node| node.lines().into_iter().find(is_reason))
     };

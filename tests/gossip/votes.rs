@@ -15,7 +15,8 @@ use crate::pools::service::FakeHttpService;
 #[ignore = "needs namespaces, ip, iptables"]
 fn one_member_of_three_cannot_mark_a_target_down() -> anyhow::Result<()> {
     let mut cluster = on_hosts(3)?;
-    let (far, address) = (cluster.network()?.namespace(2), cluster.node(2).host().ip);
+    let far = cluster.network()?.namespace(2);
+    let address = cluster.node(2).host().ip;
     let _services: Vec<FakeHttpService> = far.enter(|| {
         (81..=85)
             .map(|port| FakeHttpService::start("0.0.0.0", port))

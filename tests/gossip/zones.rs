@@ -15,8 +15,7 @@ pub(super) fn agreed(cluster: &TestCluster, at: &[usize], above: f64) -> anyhow:
         node.metric("portolan_zone_serial", &[zone]).ok()
     };
     let agreed = || {
-        let serials = at.iter().copied().map(serial);
-        let serials: Vec<f64> = serials.collect::<Option<_>>()?;
+        let serials: Vec<f64> = at.iter().copied().map(serial).collect::<Option<_>>()?;
         let first = *serials.first()?;
         (first > above && serials.iter().all(|it| it.total_cmp(&first).is_eq())).then_some(first)
     };

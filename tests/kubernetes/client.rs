@@ -94,7 +94,7 @@ fn no_name_is_denied_while_every_kind_is_forbidden() -> anyhow::Result<()> {
 
 #[test]
 fn lists_come_in_pages_or_whole_if_those_expire() -> anyhow::Result<()> {
-    let objects = Vec::from_iter((0..501).map(|n| service(&format!("s{n}"), A1)));
+    let objects: Vec<_> = (0..501).map(|n| service(&format!("s{n}"), A1)).collect();
     let (api, server) = start("resources Service", &objects)?;
     server.await_metric("names", "", 501)?;
     ensure!(api.requests("limit=500").len() == 2);

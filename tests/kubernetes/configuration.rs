@@ -20,7 +20,8 @@ const EVERYTHING: &str = "resources Ingress Service HTTPRoute TLSRoute GRPCRoute
 
 #[test]
 fn every_property_is_served_from_both_forms_without_a_warning() -> anyhow::Result<()> {
-    let (api, ports) = (api(&[service("web", A1)])?, ServerPorts::choose());
+    let api = api(&[service("web", A1)])?;
+    let ports = ServerPorts::choose();
     let corefile =
         format!(".:@dns {{; bind 127.0.0.1; k8s_gateway example.org {{; {EVERYTHING}; }}; }}");
     let corefile = ports.fill(&corefile.replace(';', "\n"));
@@ -90,7 +91,11 @@ fn a_domain_of_a_publisher_that_is_not_read_gives_a_warning() -> anyhow::Result<
         );
         let ended = run(&["check"], &[("Corefile", &corefile.replace(';', "\n"))])?;
         ended.ensure_code(0)?;
-        let warnings = Vec::from_iter(ended.stderr.lines().filter(|it| it.contains("no name in")));
+        let warnings: Vec<_> = ended
+            .stderr
+            .lines()
+            .filter(|it| it.contains("no name in"))
+            .collect();
         ensure!(
             warnings.len() == usize::from(is_warned),
             "{property}: {ended:?}"

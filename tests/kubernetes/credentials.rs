@@ -73,7 +73,8 @@ async fn the_corefile_of_the_chart_runs_in_a_pod_whose_token_is_renewed() -> any
     );
 
     // Substitute this test's ports and upstream.
-    let (ports, upstream) = (ServerPorts::choose(), FakeUpstream::answering().await?);
+    let ports = ServerPorts::choose();
+    let upstream = FakeUpstream::answering().await?;
     let corefile = CHART
         .replace("1053", "@dns")
         .replace("health", "health 127.0.0.1:@health")
@@ -184,7 +185,8 @@ fn no_credentials_are_sent_over_plain_http() -> anyhow::Result<()> {
 
 /// Starts an API server that requires the token `first`, behind TLS with a certificate for `name`.
 async fn secured(name: &str) -> anyhow::Result<(FakeKubernetes, TestAuthority, TlsFront)> {
-    let (api, authority) = (api(&[service("web", A2)])?, TestAuthority::new()?);
+    let api = api(&[service("web", A2)])?;
+    let authority = TestAuthority::new()?;
     api.require_token("first");
     let front = TlsFront::start(
         &authority.issue(&[name], CertificateValidity::Current)?,

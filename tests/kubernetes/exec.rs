@@ -30,17 +30,16 @@ echo s3cret >&2; cat output"#;
 #[test]
 #[ignore = "needs haproxy"]
 fn all_watchers_share_a_token_that_is_renewed_when_it_is_refused() -> anyhow::Result<()> {
-    let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
+    let secure = SecureApi::start(&[])?;
+    let plugin = FakePlugin::new()?;
     plugin.prints(&json!({"token": "first", "expirationTimestamp": "2200-01-01T00:00:00Z"}))?;
     let server = KubernetesFixture::start(&secure.kubeconfig(&plugin.user("sh")), &directive(ALL))?;
     server.await_answer("web.prod", A1)?;
     until("ready", || server.is_ready())?;
     ensure!(plugin.runs().len() == 1, "{:?}", plugin.runs());
     let request: Value = serde_json::from_slice(&fs::read(plugin.0.path().join("request"))?)?;
-    let (spec, url) = (
-        &request["spec"],
-        format!("https://127.0.0.1:{}", secure.port),
-    );
+    let spec = &request["spec"];
+    let url = format!("https://127.0.0.1:{}", secure.port);
     ensure!(
         request["apiVersion"] == API_VERSION
             && spec["interactive"] == false
@@ -60,7 +59,8 @@ fn a_client_certificate_is_presented_and_renewed() -> anyhow::Result<()> {
     require(&["openssl"])?;
     let first = PemIdentity::version_1("first")?;
     let second = PemIdentity::version_1("second")?;
-    let (secure, plugin) = (SecureApi::start(&[&first, &second])?, FakePlugin::new()?);
+    let secure = SecureApi::start(&[&first, &second])?;
+    let plugin = FakePlugin::new()?;
     let status =
         |it: PemIdentity| json!({"clientCertificateData": it.certificate, "clientKeyData": it.key});
     plugin.prints(&status(first))?;
@@ -74,7 +74,8 @@ fn a_client_certificate_is_presented_and_renewed() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs haproxy"]
 fn a_failing_plugin_is_a_problem_until_it_works() -> anyhow::Result<()> {
-    let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
+    let secure = SecureApi::start(&[])?;
+    let plugin = FakePlugin::new()?;
     let server = watch_services(&secure.kubeconfig(&plugin.user("sh")))?;
     server.await_output(
         "status",
@@ -89,7 +90,8 @@ fn a_failing_plugin_is_a_problem_until_it_works() -> anyhow::Result<()> {
 
 #[test]
 fn no_plugin_runs_for_check_or_for_plain_http() -> anyhow::Result<()> {
-    let (api, plugin) = (api(&[])?, FakePlugin::new()?);
+    let api = api(&[])?;
+    let plugin = FakePlugin::new()?;
     let config = |scheme| {
         kubeconfig(
             &format!("server: '{scheme}://{}'", api.addr()),
@@ -115,7 +117,8 @@ fn no_plugin_runs_for_check_or_for_plain_http() -> anyhow::Result<()> {
 #[ignore = "needs root, haproxy"]
 fn a_plugin_beside_the_kubeconfig_runs_only_after_root_is_dropped() -> anyhow::Result<()> {
     require_root()?;
-    let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
+    let secure = SecureApi::start(&[])?;
+    let plugin = FakePlugin::new()?;
     plugin.prints(&json!({"token": "first"}))?;
     let directory = plugin.0.path();
     symlink("/bin/sh", directory.join("plugin"))?;
@@ -142,7 +145,8 @@ fn a_plugin_beside_the_kubeconfig_runs_only_after_root_is_dropped() -> anyhow::R
 #[ignore = "needs haproxy, python"]
 fn publish_once_runs_the_plugin() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
-    let (secure, plugin) = (SecureApi::start(&[])?, FakePlugin::new()?);
+    let secure = SecureApi::start(&[])?;
+    let plugin = FakePlugin::new()?;
     plugin.prints(&json!({"token": "first"}))?;
     secure.api.put(&ingress("a", "a.example.org", A1));
     let directives = directive("publish_only") + &mock.directive(ACCOUNT, "");

@@ -75,7 +75,8 @@ extraArgs:
 fn the_corefile_publishes_the_names_that_the_flags_select_in_all_domains() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let named = |name, key, host| service(name, A1).annotated(key, host);
-    let (own, other) = ("public.example.org/hostname", "hostname");
+    let own = "public.example.org/hostname";
+    let other = "hostname";
     let api = api(&[
         gateway("infra/public", "any", A1).with("metadata.labels", json!({"scope": "public"})),
         gateway("infra/lan", "any", A2),
@@ -117,8 +118,10 @@ fn the_corefile_publishes_the_names_that_the_flags_select_in_all_domains() -> an
     ];
     run(&["publish", "--once"], &files)?.ensure_code(0)?;
     let zone = mock.control("webhook", "zone")?;
-    let records = zone.lines().filter(|line| !line.contains(" TXT "));
-    let records = records.map(|line| Vec::from_iter(line.split(' ').take(3)).join(" "));
+    let records = zone
+        .lines()
+        .filter(|line| !line.contains(" TXT "))
+        .map(|line| line.split(' ').take(3).collect::<Vec<_>>().join(" "));
     let wanted = [
         "both.a.example.org",
         "mail.a.example.org",

@@ -122,7 +122,10 @@ fn names_are_bounded_in_length_and_number() -> anyhow::Result<()> {
         "a".repeat(50)
     );
     ensure!(long.len() == 254);
-    let many = Vec::from_iter((0..5_000).map(|n| format!("h{n}.example.org"))).join(" ");
+    let many = (0..5_000)
+        .map(|n| format!("h{n}.example.org"))
+        .collect::<Vec<_>>()
+        .join(" ");
     let objects = [ingress("long", &long, A1), ingress("many", &many, A1)];
     let (_api, server) = start("", &objects)?;
     server.ensure_answer("h999", A1)?;

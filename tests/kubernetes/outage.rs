@@ -14,7 +14,7 @@ use crate::publish::fixture::soak_time;
 fn timing_no_name_is_missing_or_wrong_while_the_api_is_unreachable() -> anyhow::Result<()> {
     let count = if soak_time(0).is_zero() { 100 } else { 1_000 };
     let web = |n: usize, address| service(&format!("s{n}"), address);
-    let (api, server) = start("", &Vec::from_iter((0..count).map(|n| web(n, A1))))?;
+    let (api, server) = start("", &(0..count).map(|n| web(n, A1)).collect::<Vec<_>>())?;
     server.await_metric("connected", "", 6)?;
     api.fail("*", ApiFault::Disconnect);
     server.await_metric("connected", "", 0)?;

@@ -136,7 +136,8 @@ fn ensure_no_query_is_lost(
     let query = b"\0\x01\0\0\0\x01\0\0\0\0\0\0\x03app\x07example\x03org\0\0\x01\0\x01";
     let kept = UdpSocket::bind("0.0.0.0:0")?;
     thread::scope(|scope| {
-        let (changing, mut count) = (scope.spawn(change), 0);
+        let changing = scope.spawn(change);
+        let mut count = 0;
         while !changing.is_finished() {
             for (socket, port) in [
                 (&kept, "the same"),

@@ -15,7 +15,8 @@ use crate::server::TestServer;
 #[test]
 #[ignore = "needs haproxy"]
 fn requests_pass_the_proxy_of_the_kubeconfig() -> anyhow::Result<()> {
-    let (secure, runtime) = (SecureApi::start(&[])?, Runtime::new()?);
+    let secure = SecureApi::start(&[])?;
+    let runtime = Runtime::new()?;
     let proxy = start_proxy(&runtime, secure.port)?;
     // Only the proxy knows this name.
     let cluster = secure.cluster().replace("127.0.0.1", "api.test");
@@ -53,7 +54,8 @@ fn an_unusable_proxy_in_the_environment_is_ignored() -> anyhow::Result<()> {
 /// on loopback.
 fn start_proxy(runtime: &Runtime, port: u16) -> anyhow::Result<SocketAddr> {
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"))?;
-    let (address, tasks) = (listener.local_addr()?, runtime.handle().clone());
+    let address = listener.local_addr()?;
+    let tasks = runtime.handle().clone();
     runtime.spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
             tasks.spawn(tunnel(client, port));

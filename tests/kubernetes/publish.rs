@@ -268,10 +268,8 @@ fn publish_only_changes_no_answer_and_deletes_nothing_before_all_lists() -> anyh
         ingress("b", "b.example.org", A1),
     ])?;
     let all = directive("publish_only") + &mock.directive(ACCOUNT, "");
-    let (corefile, kubeconfig) = (
-        format!(". {{; {all} }}").replace(';', "\n"),
-        api.kubeconfig(),
-    );
+    let corefile = format!(". {{; {all} }}").replace(';', "\n");
+    let kubeconfig = api.kubeconfig();
     let once = || {
         run(
             &["publish", "--once"],

@@ -42,10 +42,11 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
         let token = plane.kubectl(&format!("create token {name} -n prod"))?;
         anyhow::Ok(plane.kubeconfig(&format!("token: {}", token.trim())))
     };
-    let (allowed, stranger) = (account("portolan")?, account("stranger")?);
-    let rules = Vec::from_iter(rules().iter().map(
+    let allowed = account("portolan")?;
+    let stranger = account("stranger")?;
+    let rules: Vec<_> = rules().iter().map(
         |rule| json!({"apiGroups": rule.groups, "resources": rule.resources, "verbs": rule.verbs}),
-    ));
+    ).collect();
     plane.create(&[object("ClusterRole", "/portolan")
         .with("apiVersion", "rbac.authorization.k8s.io/v1")
         .with("rules", rules)])?;
@@ -53,9 +54,11 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
         "create clusterrolebinding portolan --clusterrole=portolan --serviceaccount=prod:portolan",
     )?;
     // Create more objects than fit in one page.
-    plane.create(&Vec::from_iter(
-        (0..510).map(|n| ingress(&format!("i{n}"), &format!("i{n}.example.org"), "")),
-    ))?;
+    plane.create(
+        &(0..510)
+            .map(|n| ingress(&format!("i{n}"), &format!("i{n}.example.org"), ""))
+            .collect::<Vec<_>>(),
+    )?;
     plane.create(&[
         service("web", ""),
         headless("db").annotated("hostname", "db"),

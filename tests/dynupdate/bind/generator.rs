@@ -94,12 +94,14 @@ impl UpdateGenerator {
     pub(super) fn next_update(&mut self) -> RandomUpdate {
         let mut zone = ZONE;
         let mut prerequisites = Vec::new();
-        let mut changes = Vec::from_iter((0..=self.random.below(4)).map(|_| self.change()));
-        let rrsets = changes.iter().map(|record| match record.rtype {
-            "ANY" => (record.name, "A"),
-            rtype => (record.name, rtype),
-        });
-        let rrsets = rrsets.collect();
+        let mut changes: Vec<_> = (0..=self.random.below(4)).map(|_| self.change()).collect();
+        let rrsets = changes
+            .iter()
+            .map(|record| match record.rtype {
+                "ANY" => (record.name, "A"),
+                rtype => (record.name, rtype),
+            })
+            .collect();
         match self.random.below(40) {
             0 => zone = self.random.pick(&WRONG_ZONES),
             1..=2 => prerequisites.push(self.invalid_prerequisite()),
@@ -161,7 +163,8 @@ impl UpdateGenerator {
 
     /// Returns a prerequisite that violates RFC 2136 §3.2.
     fn invalid_prerequisite(&mut self) -> RandomRecord {
-        let (record, class) = (self.address(), self.random.pick(&[CLASS_ANY, CLASS_NONE]));
+        let record = self.address();
+        let class = self.random.pick(&[CLASS_ANY, CLASS_NONE]);
         match self.random.below(6) {
             0 => record.with_ttl(60),
             1 => record.whole_rrset(class).with_ttl(60),
@@ -176,7 +179,8 @@ impl UpdateGenerator {
 
     /// Returns a change that violates RFC 2136 §3.4.1.
     fn invalid_change(&mut self) -> RandomRecord {
-        let (record, class) = (self.address(), self.random.pick(&[CLASS_IN, CLASS_NONE]));
+        let record = self.address();
+        let class = self.random.pick(&[CLASS_IN, CLASS_NONE]);
         match self.random.below(10) {
             0 => record.with_class(CLASS_CH),
             1 => record.with_class(CLASS_ANY),
@@ -227,14 +231,12 @@ impl UpdateGenerator {
         if rtype == "SOA" {
             // The servers need not agree on the serial, so a new one is far from both of theirs.
             self.serial += 1000;
-            let (serial, refresh) = (
-                self.random.pick(&[0, self.serial]),
-                self.random.pick(&[3600, 7200]),
-            );
+            let serial = self.random.pick(&[0, self.serial]);
+            let refresh = self.random.pick(&[3600, 7200]);
             return format!("ns1.example.net. admin.example.net. {serial} {refresh} 600 86400 60");
         }
         let rows = VALUES.iter().filter(|(it, _)| *it == rtype);
-        let values = Vec::from_iter(rows.flat_map(|(_, values)| *values).copied());
+        let values: Vec<_> = rows.flat_map(|(_, values)| *values).copied().collect();
         self.random.pick(&values).to_owned()
     }
 }

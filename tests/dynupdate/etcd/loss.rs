@@ -76,7 +76,8 @@ fn putting_records_back_keeps_what_a_new_host_has_added_since() -> anyhow::Resul
 #[ignore = "needs etcd"]
 fn a_reload_with_another_endpoint_keeps_the_records_until_they_are_put_back() -> anyhow::Result<()>
 {
-    let (old, new) = (EtcdCluster::start(1)?, EtcdCluster::start(1)?);
+    let old = EtcdCluster::start(1)?;
+    let new = EtcdCluster::start(1)?;
     let host = start_host(&old)?;
     add("nas").apply(host.tcp())?;
 
@@ -93,7 +94,8 @@ fn a_reload_with_another_endpoint_keeps_the_records_until_they_are_put_back() ->
 #[ignore = "needs etcd"]
 fn a_host_with_later_records_keeps_them_when_another_puts_its_own_back() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
-    let (ahead, behind) = (start_host(&etcd)?, start_host(&etcd)?);
+    let ahead = start_host(&etcd)?;
+    let behind = start_host(&etcd)?;
     add("old").apply(behind.tcp())?;
     let unreachable = format!("endpoint http://{}", free_address());
     behind.reload(&etcd_corefile(&unreachable, ""))?;

@@ -146,10 +146,8 @@ fn a_change_whose_host_dies_before_it_replies_is_served_by_the_others() -> anyho
     let etcd = EtcdCluster::start(1)?;
     let proxy = LossyProxy::start(&etcd, "names/lost.", Loss::AllConnections)?;
     let corefile = etcd_corefile(&proxy.endpoint_property(), "");
-    let (mut dying, other) = (
-        UpdateServer::launch(portolan(), &corefile)?,
-        start_host(&etcd)?,
-    );
+    let mut dying = UpdateServer::launch(portolan(), &corefile)?;
+    let other = start_host(&etcd)?;
     add("first").apply(dying.tcp())?;
     let client = dying.tcp();
     let update = thread::spawn(move || add("lost").apply(client));

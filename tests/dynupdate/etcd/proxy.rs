@@ -37,12 +37,14 @@ impl LossyProxy {
         let has_lost = Arc::clone(&proxy.has_lost);
         thread::spawn(move || -> std::io::Result<()> {
             loop {
-                let (client, server) = (listener.accept()?.0, TcpStream::connect(backend)?);
+                let client = listener.accept()?.0;
+                let server = TcpStream::connect(backend)?;
                 let is_muted = match loss {
                     Loss::OneConnection => Arc::default(),
                     Loss::AllConnections => Arc::clone(&has_lost),
                 };
-                let (has_lost, mute) = (Arc::clone(&has_lost), Arc::clone(&is_muted));
+                let has_lost = Arc::clone(&has_lost);
+                let mute = Arc::clone(&is_muted);
                 relay(client.try_clone()?, server.try_clone()?, move |bytes| {
                     let has_text = bytes.windows(text.len()).any(|it| it == text.as_bytes());
                     if has_text && !has_lost.swap(true, Ordering::SeqCst) {

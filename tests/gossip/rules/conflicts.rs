@@ -131,7 +131,8 @@ fn a_member_of_a_release_applies_a_list_with_exceptions_and_follows_a_dismissal(
 #[test]
 #[ignore = "needs faketime"]
 fn a_change_under_a_clock_that_is_far_ahead_does_not_beat_later_ones() -> anyhow::Result<()> {
-    let (mut site, clock) = (BlockingCluster::new(on_loopback(2)?)?, ShiftedClock::new()?);
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    let clock = ShiftedClock::new()?;
     for (name, value) in clock.variables()? {
         site.node(0).settings.set(name, &value);
     }

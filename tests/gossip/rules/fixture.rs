@@ -46,7 +46,8 @@ impl BlockingCluster {
             let node = cluster.node_mut(number);
             // The port names the socket for commands, so it must differ from those of other tests.
             node.move_to(free_port())?;
-            let (ip, port) = (node.host().dns.ip(), free_port());
+            let ip = node.host().dns.ip();
+            let port = free_port();
             let corefile = format!(".:{port} {{\n bind {ip}\n erratic {{\n drop 0\n }}\n}}\n");
             let upstream = node
                 .host()
@@ -176,8 +177,7 @@ impl BlockingCluster {
         let node = self.cluster.node(number);
         let find = || {
             let status: Value = serde_json::from_str(&node.get("/api/v1/status").ok()?.1).ok()?;
-            let mut problems = status["problems"].as_array()?.iter();
-            problems.find(is_it).cloned()
+            status["problems"].as_array()?.iter().find(is_it).cloned()
         };
         eventually(find).with_context(|| format!("no problem {code}\n{}", node.output()))
     }

@@ -47,7 +47,8 @@ fn changes_on_both_sides_of_a_partition_give_both_members_the_same_household() -
         ))
     };
     eventually(|| {
-        let (first, second) = (state(0)?, state(1)?);
+        let first = state(0)?;
+        let second = state(1)?;
         ensure!(
             first == second && first.0.contains(r#""safe_search":true"#) && first.1.len() == 1,
             "{first:?} {second:?}"

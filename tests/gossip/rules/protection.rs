@@ -279,8 +279,8 @@ impl Home {
     fn move_tablet(&mut self, member: usize, group: &str) -> anyhow::Result<()> {
         let text = self.command(member, &format!("client set tablet --group {group}"))?;
         let names_list = |start: &str| {
-            let mut sentences = text.split(". ");
-            sentences.any(|part| part.starts_with(start) && part.contains("the list adult"))
+            text.split(". ")
+                .any(|part| part.starts_with(start) && part.contains("the list adult"))
         };
         self.told.has_lost_list |= names_list("It loses");
         self.told.has_lost_list &= !names_list("It gains");
@@ -304,7 +304,8 @@ impl Home {
 
     /// Makes changes on each member while the other is stopped, and then lets them meet.
     fn merge(&mut self, first: usize) -> anyhow::Result<()> {
-        let (second, common) = (1 - first, self.told.clone());
+        let second = 1 - first;
+        let common = self.told.clone();
         self.site.node(second).stop()?;
         self.change_alone(first)?;
         self.site.node(first).stop()?;
@@ -370,10 +371,8 @@ impl Home {
         };
         let server = SocketAddr::new(address, host.dns.port());
         let query = Query::new(name, RecordType::A);
-        let (tablet, source) = (
-            self.site.cluster.node(TABLET_HOST).host(),
-            &self.tablet_address,
-        );
+        let tablet = self.site.cluster.node(TABLET_HOST).host();
+        let source = &self.tablet_address;
         let response = tablet.enter(|| exchange(source, server, &query))?;
         match response.answers.first().map(|record| &record.data) {
             Some(RData::A(address)) => Ok(address.0 != Ipv4Addr::UNSPECIFIED),
@@ -385,14 +384,18 @@ impl Home {
     fn command(&mut self, member: usize, line: &str) -> anyhow::Result<String> {
         self.history.push(format!("  member {member}: {line}"));
         let output = self.site.command(member, line)?;
-        let text = Vec::from_iter(output.split_whitespace()).join(" ");
+        let text = output.split_whitespace().collect::<Vec<_>>().join(" ");
         self.history.push(format!("    {text}"));
         Ok(text)
     }
 
     fn ip(&self, host: usize, commands: &str) -> anyhow::Result<()> {
-        let namespace = self.site.cluster.node(host).host().namespace.as_ref();
-        namespace
+        self.site
+            .cluster
+            .node(host)
+            .host()
+            .namespace
+            .as_ref()
             .context("the host has no namespace")?
             .run(&["ip", "-batch", "-"], &format!("{commands}\n"))
             .map(drop)

@@ -134,7 +134,8 @@ fn clocks_that_differ_are_a_problem_on_both_members() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs root, nginx"]
 fn a_change_names_the_member_that_lacks_its_list_or_is_away() -> anyhow::Result<()> {
-    let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    let lists = ListServer::start()?;
     site.cluster.start()?;
     await_reply(
         &site,
@@ -159,7 +160,8 @@ fn a_change_names_the_member_that_lacks_its_list_or_is_away() -> anyhow::Result<
 #[test]
 #[ignore = "needs root, nginx"]
 fn refresh_and_flush_reach_all_members() -> anyhow::Result<()> {
-    let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    let lists = ListServer::start()?;
     lists.put("ads.txt", format!("{ADS}\n{SHOP}\n"))?;
     // The usual upstream's answers have a TTL of 0.
     let upstream = ScriptedUpstream::start(respond)?;
@@ -194,7 +196,8 @@ fn refresh_and_flush_reach_all_members() -> anyhow::Result<()> {
 #[ignore = "needs root, nginx"]
 fn a_member_without_clients_also_refuses_a_list_that_blocks_most_of_what_they_use()
 -> anyhow::Result<()> {
-    let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    let lists = ListServer::start()?;
     let upstream = ScriptedUpstream::start(respond)?;
     for node in site.cluster.nodes_mut() {
         let cached = [
@@ -205,7 +208,7 @@ fn a_member_without_clients_also_refuses_a_list_that_blocks_most_of_what_they_us
         node.settings.properties = vec!["fallthrough".to_owned()];
     }
     site.cluster.start()?;
-    let names = Vec::from_iter((0..40).map(|number| format!("site{number}.test")));
+    let names: Vec<_> = (0..40).map(|number| format!("site{number}.test")).collect();
     for name in &names {
         site.node(0).query(name)?;
     }
@@ -257,7 +260,8 @@ fn a_member_that_listens_at_the_address_of_the_other_is_reported() -> anyhow::Re
 #[test]
 #[ignore = "needs root, nginx"]
 fn copies_of_a_list_that_differ_are_an_info() -> anyhow::Result<()> {
-    let (mut site, lists) = (BlockingCluster::new(on_loopback(2)?)?, ListServer::start()?);
+    let mut site = BlockingCluster::new(on_loopback(2)?)?;
+    let lists = ListServer::start()?;
     for (number, text) in [(0, format!("{ADS}\n{SHOP}\n")), (1, format!("{ADS}\n"))] {
         lists.put("ads.txt", text)?;
         site.node(number).settings.directives.push(format!(

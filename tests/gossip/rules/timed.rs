@@ -121,7 +121,7 @@ fn ensure_lack_is_reported(site: &BlockingCluster, number: usize) -> anyhow::Res
     ensure!(problem["subject"] == "node2", "{problem}");
     eventually(|| {
         let status = site.run(number, "status")?.stdout;
-        let status = Vec::from_iter(status.split_whitespace()).join(" ");
+        let status = status.split_whitespace().collect::<Vec<_>>().join(" ");
         ensure!(
             status.contains("The member node2 does not apply all settings.")
                 && status.contains("ignores services, rules with a time"),

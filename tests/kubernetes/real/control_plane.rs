@@ -67,7 +67,8 @@ impl ControlPlane {
 
     /// Starts the API server, and waits until it is ready.
     pub(super) fn resume(&mut self) -> anyhow::Result<()> {
-        let (at, port) = (self.directory.path().display(), self.port);
+        let at = self.directory.path().display();
+        let port = self.port;
         let etcd = self.etcd.urls().join(",");
         let arguments = format!(
             "--etcd-servers={etcd} --bind-address=127.0.0.1 --secure-port={port} \
@@ -90,7 +91,8 @@ impl ControlPlane {
 
     /// Returns a kubeconfig whose user has the fields in `user`.
     pub(super) fn kubeconfig(&self, user: &str) -> String {
-        let (at, port) = (self.directory.path().display(), self.port);
+        let at = self.directory.path().display();
+        let port = self.port;
         kubeconfig(
             &format!("server: 'https://127.0.0.1:{port}', certificate-authority: {at}/ca.crt"),
             user,
