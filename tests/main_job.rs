@@ -18,7 +18,8 @@ async fn three_members_share_labelled_names_and_forward_past_a_failing_upstream(
         "203.0.113.9 www.example.net app-1.example.net\n",
     )?;
     let ports = [free_port(), free_port(), free_port()];
-    let (mut members, mut engines) = (Vec::new(), Vec::new());
+    let mut members = Vec::new();
+    let mut engines = Vec::new();
     for (number, port) in (1..).zip(ports) {
         let engine = FakeDocker::start(directory.path().join(format!("{number}.sock")))?;
         let corefile = format!(

@@ -33,8 +33,11 @@ const TIMEOUT: Duration = Duration::from_mins(3);
 /// The text can be in the subject, the title, the detail or the remedy. The site needs `health`.
 pub(crate) fn await_raised(site: &TestServer, code: &str, text: &str) -> anyhow::Result<Value> {
     let mentions = |problem: &&Value| {
-        let fields = ["subject", "title", "text", "remedy"].map(|field| problem[field].as_str());
-        fields.into_iter().flatten().any(|it| it.contains(text))
+        ["subject", "title", "text", "remedy"]
+            .map(|field| problem[field].as_str())
+            .into_iter()
+            .flatten()
+            .any(|it| it.contains(text))
     };
     let (status, problem) = poll(site, |status| {
         let problem = with_code(status, code).find(mentions)?;
@@ -55,8 +58,11 @@ pub(crate) fn await_cleared(site: &TestServer, code: &str) -> anyhow::Result<()>
 }
 
 fn with_code<'s>(status: &'s Value, code: &'s str) -> impl Iterator<Item = &'s Value> {
-    let problems = status["problems"].as_array().into_iter().flatten();
-    problems.filter(move |problem| problem["code"] == code)
+    status["problems"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(move |problem| problem["code"] == code)
 }
 
 fn poll<T>(site: &TestServer, find: impl Fn(&Value) -> Option<T>) -> anyhow::Result<T> {

@@ -36,8 +36,9 @@ pub(crate) fn with_each_release(
 ) -> anyhow::Result<()> {
     let directory = env::var_os(DIRECTORY)
         .with_context(|| format!("{DIRECTORY} is not set: run `just old-member`"))?;
-    let lines = include_str!("releases.txt").lines();
-    let commits = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let commits = include_str!("releases.txt")
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
     let only = env::var(ONLY).ok();
     let is_chosen = |commit: &str| only.as_ref().is_none_or(|only| only == commit);
     ensure!(

@@ -185,8 +185,10 @@ impl TestServer {
 
     /// Returns the first output line that contains `text`.
     pub(crate) fn line(&self, text: &str) -> Option<String> {
-        let mut lines = self.process.lines().into_iter();
-        lines.find(|line| line.contains(text))
+        self.process
+            .lines()
+            .into_iter()
+            .find(|line| line.contains(text))
     }
 
     /// Counts the output lines that contain `text`.
@@ -233,8 +235,12 @@ impl TestServer {
     ) -> anyhow::Result<Option<i32>> {
         let line = format!("{command} --at 127.0.0.1:{}", self.ports.health);
         eventually(|| {
-            let ended = run(&Vec::from_iter(line.split(' ')), &[])?;
-            let output = Vec::from_iter(ended.stdout.split_whitespace()).join(" ");
+            let ended = run(&line.split(' ').collect::<Vec<_>>(), &[])?;
+            let output = ended
+                .stdout
+                .split_whitespace()
+                .collect::<Vec<_>>()
+                .join(" ");
             ensure!(
                 texts.iter().all(|text| output.contains(text)),
                 "no {texts:?} in {ended:?}"

@@ -25,7 +25,8 @@ pub(crate) fn static_binary() -> anyhow::Result<PathBuf> {
 /// Runs `dig` against `server` and returns its stdout.
 pub(crate) fn dig(server: SocketAddr, arguments: &[&str]) -> anyhow::Result<String> {
     program::require(&["dig"])?;
-    let (address, port) = (format!("@{}", server.ip()), server.port().to_string());
+    let address = format!("@{}", server.ip());
+    let port = server.port().to_string();
     let output = program::command("dig")
         .args(["-p", &port, &address, "+tries=1", "+time=5"])
         .args(arguments)

@@ -189,10 +189,8 @@ fn a_listener_set_has_the_addresses_of_its_gateway() -> anyhow::Result<()> {
 #[test]
 fn each_listener_has_its_own_accepted_status() -> anyhow::Result<()> {
     let by_name = |name| json!({"name": "g", "sectionName": format!("*.{name}.example.org")});
-    let (whole, by_port) = (
-        json!({"name": "g"}),
-        |port| json!({"name": "g", "port": port}),
-    );
+    let whole = json!({"name": "g"});
+    let by_port = |port| json!({"name": "g", "port": port});
     let gateway =
         gateway("g", "*.lan.example.org *.pub.example.org", A1).with("spec.listeners.1.port", 443);
     for (parents, accepting, rejecting) in [

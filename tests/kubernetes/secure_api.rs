@@ -21,10 +21,11 @@ pub(super) struct SecureApi {
 impl SecureApi {
     /// Starts a server that accepts the self-signed certificates of `clients`.
     pub(super) fn start(clients: &[&PemIdentity]) -> anyhow::Result<Self> {
-        let (api, authority) = (api(&[service("web", A1)])?, TestAuthority::new()?);
+        let api = api(&[service("web", A1)])?;
+        let authority = TestAuthority::new()?;
         api.require_token("first");
         let own = authority.issue(&["127.0.0.1", "api.test"], CertificateValidity::Current)?;
-        let trusted = String::from_iter(clients.iter().map(|it| &*it.certificate));
+        let trusted: String = clients.iter().map(|it| &*it.certificate).collect();
         let front = servers::haproxy()
             .options("ssl crt own.pem ca-file trusted.pem verify optional")
             .config("mode http")
@@ -43,7 +44,8 @@ impl SecureApi {
 
     /// Returns the kubeconfig fields of the cluster.
     pub(super) fn cluster(&self) -> String {
-        let (port, authority) = (self.port, STANDARD.encode(self.authority.pem()));
+        let port = self.port;
+        let authority = STANDARD.encode(self.authority.pem());
         format!("server: 'https://127.0.0.1:{port}', certificate-authority-data: {authority}")
     }
 

@@ -89,10 +89,10 @@ fn check_page_and_command(port: u16, query: &str, sentences: &str) -> anyhow::Re
     let page = ["</h1>", "</p>", "</li>"]
         .iter()
         .fold(page, |page, end| page.replace(end, &format!("{end} ")));
-    let texts = page
+    let mut page: String = page
         .split('<')
-        .filter_map(|part| Some(part.split_once('>')?.1));
-    let mut page: String = texts.collect();
+        .filter_map(|part| Some(part.split_once('>')?.1))
+        .collect();
     for special in ['"', '\'', '<', '>', '&'] {
         page = page.replace(&format!("&#{};", u32::from(special)), &special.to_string());
     }
@@ -261,7 +261,8 @@ fn forwarded_refused_and_cached_names_are_explained() -> anyhow::Result<()> {
         _ => ReplyBuilder::to(query).a([203, 0, 113, 5], 300).send(),
     })?;
     let other = ScriptedUpstream::silent()?;
-    let (first, second) = (upstream.addr(), other.addr());
+    let first = upstream.addr();
+    let second = other.addr();
     let corefile = format!(
         ".:@dns {{
     bind 127.0.0.1

@@ -80,9 +80,12 @@ impl Exposition {
 
     /// Returns the sum of the series of `name` that have all of `labels`.
     pub(super) fn sum(&self, name: &str, labels: &[(&str, &str)]) -> f64 {
-        let samples = self.families.values().flat_map(|family| &family.samples);
-        let wanted = samples.filter(|sample| sample.name == name && sample.has(labels));
-        wanted.map(|sample| sample.value).sum()
+        self.families
+            .values()
+            .flat_map(|family| &family.samples)
+            .filter(|sample| sample.name == name && sample.has(labels))
+            .map(|sample| sample.value)
+            .sum()
     }
 
     /// Returns the label names of a family, without `le`.
@@ -195,11 +198,13 @@ impl MetricSample {
             });
         };
         let labels = labels.strip_suffix('}').with_context(|| line.to_owned())?;
-        let labels = labels.split("\",").map(|label| {
-            let (name, value) = label.split_once("=\"").with_context(|| line.to_owned())?;
-            Ok((name.to_owned(), value.trim_end_matches('"').to_owned()))
-        });
-        let labels = labels.collect::<anyhow::Result<_>>()?;
+        let labels = labels
+            .split("\",")
+            .map(|label| {
+                let (name, value) = label.split_once("=\"").with_context(|| line.to_owned())?;
+                Ok((name.to_owned(), value.trim_end_matches('"').to_owned()))
+            })
+            .collect::<anyhow::Result<_>>()?;
         Ok(Self {
             name: name.to_owned(),
             labels,
@@ -208,8 +213,10 @@ impl MetricSample {
     }
 
     pub(super) fn label(&self, name: &str) -> Option<&str> {
-        let found = self.labels.iter().find(|(label, _)| label == name);
-        found.map(|(_, value)| value.as_str())
+        self.labels
+            .iter()
+            .find(|(label, _)| label == name)
+            .map(|(_, value)| value.as_str())
     }
 
     /// Returns whether the sample has all of `labels`.

@@ -17,7 +17,8 @@ use crate::server::{ServerPorts, TestServer};
 #[test]
 fn a_listener_is_logged_once_when_it_opens() -> anyhow::Result<()> {
     let site = TestServer::start(".:@dns {\n whoami\n health :@health\n}")?;
-    let (dns, health) = (site.ports.dns, site.ports.health);
+    let dns = site.ports.dns;
+    let health = site.ports.health;
     let line = format!("DNS is listening on port {dns} of all addresses (UDP and TCP)");
     site.await_count(&line, 1)?;
     site.await_count(&format!("all addresses (http://localhost:{health}/)"), 1)?;

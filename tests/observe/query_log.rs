@@ -163,8 +163,8 @@ fn a_name_cannot_forge_a_line() -> anyhow::Result<()> {
             let about = |line: &&String| line.contains("forged");
             let found: Vec<String> = lines.iter().filter(about).cloned().collect();
             (!found.is_empty()).then_some(found)
-        });
-        let lines = lines.with_context(|| site.output())?;
+        })
+        .with_context(|| site.output())?;
         let [line] = lines.as_slice() else {
             anyhow::bail!("{lines:?}");
         };

@@ -16,7 +16,8 @@ use crate::problems::await_raised;
 #[ignore = "needs namespaces, mounts, ip, nginx"]
 fn a_list_is_downloaded_even_if_the_only_resolver_blocks_its_host() -> anyhow::Result<()> {
     isolated("", || {
-        let (lists, upstream) = (ListServer::start()?, ScriptedUpstream::start(respond)?);
+        let lists = ListServer::start()?;
+        let upstream = ScriptedUpstream::start(respond)?;
         lists.put("ads.txt", "example.org\n")?;
         let directives = format!(
             "blocklist http://lists.example.com:{}/ads.txt {{; deny example.com; }}; forward . {}",

@@ -52,7 +52,8 @@ fn providers_with_a_silent_ipv6_address_are_reached_over_ipv4() -> anyhow::Resul
 fn providers_are_reached_through_a_proxy_that_resolves_their_names() -> anyhow::Result<()> {
     isolated("", || {
         let mock = MockProviders::start()?;
-        let (authority, runtime) = (TestAuthority::new()?, Runtime::new()?);
+        let authority = TestAuthority::new()?;
+        let runtime = Runtime::new()?;
         let identity = authority.issue(&["provider.test"], CertificateValidity::Current)?;
         let api = SocketAddr::from(([127, 0, 0, 1], mock.port));
         let https = runtime.block_on(TlsFront::start(&identity, api))?;
@@ -143,7 +144,8 @@ fn start_proxy(target: SocketAddr) -> anyhow::Result<Arc<Mutex<String>>> {
     let requests = Arc::new(Mutex::new(String::new()));
     let log = Arc::clone(&requests);
     let serve = move |mut client: TcpStream| -> io::Result<()> {
-        let (mut head, mut byte) = (String::new(), [0]);
+        let mut head = String::new();
+        let mut byte = [0];
         while !head.ends_with("\r\n\r\n") {
             client.read_exact(&mut byte)?;
             head.push(byte[0].into());

@@ -73,10 +73,8 @@ fn first_query_gets_all_targets() -> anyhow::Result<()> {
 #[test]
 fn answers_follow_the_targets_and_the_name_always_exists() -> anyhow::Result<()> {
     let port = free_port();
-    let (first, backup) = (
-        FakeHttpService::start("127.0.0.2", port)?,
-        FakeHttpService::start("127.0.0.4", port)?,
-    );
+    let first = FakeHttpService::start("127.0.0.2", port)?;
+    let backup = FakeHttpService::start("127.0.0.4", port)?;
     let sites = both(&format!(
         "pool www.example.org {{; target 127.0.0.2 127.0.0.3 ::1; backup 127.0.0.4; check tcp {port}; {QUICK}; ttl 300; all_down nodata; }}"
     ))?;
@@ -181,10 +179,8 @@ fn one_address_is_drawn_by_weight() -> anyhow::Result<()> {
 #[test]
 fn reload_keeps_target_states_and_stops_unused_probes() -> anyhow::Result<()> {
     let port = free_port();
-    let (service, off) = (
-        FakeHttpService::start("127.0.0.2", port)?,
-        FakeHttpService::start("127.0.0.3", port)?,
-    );
+    let service = FakeHttpService::start("127.0.0.2", port)?;
+    let off = FakeHttpService::start("127.0.0.3", port)?;
     let pool = |more| {
         corefile(&format!(
             "pool www.example.org {{; target 127.0.0.2 127.0.0.3 127.0.0.4; check tcp {port}; {QUICK_BUT_TOLERANT}; {more}; }}"

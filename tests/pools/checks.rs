@@ -13,7 +13,8 @@ use crate::server::TestServer;
 
 #[test]
 fn port_that_closes_at_once_is_down() -> anyhow::Result<()> {
-    let (good, bad) = (free_port(), free_port());
+    let good = free_port();
+    let bad = free_port();
     let services = [
         FakeHttpService::start("127.0.0.1", good)?,
         FakeHttpService::start("127.0.0.1", bad)?,
@@ -31,7 +32,9 @@ fn port_that_closes_at_once_is_down() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs root, nginx"]
 fn http_check_evaluates_status_body_and_certificate() -> anyhow::Result<()> {
-    let (authority, good, expired) = (TestAuthority::new()?, free_port(), free_port());
+    let authority = TestAuthority::new()?;
+    let good = free_port();
+    let expired = free_port();
     let mut launch = servers::nginx().config(
         "location / { return 200 'this is $host'; }
          location /moved { return 302 /broken; }
@@ -78,10 +81,8 @@ fn http_check_evaluates_status_body_and_certificate() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs dig, knot"]
 fn dns_check_evaluates_the_response_code() -> anyhow::Result<()> {
-    let (knot, silent) = (
-        UpdateServerKind::Knot.start()?,
-        std::net::UdpSocket::bind("127.0.0.1:0")?,
-    );
+    let knot = UpdateServerKind::Knot.start()?;
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0")?;
     let port = knot.addr().port();
     await_check_results(
         "",

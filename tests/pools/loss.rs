@@ -16,7 +16,8 @@ use crate::server::TestServer;
 #[ignore = "needs namespaces, ip, iptables"]
 fn timing_dead_targets_go_in_time() -> anyhow::Result<()> {
     let network = start_network()?;
-    let (far, address) = (network.namespace(1), network.address(1).to_string());
+    let far = network.namespace(1);
+    let address = network.address(1).to_string();
     let [refusing, _silent] = far.enter(|| {
         Ok([
             FakeHttpService::start(&address, 81)?,

@@ -29,10 +29,8 @@ impl FakeHttpService {
             connections: Arc::default(),
         };
         service.respond("200 OK", "");
-        let (response, connections) = (
-            Arc::clone(&service.response),
-            Arc::clone(&service.connections),
-        );
+        let response = Arc::clone(&service.response);
+        let connections = Arc::clone(&service.connections);
         thread::spawn(move || {
             for mut stream in listener.incoming().map_while(Result::ok) {
                 connections.fetch_add(1, Ordering::Relaxed);

@@ -101,7 +101,8 @@ fn stun_detects_both_families_and_they_fail_independently() -> anyhow::Result<()
             .args(line.split(' '))
             .start()
     };
-    let (_v4, v6) = (coturn("127.0.0.1")?, coturn("::1")?);
+    let _v4 = coturn("127.0.0.1")?;
+    let v6 = coturn("::1")?;
     let servers = format!("127.0.0.1:{port} [::1]:{port}");
     let site = TestServer::start(&corefile(&format!(
         "{HOME}; pool nas.example.org {{; target wan6+::99; }}; wan-address {{; stun {servers}; stun_tcp {servers}; interval 1s; suffix ::53; allow_private; }}"
@@ -265,7 +266,8 @@ pub(super) fn await_metric(site: &TestServer, series: &str, value: f64) -> anyho
 pub(super) fn servers(
     responses: &[(&str, &str)],
 ) -> anyhow::Result<(Vec<FakeHttpService>, String)> {
-    let (mut services, mut urls) = (Vec::new(), Vec::new());
+    let mut services = Vec::new();
+    let mut urls = Vec::new();
     for (head, body) in responses {
         let service = FakeHttpService::start("127.0.0.1", 0)?;
         service.respond(head, body);

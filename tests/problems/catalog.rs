@@ -43,7 +43,8 @@ fn the_manual_lists_every_problem_with_its_severity() -> anyhow::Result<()> {
         let (code, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
         Some((code.to_owned(), rest.split(' ').next()?.to_owned()))
     });
-    let (documented, declared): (BTreeSet<_>, _) = (rows.collect(), declared()?);
+    let documented: BTreeSet<_> = rows.collect();
+    let declared = declared()?;
     let differences: Vec<_> = documented.symmetric_difference(&declared).collect();
     ensure!(differences.is_empty(), "{differences:?}");
     let codes: BTreeSet<_> = declared.iter().map(|(code, _)| code).collect();

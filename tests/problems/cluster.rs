@@ -193,7 +193,8 @@ fn a_seed_that_is_down_is_a_problem_although_other_members_are_there() -> anyhow
 
 #[test]
 fn two_members_with_one_name_are_a_problem_until_one_leaves() -> anyhow::Result<()> {
-    let (port, properties) = (free_port(), format!("{SEEDS}; node_name nas"));
+    let port = free_port();
+    let properties = format!("{SEEDS}; node_name nas");
     let first = TestMember::start(1, port, &properties)?;
     let mut second = TestMember::start(2, port, &properties)?;
     await_raised(&first.site, "name_clash", "called nas")?;
@@ -291,7 +292,8 @@ fn too_many_records_are_a_problem_until_the_limit_is_raised() -> anyhow::Result<
 
 #[test]
 fn services_of_two_projects_with_one_name_are_a_problem() -> anyhow::Result<()> {
-    let (port, properties) = (free_port(), format!("{SEEDS}; names {{service}}.lan"));
+    let port = free_port();
+    let properties = format!("{SEEDS}; names {{service}}.lan");
     let first = TestMember::start(1, port, &properties)?;
     let second = TestMember::start(2, port, &properties)?;
     for (member, project) in [(&first, "shop"), (&second, "blog")] {
@@ -308,7 +310,8 @@ fn services_of_two_projects_with_one_name_are_a_problem() -> anyhow::Result<()> 
 #[test]
 fn names_that_containers_on_two_hosts_share_are_mentioned_without_an_alarm() -> anyhow::Result<()> {
     let patterns = "names {container}.lan {service}.{project}.lan {container}.{node}.lan";
-    let (port, properties) = (free_port(), format!("{SEEDS}; {patterns}"));
+    let port = free_port();
+    let properties = format!("{SEEDS}; {patterns}");
     let first = TestMember::start(1, port, &properties)?;
     let second = TestMember::start(2, port, &properties)?;
     for member in [&first, &second] {

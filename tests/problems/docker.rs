@@ -106,7 +106,8 @@ fn an_engine_that_does_not_send_its_list_is_reported_before_the_request_times_ou
 #[test]
 #[ignore = "needs namespaces, ip"]
 fn names_of_a_remote_engine_that_point_to_this_host_are_mentioned() -> anyhow::Result<()> {
-    let (host, engine) = (isolated_host()?, EngineFixture::start()?);
+    let host = isolated_host()?;
+    let engine = EngineFixture::start()?;
     engine.run("web", APP);
     add_uplink(&host, "eth0", "192.0.2.10")?;
     // The address is reachable, but no interface has it.
@@ -115,7 +116,8 @@ fn names_of_a_remote_engine_that_point_to_this_host_are_mentioned() -> anyhow::R
         "",
     )?;
     host.enter(|| {
-        let (listener, socket) = (TcpListener::bind("198.51.100.7:2375")?, socket(&engine));
+        let listener = TcpListener::bind("198.51.100.7:2375")?;
+        let socket = socket(&engine);
         std::thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
                 drop(UnixStream::connect(&socket).map(|engine| relay(client, engine)));
@@ -158,7 +160,8 @@ fn a_socket_without_permission_names_its_mode_or_its_group() -> anyhow::Result<(
 
 #[test]
 fn each_tls_error_has_its_own_remedy() -> anyhow::Result<()> {
-    let (ours, theirs) = (TestAuthority::new()?, TestAuthority::new()?);
+    let ours = TestAuthority::new()?;
+    let theirs = TestAuthority::new()?;
     let certificates = TempDir::new()?;
     let directory = certificates.path().display().to_string();
     let site = TestServer::start_with(
@@ -373,7 +376,8 @@ fn a_name_that_two_projects_have_is_a_notice() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs namespaces, ip"]
 fn a_check_is_a_problem_while_it_fails_or_is_not_run() -> anyhow::Result<()> {
-    let (engine, port) = (EngineFixture::start()?, free_port());
+    let engine = EngineFixture::start()?;
+    let port = free_port();
     let check = format!("tcp:{port} interval=1s rise=1 fall=1");
     let labels = [
         (LABEL, APP),
@@ -472,7 +476,8 @@ fn the_address_of_a_vpn_or_of_a_rootless_container_is_a_problem() -> anyhow::Res
         ("tun", "10.64.3.7", "the VPN interface"),
         ("tap", "10.0.2.100", "rootless"),
     ] {
-        let (host, engine) = (isolated_host()?, EngineFixture::start()?);
+        let host = isolated_host()?;
+        let engine = EngineFixture::start()?;
         engine.run("web", APP);
         let batch = format!(
             "tuntap add {mode}0 mode {mode}\nlink set {mode}0 up\n\
@@ -490,7 +495,8 @@ fn the_address_of_a_vpn_or_of_a_rootless_container_is_a_problem() -> anyhow::Res
 #[test]
 #[ignore = "needs namespaces, ip"]
 fn a_configured_address_that_this_host_lacks_is_mentioned() -> anyhow::Result<()> {
-    let (host, engine) = (isolated_host()?, EngineFixture::start()?);
+    let host = isolated_host()?;
+    let engine = EngineFixture::start()?;
     add_uplink(&host, "eth0", "192.168.1.57")?;
     engine.run("web", APP);
     host.enter(|| {

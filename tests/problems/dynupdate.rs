@@ -78,10 +78,8 @@ fn a_server_that_starts_as_root_opens_the_database_as_its_final_user() -> anyhow
 #[test]
 fn a_deleted_database_is_noticed_before_a_change_is_confirmed() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
-    let (path, seed) = (
-        directory.path().join("records.redb"),
-        directory.path().join("seed"),
-    );
+    let path = directory.path().join("records.redb");
+    let seed = directory.path().join("seed");
     let properties = format!("{ALLOW_ADMIN}\ndatabase {}", path.display());
     let start = |properties: &str| {
         TestServer::launch(

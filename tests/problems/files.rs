@@ -275,10 +275,8 @@ fn a_weights_file_that_breaks_is_a_problem() -> anyhow::Result<()> {
 #[test]
 fn routers_at_the_top_level_are_a_notice_unless_they_are_anchors() -> anyhow::Result<()> {
     let nas = "nas:\n    rule: Host(`nas.example.org`)\n";
-    let (indented, toml) = (
-        format!("http:\nrouters:\n  {nas}"),
-        "[routers.tv]\nrule = 'Host(`tv.example.org`)'\n",
-    );
+    let indented = format!("http:\nrouters:\n  {nas}");
+    let toml = "[routers.tv]\nrule = 'Host(`tv.example.org`)'\n";
     let site = serve(
         TRAEFIK,
         &[
@@ -324,10 +322,8 @@ fn a_mounted_file_that_is_replaced_on_the_host_is_a_problem() -> anyhow::Result<
         "tls://.:{} {{\nbind 127.0.0.1\ntls cert key\nwhoami\n}}\n",
         free_port()
     );
-    let (corefile, router) = (
-        ports.fill(&corefile(&directives)) + &encrypted,
-        router("Host(`tv.example.org`)"),
-    );
+    let corefile = ports.fill(&corefile(&directives)) + &encrypted;
+    let router = router("Host(`tv.example.org`)");
     let files = [
         ("lists/lan", HOST),
         (

@@ -233,7 +233,8 @@ fn one_failing_domain_does_not_mark_an_upstream_down_but_many_do() -> anyhow::Re
 
 #[test]
 fn one_of_two_upstreams_that_is_down_is_a_warning() -> anyhow::Result<()> {
-    let (gone, good) = (free_address(), ScriptedUpstream::answering(60)?);
+    let gone = free_address();
+    let good = ScriptedUpstream::answering(60)?;
     let site = start(&format!(
         "forward . {gone} {} {{\n policy sequential\n}}",
         good.addr()
@@ -249,8 +250,8 @@ fn one_of_two_upstreams_that_is_down_is_a_warning() -> anyhow::Result<()> {
 
 #[test]
 fn an_upstream_whose_errors_next_rescues_is_only_a_warning() -> anyhow::Result<()> {
-    let ((first, is_broken), second) =
-        (breakable(Rcode::REFUSED)?, ScriptedUpstream::start(answer)?);
+    let (first, is_broken) = breakable(Rcode::REFUSED)?;
+    let second = ScriptedUpstream::start(answer)?;
     is_broken.store(true, Ordering::Relaxed);
     let site = start(&format!(
         "forward . {} {{\n next REFUSED\n}}\nforward . {}",
@@ -266,7 +267,8 @@ fn an_upstream_whose_errors_next_rescues_is_only_a_warning() -> anyhow::Result<(
 
 #[test]
 fn a_zone_without_an_upstream_is_named_while_other_zones_work() -> anyhow::Result<()> {
-    let (gone, good) = (free_address(), ScriptedUpstream::answering(60)?);
+    let gone = free_address();
+    let good = ScriptedUpstream::answering(60)?;
     let site = start(&format!(
         "forward corp.example {gone}\nforward . {}",
         good.addr()
@@ -285,7 +287,8 @@ fn a_zone_without_an_upstream_is_named_while_other_zones_work() -> anyhow::Resul
 #[test]
 fn each_tls_failure_has_its_own_remedy() -> anyhow::Result<()> {
     const NAME: &str = "dns.example.org";
-    let (runtime, authority) = (Runtime::new()?, TestAuthority::new()?);
+    let runtime = Runtime::new()?;
+    let authority = TestAuthority::new()?;
     let upstream = ScriptedUpstream::answering(60)?;
     for (identity, remedy) in [
         (
@@ -318,7 +321,8 @@ fn each_tls_failure_has_its_own_remedy() -> anyhow::Result<()> {
 
 #[test]
 fn an_upstream_is_used_once_its_name_resolves_and_outlasts_a_reload() -> anyhow::Result<()> {
-    let (resolver, upstream) = (free_address(), ScriptedUpstream::answering(60)?);
+    let resolver = free_address();
+    let upstream = ScriptedUpstream::answering(60)?;
     let port = upstream.addr().port();
     let site = start(&format!(
         "hosts {{\n 192.0.2.7 nas.example.org\n fallthrough\n}}\n\
@@ -343,10 +347,8 @@ fn an_upstream_is_used_once_its_name_resolves_and_outlasts_a_reload() -> anyhow:
 
 #[test]
 fn the_other_upstreams_of_the_block_look_up_a_name() -> anyhow::Result<()> {
-    let (named, other) = (
-        ScriptedUpstream::answering(60)?,
-        ScriptedUpstream::start(loopback)?,
-    );
+    let named = ScriptedUpstream::answering(60)?;
+    let other = ScriptedUpstream::start(loopback)?;
     let port = named.addr().port();
     let site = start(&format!(
         "forward corp.example dns.test:{port}\nforward . {}",

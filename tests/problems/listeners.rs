@@ -116,10 +116,8 @@ fn changed_socket_options_are_a_notice() -> anyhow::Result<()> {
 
 #[test]
 fn the_server_starts_with_a_half_renewed_certificate() -> anyhow::Result<()> {
-    let (old, new) = (
-        PemIdentity::self_signed(&[NAME])?,
-        PemIdentity::self_signed(&[NAME])?,
-    );
+    let old = PemIdentity::self_signed(&[NAME])?;
+    let new = PemIdentity::self_signed(&[NAME])?;
     let cut: String = new.key.chars().take(60).collect();
     for (key, cause) in [
         (Some(&old.key), "does not match the key"),
@@ -142,7 +140,8 @@ fn the_server_starts_with_a_half_renewed_certificate() -> anyhow::Result<()> {
 
 #[test]
 fn a_certificate_is_a_problem_while_it_is_unreadable_or_not_valid() -> anyhow::Result<()> {
-    let (authority, port) = (TestAuthority::new()?, free_port());
+    let authority = TestAuthority::new()?;
+    let port = free_port();
     let good = authority.issue(&[NAME], CertificateValidity::Current)?;
     let site = TestServer::start_with(&encrypted(port, "key.pem"), |launch, _| {
         launch
@@ -180,7 +179,8 @@ fn a_certificate_is_a_problem_while_it_is_unreadable_or_not_valid() -> anyhow::R
 
 #[test]
 fn a_certificate_without_its_chain_is_mentioned_but_healthy() -> anyhow::Result<()> {
-    let (known, unknown) = (TestAuthority::new()?, TestAuthority::new()?);
+    let known = TestAuthority::new()?;
+    let unknown = TestAuthority::new()?;
     let leaf = unknown.issue(&[NAME], CertificateValidity::Current)?;
     let site = TestServer::start_with(&encrypted(free_port(), "key.pem"), |launch, _| {
         launch

@@ -53,7 +53,10 @@ fn a_host_name_that_does_not_resolve_is_a_problem_at_start_and_later() -> anyhow
 #[ignore = "needs namespaces, mounts, ip"]
 fn a_host_name_with_more_than_32_addresses_is_truncated() -> anyhow::Result<()> {
     let hosts = |count: u8| {
-        Vec::from_iter((1..=count).map(|last| format!("192.0.2.{last} web"))).join("\n")
+        (1..=count)
+            .map(|last| format!("192.0.2.{last} web"))
+            .collect::<Vec<_>>()
+            .join("\n")
     };
     let pool = corefile("pool www.example.org {; target web; interval 1s; }");
     with_hosts(&hosts(33), &pool, |site| {

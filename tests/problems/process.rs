@@ -224,7 +224,8 @@ fn under_load<T>(
     burst: usize,
     work: impl FnOnce() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
-    let (socket, server) = (UdpSocket::bind("127.0.0.1:0")?, site.ports.server());
+    let socket = UdpSocket::bind("127.0.0.1:0")?;
+    let server = site.ports.server();
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -417,7 +418,7 @@ fn commands_reach_a_server_whose_health_endpoint_has_no_console() -> anyhow::Res
         "records",
         "publish --take-over example.org",
     ] {
-        let ended = run(&Vec::from_iter(command.split(' ')), &files)?;
+        let ended = run(&command.split(' ').collect::<Vec<_>>(), &files)?;
         ensure!(
             ended.code != Some(2) && ended.code != Some(3) && !ended.stderr.contains("404"),
             "{command}: {ended:?}"
@@ -448,7 +449,7 @@ fn commands_reach_the_only_server_if_they_cannot_load_its_configuration() -> any
             ".:53 {\n forward . {$ONLY_THE_SERVER_HAS_THIS}\n}\n",
         )];
         for command in ["status", "members", "flush example.org", "health"] {
-            run(&Vec::from_iter(command.split(' ')), &files)?.ensure_code(0)?;
+            run(&command.split(' ').collect::<Vec<_>>(), &files)?.ensure_code(0)?;
         }
         let ended = run(&["publish", "--take-over", "example.org"], &files)?;
         ensure!(ended.stderr.contains("no publisher"), "{ended:?}");
@@ -466,7 +467,8 @@ fn only_health_ignores_portolan_at() -> anyhow::Result<()> {
             .corefile(&site.ports.fill(corefile))
             .args(arguments.iter().copied())
             .start()?;
-        let (status, text) = (process.wait()?, process.lines().concat());
+        let status = process.wait()?;
+        let text = process.lines().concat();
         let has_tried = text.contains("PORTOLAN_AT");
         ensure!(
             status.success() && has_tried != (arguments == ["health"]),

@@ -79,8 +79,11 @@ fn docker_block(zones: &str, engine: &EngineFixture, lines: &str) -> String {
 
 fn subjects(site: &TestServer, code: &str) -> anyhow::Result<Vec<String>> {
     let status = api_get(site, "status")?;
-    let problems = status["problems"].as_array().into_iter().flatten();
-    let problems = problems.filter(|it| it["code"] == code);
+    let problems = status["problems"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|it| it["code"] == code);
     Ok(problems
         .filter_map(|it| it["subject"].as_str())
         .map(str::to_owned)
@@ -129,7 +132,8 @@ fn a_label_outside_its_block_is_a_problem_until_the_zone_is_added() -> anyhow::R
 
 #[test]
 fn a_hidden_pool_is_a_problem_but_deliberate_setups_are_not() -> anyhow::Result<()> {
-    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
+    let engine = EngineFixture::start()?;
+    let upstream = ScriptedUpstream::answering(60)?;
     engine.run(
         "web",
         "app.lab.org,app.lab.net,nas.lab.org,old.lab.org,*.lab.org",

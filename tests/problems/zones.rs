@@ -240,10 +240,8 @@ fn lower_serial_replaces_a_secondary_zone_once_it_has_expired() -> anyhow::Resul
 
 #[test]
 fn a_primary_continues_above_a_secondary_that_was_down_at_its_start() -> anyhow::Result<()> {
-    let (ports, edited) = (
-        ServerPorts::choose(),
-        format!("{}www A 192.0.2.2\n", zone(1, 3600)),
-    );
+    let ports = ServerPorts::choose();
+    let edited = format!("{}www A 192.0.2.2\n", zone(1, 3600));
     let primary = serve(
         &transfer_to(&ports.server().to_string()),
         &[("db", &edited)],
@@ -304,10 +302,8 @@ fn a_full_disk_is_a_problem_and_keeps_no_partial_copy() -> anyhow::Result<()> {
 #[test]
 fn one_of_two_primaries_and_the_store_are_problems_while_they_fail() -> anyhow::Result<()> {
     let zone = zone(1, 4);
-    let (first, second) = (
-        serve(&transfer_to("*"), &[("db", &zone)])?,
-        serve(&transfer_to("*"), &[])?,
-    );
+    let first = serve(&transfer_to("*"), &[("db", &zone)])?;
+    let second = serve(&transfer_to("*"), &[])?;
     let failing = second.ports.server().to_string();
     let directive = secondary_of(
         &format!("{} {failing}", first.ports.server()),
@@ -403,7 +399,8 @@ fn keys_that_are_inactive_broken_or_exposed_are_problems() -> anyhow::Result<()>
 
 #[test]
 fn a_zone_that_differs_between_members_for_a_minute_is_a_problem() -> anyhow::Result<()> {
-    let (engine, ports) = (EngineFixture::start()?, [free_port(), free_port()]);
+    let engine = EngineFixture::start()?;
+    let ports = [free_port(), free_port()];
     let member = |name: &str, port: u16, seed: u16, zone: &str| {
         let properties = format!(
             "cluster_enabled true\nnode_name {name}\ncluster_bind_addr 127.0.0.1\n\
@@ -426,7 +423,9 @@ fn a_zone_that_differs_between_members_for_a_minute_is_a_problem() -> anyhow::Re
 )]
 fn signatures_that_expire_are_a_problem_for_a_file_and_its_copy() -> anyhow::Result<()> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    let (past, soon, later) = (now - 3600, now + 3, now + 3600);
+    let past = now - 3600;
+    let soon = now + 3;
+    let later = now + 3600;
     let signed = |serial, signatures: &[(&str, u64)]| {
         let lines = signatures.iter().map(|(rtype, expiration)| {
             format!("@ RRSIG {rtype} 13 2 60 {expiration} 20200101000000 1 @ AAAA\n")

@@ -71,8 +71,8 @@ fn the_variables_of_external_dns_docker_are_enough() -> anyhow::Result<()> {
         ensure!(http::get(health, "/healthz")?.0 == 200);
         let metrics = || Some(http::get(health, "/metrics").ok()?.1);
         let managed = "external_dns_docker_records_managed 1";
-        let found = eventually(|| metrics().filter(|text| text.contains(managed)));
-        found.with_context(|| format!("{:?}", metrics()))?;
+        eventually(|| metrics().filter(|text| text.contains(managed)))
+            .with_context(|| format!("{:?}", metrics()))?;
     }
     Ok(())
 }
@@ -177,8 +177,9 @@ fn the_log_level_and_the_shutdown_timeout_apply_while_the_dns_server_is_down() -
         process.signal(Signal::SIGTERM)?;
         ensure!(process.wait()?.success());
         let log = process.lines().join("\n");
-        let levels = ["DEBUG", "INFO", "WARN", "ERROR"].into_iter();
-        let found = levels.filter(|it| log.contains(&format!("\"level\":\"{it}\"")));
+        let found = ["DEBUG", "INFO", "WARN", "ERROR"]
+            .into_iter()
+            .filter(|it| log.contains(&format!("\"level\":\"{it}\"")));
         ensure!(Vec::from_iter(found).join(" ") == wanted, "{level}: {log}");
         ensure!(
             log.contains("shutdown timeout exceeded") == (level != "error"),
@@ -202,7 +203,7 @@ fn a_flag_of_external_dns_docker_is_answered_with_its_equivalent() -> anyhow::Re
         ("--docker-tls-ca=ca.pem", "DOCKER_CERT_PATH"),
     ] {
         let line = format!("-conf missing {line}");
-        let ended = run(&Vec::from_iter(line.split(' ')), &[])?;
+        let ended = run(&line.split(' ').collect::<Vec<_>>(), &[])?;
         ended.ensure_code(2)?;
         ensure!(
             ended.stderr.contains(advice) && !ended.stderr.contains("c2VjcmV0"),

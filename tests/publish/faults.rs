@@ -46,7 +46,8 @@ impl FaultyProxy {
     /// Starts a proxy in front of `server`.
     fn start(server: SocketAddr, fault: TransferFault) -> anyhow::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let (addr, stats) = (listener.local_addr()?, Arc::<ProxyStats>::default());
+        let addr = listener.local_addr()?;
+        let stats = Arc::<ProxyStats>::default();
         let shared = Arc::clone(&stats);
         thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
@@ -161,8 +162,8 @@ fn a_transfer_that_is_cut_or_altered_anywhere_changes_nothing() -> anyhow::Resul
             }
             let proxy = FaultyProxy::start(peer.addr(), fault)?;
             let publisher = PublisherFixture::start(proxy.addr, "timeout 1s")?;
-            let line = eventually(|| publisher.site.line("reconciliation failed"));
-            line.with_context(|| format!("{fault:?}: {}", publisher.site.output()))?;
+            eventually(|| publisher.site.line("reconciliation failed"))
+                .with_context(|| format!("{fault:?}: {}", publisher.site.output()))?;
             ensure!(proxy.stats.spoiled.load(Ordering::Relaxed) > 0, "{fault:?}");
             let updates = proxy.stats.updates.load(Ordering::Relaxed);
             ensure!(updates == 0, "{fault:?}: {updates} updates");

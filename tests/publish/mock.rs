@@ -31,10 +31,10 @@ impl MockProviders {
             .start()?;
         let port = eventually(|| {
             let lines = process.lines();
-            let port = lines
+            lines
                 .iter()
-                .find_map(|line| line.strip_prefix("port ")?.parse().ok());
-            port.with_context(|| lines.join("\n"))
+                .find_map(|line| line.strip_prefix("port ")?.parse().ok())
+                .with_context(|| lines.join("\n"))
         })?;
         Ok(Self {
             port,
@@ -68,10 +68,8 @@ impl MockProviders {
 
     /// Returns the sorted types and values of `label.example.org`.
     pub(crate) fn values(&self, account: &str, label: &str) -> anyhow::Result<String> {
-        let (zone, name) = (
-            self.control(account, "zone")?,
-            format!("{label}.example.org "),
-        );
+        let zone = self.control(account, "zone")?;
+        let name = format!("{label}.example.org ");
         let records = zone.lines().filter_map(|line| line.strip_prefix(&name));
         Ok(records
             .flat_map(|it| it.split(' ').take(2))

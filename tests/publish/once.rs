@@ -12,7 +12,8 @@ use crate::server::ServerPorts;
 #[test]
 #[ignore = "needs bind, dig"]
 fn one_cycle_publishes_and_a_withdrawal_leaves_the_zone_as_it_was() -> anyhow::Result<()> {
-    let (peer, mut engine) = (UpdateServerKind::Bind.start()?, FakeEngine::in_temp_dir()?);
+    let peer = UpdateServerKind::Bind.start()?;
+    let mut engine = FakeEngine::in_temp_dir()?;
     let before = peer.records()?;
     for n in 0..8 {
         engine.control().run(container(
@@ -125,7 +126,8 @@ fn the_log_claims_no_change_and_no_further_attempt_that_is_not_made() -> anyhow:
 
 /// Runs `portolan publish` with `flags` and checks that it exits with `code`.
 pub(super) fn publish(corefile: &str, flags: &[&str], code: i32) -> anyhow::Result<CommandOutput> {
-    let (corefile, key) = (ServerPorts::choose().fill(corefile), key_file());
+    let corefile = ServerPorts::choose().fill(corefile);
+    let key = key_file();
     let files = [
         ("Corefile", &*corefile),
         ("portolan.key", &key),

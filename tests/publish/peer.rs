@@ -139,15 +139,18 @@ impl UpdateServer {
         let text = dig(self.addr(), &["example.org", "axfr", "-y", &key])?;
         ensure!(text.contains(";; XFR size"), "{text}");
         let is_record = |line: &&str| !line.is_empty() && !line.starts_with(';');
-        let records = text.lines().filter(is_record);
-        let records = records.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+        let records = text
+            .lines()
+            .filter(is_record)
+            .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
         let is_content = |line: &String| !line.contains(" SOA ") && !line.contains(" TSIG ");
         Ok(records.filter(is_content).collect())
     }
 
     /// Updates the zone as another client would, with the nsupdate commands in `lines`.
     pub(super) fn update(&self, lines: &str) -> anyhow::Result<()> {
-        let (address, port) = (self.addr().ip(), self.addr().port());
+        let address = self.addr().ip();
+        let port = self.addr().port();
         let text = format!("server {address} {port}\nzone example.org\n{lines}\nsend\n");
         let file = self.server.process.directory().join("update");
         std::fs::write(&file, text)?;
@@ -190,14 +193,16 @@ fn knot(zone: &str) -> ServerBuilder {
 /// Creates the database of PowerDNS and starts the server, without waiting until it serves.
 fn start_power_dns(zone: &str) -> anyhow::Result<OutsideServer> {
     program::require(&["pdns_server", "pdnsutil", "sqlite3"])?;
-    let (addr, tools) = (free_address(), program::tools_directory());
+    let addr = free_address();
+    let tools = program::tools_directory();
     let is_unpacked = tools.join("bin/pdns_server").exists();
     let root = if is_unpacked {
         tools.join("root")
     } else {
         "/".into()
     };
-    let (port, root) = (addr.port(), root.display());
+    let port = addr.port();
+    let root = root.display();
     let configuration = format!(
         "launch=gsqlite3\ngsqlite3-database=pdns.db\nlocal-address=127.0.0.1\nlocal-port={port}\n\
          dnsupdate=yes\nallow-dnsupdate-from=127.0.0.0/8\nsocket-dir=.\ndaemon=no\nguardian=no\n\

@@ -27,7 +27,8 @@ fn start(engine: &FakeEngine, bind: &UpdateServer, linger: &str) -> anyhow::Resu
 #[ignore = "needs bind, dig"]
 fn a_stopped_container_yields_to_a_running_one_but_a_restart_writes_nothing() -> anyhow::Result<()>
 {
-    let (engine, bind) = (FakeEngine::in_temp_dir()?, UpdateServerKind::Bind.start()?);
+    let engine = FakeEngine::in_temp_dir()?;
+    let bind = UpdateServerKind::Bind.start()?;
     let control = engine.control();
     control.run(container("one", NAME, "192.0.2.1"));
     control.run(container("two", NAME, "192.0.2.2"));
@@ -51,7 +52,8 @@ fn a_stopped_container_yields_to_a_running_one_but_a_restart_writes_nothing() ->
 #[test]
 #[ignore = "needs bind, dig"]
 fn a_name_stays_if_its_container_was_replaced_together_with_the_server() -> anyhow::Result<()> {
-    let (engine, bind) = (FakeEngine::in_temp_dir()?, UpdateServerKind::Bind.start()?);
+    let engine = FakeEngine::in_temp_dir()?;
+    let bind = UpdateServerKind::Bind.start()?;
     let control = engine.control();
     control.run(app("app", "192.0.2.1"));
     control.run(app("gone", "192.0.2.1"));

@@ -68,8 +68,8 @@ fn names_come_and_change_and_go_with_containers_and_the_rest_stays() -> anyhow::
             ("j", "ns.example.org", "hand.example.org"),
         ] {
             engine.run(container(id, name, target));
-            let line = eventually(|| publisher.site.line(&format!("\"name\":\"{name}.\"")));
-            line.with_context(|| format!("nothing is said of {name}: {}", context()))?;
+            eventually(|| publisher.site.line(&format!("\"name\":\"{name}.\"")))
+                .with_context(|| format!("nothing is said of {name}: {}", context()))?;
         }
         for id in ["b", "c", "g", "h", "i", "j"] {
             engine.destroy(id);

@@ -40,14 +40,15 @@ fn wrong_key_clock_permission_or_zone_is_named() -> anyhow::Result<()> {
             let corefile = corefile.replace("zone example.org", zone);
             let site =
                 TestServer::start_with(&corefile, |launch, _| prepare(launch.file("a.key", file)))?;
-            let line = eventually(|| site.line("reconciliation failed"));
-            let line = line.with_context(|| format!("{kind:?}, {wanted}: {}", site.output()))?;
+            let line = eventually(|| site.line("reconciliation failed"))
+                .with_context(|| format!("{kind:?}, {wanted}: {}", site.output()))?;
             ensure!(line.contains(wanted), "{kind:?}: {line}\nlacks {wanted:?}");
             ensure!(line.contains("\"hint\":"), "{kind:?}: {line}");
             ensure!(!site.output().contains(SECRET), "{}", site.output());
             Ok(())
         };
-        let (own, plainly) = ("zone example.org", |launch: ProcessBuilder| launch);
+        let own = "zone example.org";
+        let plainly = |launch: ProcessBuilder| launch;
         let name = key("nobody", "hmac-sha256", SECRET);
         check(
             &name,

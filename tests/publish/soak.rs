@@ -28,10 +28,8 @@ const TARGET: &str = "198.51.100.1";
 #[ignore = "needs bind, dig, python"]
 fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
-    let (peer, is_faulty) = (
-        UpdateServerKind::Bind.start()?,
-        Arc::new(AtomicBool::new(false)),
-    );
+    let peer = UpdateServerKind::Bind.start()?;
+    let is_faulty = Arc::new(AtomicBool::new(false));
     let mut directives = String::new();
     for fault in FAULTS {
         peer.update(&format!(
@@ -200,14 +198,16 @@ fn relay_with_fault(
     good: usize,
 ) -> io::Result<()> {
     let mut server = TcpStream::connect(server)?;
-    let (mut from, mut to) = (client.try_clone()?, server.try_clone()?);
+    let mut from = client.try_clone()?;
+    let mut to = server.try_clone()?;
     thread::spawn(move || {
         drop(io::copy(&mut from, &mut to));
         to.shutdown(Shutdown::Both)
     });
     for number in 0.. {
         let mut message = receive(&mut server)?;
-        let (is_update, middle) = (message[2] >> 3 & 15 == 5, message.len() / 2);
+        let is_update = message[2] >> 3 & 15 == 5;
+        let middle = message.len() / 2;
         match fault.filter(|_| is_update || number >= good) {
             Some("hang") => continue,
             Some("refuse") => message[3] |= 2,

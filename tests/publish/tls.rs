@@ -16,11 +16,9 @@ use crate::server::TestServer;
 #[ignore = "needs bind, dig, python"]
 fn updates_go_only_to_servers_with_a_trusted_certificate() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
-    let (authority, stranger, runtime) = (
-        TestAuthority::new()?,
-        TestAuthority::new()?,
-        Runtime::new()?,
-    );
+    let authority = TestAuthority::new()?;
+    let stranger = TestAuthority::new()?;
+    let runtime = Runtime::new()?;
     let identity = authority.issue(&["127.0.0.1"], CertificateValidity::Current)?;
     let port = free_port();
     let peer = UpdateServerKind::bind_with_tls(&identity, port)?;

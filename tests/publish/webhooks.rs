@@ -27,10 +27,8 @@ fn a_webhook_that_refuses_random_names_loses_no_other_name() -> anyhow::Result<(
     let mock = MockProviders::start()?;
     let rounds = std::env::var("PORTOLAN_WEBHOOK_ROUNDS").map_or(Ok(ROUNDS), |it| it.parse())?;
     let directory = tempfile::tempdir()?;
-    let (hosts, next) = (
-        directory.path().join("hosts"),
-        directory.path().join("next"),
-    );
+    let hosts = directory.path().join("hosts");
+    let next = directory.path().join("next");
     std::fs::write(&hosts, "")?;
     let mut directives = format!("hosts {}\n", hosts.display());
     for (account, lines) in ROUTERS {
@@ -42,8 +40,11 @@ fn a_webhook_that_refuses_random_names_loses_no_other_name() -> anyhow::Result<(
         // The last round refuses nothing, so the names that were refused have to recover.
         let (refused, others): (Vec<u8>, Vec<u8>) = (0..NAMES)
             .partition(|n| round < rounds && roll("refused", round, *n).is_multiple_of(4));
-        let staying = others.iter().filter(|n| record(round, **n).is_some());
-        let staying: Vec<String> = staying.map(name).collect();
+        let staying: Vec<String> = others
+            .iter()
+            .filter(|n| record(round, **n).is_some())
+            .map(name)
+            .collect();
         let refused: Vec<String> = refused.iter().map(name).collect();
         for (account, _) in ROUTERS {
             mock.control(account, "watch")?;

@@ -58,7 +58,8 @@ fn the_event_stream_sends_each_new_entry_once_and_only_on_request() -> anyhow::R
         curl.wait_for_line("event: status")?;
         anyhow::Ok(curl)
     };
-    let (queries, usual) = (listen("?only=query,status")?, listen("")?);
+    let queries = listen("?only=query,status")?;
+    let usual = listen("")?;
     for name in ["first.flood.test", "second.flood.test"] {
         fixture.ask(TABLET, name)?;
         fixture.ask(TABLET, name)?;

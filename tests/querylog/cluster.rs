@@ -21,7 +21,8 @@ fn either_member_shows_one_list_and_clears_both() -> anyhow::Result<()> {
     let members = start()?;
     for member in &members {
         let items = eventually(|| {
-            let (mut items, mut after) = (Vec::new(), String::new());
+            let mut items = Vec::new();
+            let mut after = String::new();
             for _ in 0..2 {
                 let list = api(&member.server, "GET", &format!("queries?limit=4{after}"))?;
                 ensure!(list["total"] == 6, "{list}");
@@ -30,7 +31,10 @@ fn either_member_shows_one_list_and_clears_both() -> anyhow::Result<()> {
             }
             Ok(items)
         })?;
-        let names = Vec::from_iter((0..6).rev().map(|it| format!("q{it}.flood.test.")));
+        let names: Vec<_> = (0..6)
+            .rev()
+            .map(|it| format!("q{it}.flood.test."))
+            .collect();
         ensure!(column(&items, "name") == names, "{items:?}");
         ensure!(
             column(&items, "member") == ["attic", "nas"].repeat(3),

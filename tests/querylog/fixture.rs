@@ -162,7 +162,8 @@ impl QueryLogFixture {
     }
 
     fn exchange(&self, host: u8, query: &[u8]) -> anyhow::Result<Vec<u8>> {
-        let (socket, mut response) = (client_socket(&self.server, host)?, vec![0; 1232]);
+        let socket = client_socket(&self.server, host)?;
+        let mut response = vec![0; 1232];
         socket.send(query)?;
         let length = socket.recv(&mut response)?;
         response.truncate(length);
@@ -225,7 +226,8 @@ pub(super) fn flood(
     numbers: Range<u32>,
     label: fn(u32) -> String,
 ) -> anyhow::Result<()> {
-    let (socket, mut response) = (client_socket(server, host)?, [0; 512]);
+    let socket = client_socket(server, host)?;
+    let mut response = [0; 512];
     let mut in_flight = 0;
     for number in numbers {
         let name: Name = format!("{}.flood.test", label(number)).parse()?;
@@ -278,8 +280,11 @@ pub(crate) fn await_entries(
 
 /// Returns one text field of each item.
 pub(crate) fn column<'a>(items: &'a [Value], field: &str) -> Vec<&'a str> {
-    let texts = items.iter().map(|item| item[field].as_str());
-    texts.map(Option::unwrap_or_default).collect()
+    items
+        .iter()
+        .map(|item| item[field].as_str())
+        .map(Option::unwrap_or_default)
+        .collect()
 }
 
 /// Runs a command over the server's socket.
@@ -304,7 +309,10 @@ pub(crate) fn files(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
 
 /// Returns whether any file in a directory contains `text`.
 pub(crate) fn is_stored(directory: &Path, text: &str) -> anyhow::Result<bool> {
-    let contents = files(directory)?.into_iter().map(fs::read);
-    let contents = contents.collect::<Result<Vec<_>, _>>()?.concat();
+    let contents = files(directory)?
+        .into_iter()
+        .map(fs::read)
+        .collect::<Result<Vec<_>, _>>()?
+        .concat();
     Ok(contents.windows(text.len()).any(|it| it == text.as_bytes()))
 }

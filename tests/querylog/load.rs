@@ -19,9 +19,11 @@ fn under_load(
     let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
         let load = scope.spawn(|| {
-            let starts = (0..2_000).step_by(50).cycle();
-            let mut starts = starts.take_while(|_| !is_done.load(Ordering::Relaxed));
-            starts.try_for_each(|start| flood(server, TELEVISION, start..start + 50, distinct))
+            (0..2_000)
+                .step_by(50)
+                .cycle()
+                .take_while(|_| !is_done.load(Ordering::Relaxed))
+                .try_for_each(|start| flood(server, TELEVISION, start..start + 50, distinct))
         });
         let result = work();
         is_done.store(true, Ordering::Relaxed);
@@ -58,7 +60,8 @@ fn timing_a_flood_of_names_spares_other_clients_and_a_full_history_is_searched_p
         flood(server, TELEVISION, sent..sent + 5_000, distinct)?;
         sent += 5_000;
         let list = api(server, "GET", "queries?limit=1")?;
-        let (last_id, total) = (list["items"][0]["id"].as_u64(), list["total"].as_u64());
+        let last_id = list["items"][0]["id"].as_u64();
+        let total = list["total"].as_u64();
         ensure!(last_id > total.map(|total| total + 3_000), "{list}");
         Ok(())
     })?;
@@ -78,12 +81,12 @@ fn timing_a_flood_of_names_spares_other_clients_and_a_full_history_is_searched_p
     fixture.await_entries("client=kids-tablet", 300)?;
 
     fixture.server.end()?;
-    let sizes = fixture
+    let size = fixture
         .files()?
         .into_iter()
         .filter(|path| !path.ends_with("statistics"))
-        .map(|it| Ok(it.metadata()?.len()));
-    let size = sizes.sum::<anyhow::Result<u64>>()?;
+        .map(|it| Ok(it.metadata()?.len()))
+        .sum::<anyhow::Result<u64>>()?;
     ensure!((64 << 10..256 << 10).contains(&size), "{size}");
     Ok(())
 }
@@ -94,7 +97,8 @@ fn paging_ends_without_repeating_or_skipping_while_queries_arrive() -> anyhow::R
     flood(&fixture.server, TELEVISION, 0..500, distinct)?;
     fixture.await_entries("", 500)?;
     under_load(&fixture.server, || {
-        let (mut ids, mut after) = (Vec::new(), String::new());
+        let mut ids = Vec::new();
+        let mut after = String::new();
         loop {
             let list = api(&fixture.server, "GET", &format!("queries?limit=170{after}"))?;
             let items = list["items"].as_array().context("no items")?;
@@ -112,7 +116,7 @@ fn paging_ends_without_repeating_or_skipping_while_queries_arrive() -> anyhow::R
         Ok(())
     })?;
     let output = fixture.command(&["--limit", "450"])?;
-    let lines = BTreeSet::from_iter(output.stdout.lines());
+    let lines: BTreeSet<_> = output.stdout.lines().collect();
     ensure!(
         lines.len() == 451 && output.stderr.contains("450 of"),
         "{}",
@@ -128,7 +132,8 @@ fn clear_during_searches_and_under_load_removes_the_entries_and_the_files() -> a
     fixture.await_entries("", 1_000)?;
     fixture.server.end()?;
     fixture.restart()?;
-    let (server, stored) = (&fixture.server, fixture.files()?);
+    let server = &fixture.server;
+    let stored = fixture.files()?;
     ensure!(!stored.is_empty());
     under_load(server, || {
         thread::scope(|scope| {

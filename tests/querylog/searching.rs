@@ -52,8 +52,12 @@ fn a_client_and_a_name_together_match_only_entries_with_both() -> anyhow::Result
     let fixture = start()?;
     let output = fixture.command(&["games", "--client", "television", "--since", "1h"])?;
     output.ensure_code(0)?;
-    let lines = Vec::from_iter(output.stdout.lines());
-    let words = Vec::from_iter(lines.iter().flat_map(|it| it.split_whitespace()).skip(10));
+    let lines: Vec<_> = output.stdout.lines().collect();
+    let words: Vec<_> = lines
+        .iter()
+        .flat_map(|it| it.split_whitespace())
+        .skip(10)
+        .collect();
     let expected = [
         "television",
         "games.flood.test",
@@ -140,10 +144,8 @@ fn html_and_terminal_escapes_in_a_name_are_shown_as_text() -> anyhow::Result<()>
 #[test]
 fn a_bad_filter_gets_status_400_with_the_name_of_its_parameter() -> anyhow::Result<()> {
     let fixture = QueryLogFixture::start("querylog")?;
-    let (port, long) = (
-        fixture.server.ports.health,
-        format!("queries?q={}", "a".repeat(256)),
-    );
+    let port = fixture.server.ports.health;
+    let long = format!("queries?q={}", "a".repeat(256));
     for (path, parameter) in [
         (&*long, "q"),
         ("queries?client=192.0.2.300", "client"),

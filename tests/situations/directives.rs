@@ -151,7 +151,8 @@ fn blocklist(it: &mut Instance) -> anyhow::Result<String> {
     let upstream = forward(it)?;
     let mut listed = "ads.example.org";
     if it.address == scenarios::FIRST_ADDRESS {
-        (listed, it.address) = (NAME, Ipv4Addr::UNSPECIFIED);
+        listed = NAME;
+        it.address = Ipv4Addr::UNSPECIFIED;
     }
     let list = it.write("list", &format!("{listed}\n"))?;
     Ok(format!(
@@ -231,7 +232,8 @@ fn docker_cluster(it: &mut Instance) -> anyhow::Result<String> {
 }
 
 fn dynupdate(it: &mut Instance) -> anyhow::Result<String> {
-    let (seed, directory) = (it.zone_file()?, it.directory.display());
+    let seed = it.zone_file()?;
+    let directory = it.directory.display();
     Ok(format!(
         "dynupdate {{\nfile {seed}\ndatabase {directory}/records\n}}"
     ))
@@ -291,7 +293,8 @@ fn pool(it: &mut Instance) -> anyhow::Result<String> {
 }
 
 fn publish(it: &mut Instance) -> anyhow::Result<String> {
-    let (provider, address) = (MockProviders::start()?, it.address);
+    let provider = MockProviders::start()?;
+    let address = it.address;
     let token = it.write("token", TOKEN)?;
     let account = format!("cloudflare-{}", address.octets()[3]);
     let lines = provider
@@ -322,7 +325,8 @@ fn secondary(it: &mut Instance) -> anyhow::Result<String> {
         file(it)?
     );
     let primary = TestServer::launch(portolan(), &corefile)?;
-    let (from, store) = (primary.addr(), it.directory.display());
+    let from = primary.addr();
+    let store = it.directory.display();
     let lines = format!("secondary {{\ntransfer from {from}\nstore {store}\n}}");
     it.peers.push(Box::new(primary));
     Ok(lines)

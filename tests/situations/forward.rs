@@ -70,7 +70,8 @@ fn explain_names_the_forward_that_answers_after_next() -> anyhow::Result<()> {
         reply.soa(60, 60).send()
     })?;
     let second = ScriptedUpstream::answering(60)?;
-    let (first, second) = (first.addr(), second.addr());
+    let first = first.addr();
+    let second = second.addr();
     let server = TestServer::start(&format!(
         ".:@dns {{\nhealth 127.0.0.1:@health\n\
          forward . {first} {{\nnext NXDOMAIN\n}}\nforward . {second}\n}}\n"
@@ -117,7 +118,8 @@ fn rebind_protection_applies_to_the_forward_that_answers() -> anyhow::Result<()>
 fn blocking_applies_to_the_target_that_rewrite_gives_an_upstream_alias() -> anyhow::Result<()> {
     let target: Name = "x.old.example".parse()?;
     let upstream = ScriptedUpstream::start(move |query| {
-        let (reply, name) = (ReplyBuilder::to(query), query.qname.to_name());
+        let reply = ReplyBuilder::to(query);
+        let name = query.qname.to_name();
         match name.to_string().as_str() {
             "www.example." => reply
                 .answer_of(&name, Rtype::CNAME, 60, target.as_wire())

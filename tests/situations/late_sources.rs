@@ -351,10 +351,8 @@ fn pool(column: Column) -> anyhow::Result<()> {
 }
 
 fn public_address(column: Column) -> anyhow::Result<()> {
-    let (engine, service) = (
-        FakeEngine::in_temp_dir()?,
-        FakeHttpService::start("127.0.0.1", free_port())?,
-    );
+    let engine = FakeEngine::in_temp_dir()?;
+    let service = FakeHttpService::start("127.0.0.1", free_port())?;
     let expected = Expected {
         subject: "the address of app.example.org",
         wait: Duration::from_mins(5),

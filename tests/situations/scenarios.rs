@@ -94,10 +94,8 @@ pub(super) fn it_ends_when_removed_and_starts_when_added_again(setup: Setup) -> 
 }
 
 pub(super) fn twin_blocks_keep_their_own_state(setup: Setup) -> anyhow::Result<()> {
-    let (inside, outside) = (
-        Site::new(setup)?,
-        Site::with_address(setup, [192, 0, 2, 2].into())?,
-    );
+    let inside = Site::new(setup)?;
+    let outside = Site::with_address(setup, [192, 0, 2, 2].into())?;
     // Views with one name are the harder case of views.
     for ([inside_selector, outside_selector], outside_ip) in [SELECTORS[0], SELECTORS[2]] {
         let first = block(inside_selector, &inside.lines);
@@ -173,11 +171,10 @@ pub(super) fn silent_peers_of_other_directives_do_not_hold_it_up(
     setup: Setup,
 ) -> anyhow::Result<()> {
     let site = Site::new(setup)?;
-    let (silent_dns, listener) = (
-        ScriptedUpstream::silent()?,
-        TcpListener::bind("127.0.0.1:0")?,
-    );
-    let (dns, http) = (silent_dns.addr(), listener.local_addr()?);
+    let silent_dns = ScriptedUpstream::silent()?;
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let dns = silent_dns.addr();
+    let http = listener.local_addr()?;
     let others = format!(
         "a.test:@dns {{\nbind 127.0.0.1\nsecondary {{\ntransfer from {dns}\n}}\n}}\n\
          b.test:@dns {{\nbind 127.0.0.1\netcd {{\nendpoint http://{http}\n}}\n}}\n\

@@ -70,11 +70,13 @@ fn a_new_secondary_does_not_start_with_the_zone_of_the_other_block() -> anyhow::
 fn secondaries_with_one_store_keep_their_own_zones_after_a_restart() -> anyhow::Result<()> {
     for ([inside, outside], outside_ip) in SELECTORS {
         let store = tempfile::tempdir()?;
-        let (mut corefile, mut primaries) = (String::new(), Vec::new());
+        let mut corefile = String::new();
+        let mut primaries = Vec::new();
         for (selector, address) in [(inside, "10.0.0.1"), (outside, "192.0.2.1")] {
             let command = portolan().file("zone", &zone(1, address));
             let primary = TestServer::launch(command, &block("bind 127.0.0.1", "file zone"))?;
-            let (from, store) = (primary.addr(), store.path().display());
+            let from = primary.addr();
+            let store = store.path().display();
             corefile += &block(
                 selector,
                 &format!("secondary {{\ntransfer from {from}\nstore {store}\n}}"),

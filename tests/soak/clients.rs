@@ -143,7 +143,8 @@ impl SoakClients {
     /// Sends one query, sometimes over TCP or with the DO bit, and records a failure unless the
     /// answer is in `right`.
     pub(super) fn query_and_check(&self, member: u16, name: &str, right: &[String]) {
-        let (count, name) = (self.queries.fetch_add(1, Relaxed), self.numbered(name));
+        let count = self.queries.fetch_add(1, Relaxed);
+        let name = self.numbered(name);
         // The periods are primes greater than the number of names, so that every name is queried in
         // every way.
         let client = if count % 37 < 4 {

@@ -126,10 +126,8 @@ impl<'a> SoakEnvironment<'a> {
         let key = format!("hmac-sha256:xfr:{SECRET}");
         for (peer, primary) in &self.secondaries {
             eventually(|| {
-                let (copy, zone) = (
-                    transfer(peer.addr(), &[])?,
-                    transfer(*primary, &["-y", &key])?,
-                );
+                let copy = transfer(peer.addr(), &[])?;
+                let zone = transfer(*primary, &["-y", &key])?;
                 ensure!(copy == zone, "{} differs: {:?}", peer.addr(), &copy ^ &zone);
                 Ok(())
             })?;
@@ -206,8 +204,12 @@ impl<'a> SoakEnvironment<'a> {
 
     /// Kills the second member, and starts it again when the first one has withdrawn its names.
     fn kill_member(&mut self) -> anyhow::Result<()> {
-        let own = self.containers.iter().filter(|(number, _)| number % 2 == 1);
-        let own: Vec<_> = own.map(|(number, _)| record(*number)).collect();
+        let own: Vec<_> = self
+            .containers
+            .iter()
+            .filter(|(number, _)| number % 2 == 1)
+            .map(|(number, _)| record(*number))
+            .collect();
         let gone: Vec<_> = own.iter().map(|(name, _)| (&**name, GONE)).collect();
         let back: Vec<_> = own
             .iter()

@@ -79,10 +79,9 @@ impl ExternalServices {
 
     /// Returns the environment variables with which a member's Corefile refers to these servers.
     pub(super) fn variables(&self, number: u16) -> CorefileVariables {
-        let own = SECONDARIES
+        let own: Vec<_> = SECONDARIES
             .iter()
-            .filter(|(.., primary)| *primary == number);
-        let own: Vec<_> = own
+            .filter(|(.., primary)| *primary == number)
             .map(|(_, port, _)| format!("127.0.0.1:{port}"))
             .collect();
         vec![

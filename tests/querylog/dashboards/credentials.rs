@@ -20,12 +20,14 @@ fn set_password(site: &QueryLogFixture, password: &str) -> anyhow::Result<()> {
 
 #[test]
 fn the_password_works_for_many_requests_at_once_until_it_changes() -> anyhow::Result<()> {
-    let (site, password) = (QueryLogFixture::start(BLOCKLIST)?, "grüne: Pferde");
+    let site = QueryLogFixture::start(BLOCKLIST)?;
+    let password = "grüne: Pferde";
     set_password(&site, password)?;
     // These are more than the failures that one client may have.
     thread::scope(|scope| {
-        let requests =
-            Vec::from_iter((0..20).map(|_| scope.spawn(|| site.read(password, "status"))));
+        let requests: Vec<_> = (0..20)
+            .map(|_| scope.spawn(|| site.read(password, "status")))
+            .collect();
         (requests.into_iter())
             .try_for_each(|request| request.join().expect("a request does not panic").map(drop))
     })?;

@@ -160,12 +160,11 @@ fn the_switches_change_the_answers_of_both_members() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs root, adguardhome, nginx"]
 fn the_actions_for_lists_change_the_answers_of_both_members() -> anyhow::Result<()> {
-    let (members, site) = (
-        QueryLogFixture::start_pair(BLOCKLIST)?,
-        ListServer::start()?,
-    );
+    let members = QueryLogFixture::start_pair(BLOCKLIST)?;
+    let site = ListServer::start()?;
     let mut client = HomeAssistant::connect(&members[0], &[])?;
-    let (url, game) = (site.url("/games.txt"), "game.example.net");
+    let url = site.url("/games.txt");
+    let game = "game.example.net";
     site.put("games.txt", "||game.example.net^\n")?;
     client.call(&json!(["add_url", "Games", url]))?;
     await_blocking(&members, TELEVISION, game, true)?;

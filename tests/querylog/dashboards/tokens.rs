@@ -34,7 +34,8 @@ fn send(
 
 /// Returns the paths of the API's description, of all links and forms of the console, and the others.
 fn all_paths(site: &QueryLogFixture) -> anyhow::Result<BTreeSet<String>> {
-    let (mut paths, mut next) = (BTreeSet::new(), vec!["/".to_owned()]);
+    let mut paths = BTreeSet::new();
+    let mut next = vec!["/".to_owned()];
     let mut pages = BTreeSet::new();
     while let Some(path) = next.pop() {
         if pages.insert(path.split(['?', '#']).next().unwrap_or_default().to_owned())
@@ -42,10 +43,10 @@ fn all_paths(site: &QueryLogFixture) -> anyhow::Result<BTreeSet<String>> {
         {
             let html = send(site, BEARER, "GET", &path, "")?.body;
             let html = String::from_utf8_lossy(&html).replace("&#38;", "&");
-            let attributes = html
+            let links = html
                 .split([' ', '>'])
-                .filter_map(|part| part.split_once("=\""));
-            let links = attributes.filter(|(name, _)| ["href", "action", "src"].contains(name));
+                .filter_map(|part| part.split_once("=\""))
+                .filter(|(name, _)| ["href", "action", "src"].contains(name));
             next.extend(links.map(|(_, link)| format!("/{}", link.trim_matches(['"', '.']))));
             paths.insert(path);
         }
@@ -78,7 +79,8 @@ fn a_read_only_token_changes_nothing_and_gets_no_names_on_any_route() -> anyhow:
         site.ask(TABLET, name)?;
     }
     site.await_entries("", 4)?;
-    let (before, paths) = (site.settings()?, all_paths(&site)?);
+    let before = site.settings()?;
+    let paths = all_paths(&site)?;
     ensure!(paths.len() > 90, "{paths:?}");
 
     let change = json!({"enabled": false, "name": "x", "url": "http://127.0.0.1:1/", "duration": 60_000, "data": {"enabled": false}});
@@ -133,7 +135,8 @@ fn a_read_only_token_changes_nothing_and_gets_no_names_on_any_route() -> anyhow:
 fn a_token_cannot_widen_its_rights() -> anyhow::Result<()> {
     let site = QueryLogFixture::start(BLOCKLIST)?;
     let secret = site.add_token(&["script"])?;
-    let (field, before) = (bearer(&secret), site.settings()?);
+    let field = bearer(&secret);
+    let before = site.settings()?;
     let backup = send(&site, &field, "GET", "/api/v1/backup", "")?.success()?;
     ensure!(!backup.contains("script"), "{backup}");
     for (path, body) in [
