@@ -99,13 +99,13 @@ impl FromStr for Interval {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let duration = text
-            .parse::<u16>()
-            .ok()
-            .map(|days| Duration::from_hours(24 * u64::from(days)))
-            .or_else(|| SignedDuration::parse(text).ok()?.non_negative());
-        duration
-            .map(|duration| Self(duration.min(MAX_INTERVAL)))
-            .ok_or(())
+        let duration = match text.parse::<u16>() {
+            Ok(days) => Duration::from_hours(24 * u64::from(days)),
+            Err(_) => SignedDuration::parse(text)
+                .ok()
+                .and_then(SignedDuration::non_negative)
+                .ok_or(())?,
+        };
+        Ok(Self(duration.min(MAX_INTERVAL)))
     }
 }

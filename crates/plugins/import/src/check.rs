@@ -128,12 +128,11 @@ impl Trial<'_> {
     fn check_records(&self, notes: &mut ImportNotes) {
         for records in self.draft.records.all() {
             let subject = format_args!("record {}", dotted(&records.name));
-            let name = records
-                .name
-                .parent()
-                .filter(|_| records.name.is_wildcard())
-                .and_then(|domain| samples(&domain).pop())
-                .unwrap_or_else(|| records.name.clone());
+            let sample = match records.name.parent() {
+                Some(domain) if records.name.is_wildcard() => samples(&domain).pop(),
+                _ => None,
+            };
+            let name = sample.unwrap_or_else(|| records.name.clone());
             let trace = self.records.look_up(&name, Rtype::A);
             match (trace.end, trace.aliases.last()) {
                 (Some(TracedLookupResult::Loop), _) => notes.has_no_effect(
@@ -180,18 +179,16 @@ impl Trial<'_> {
             return notes.has_no_effect(subject, "local records answer for all addresses in the domain; remove them with portolan record delete");
         }
         let clients = self.clients(&Audience::All);
-        let denials = clients
+        let denials: Option<Vec<_>> = clients
             .iter()
             .flat_map(|client| names.iter().map(move |name| (client, name)))
             .map(|(&(client, group), name)| {
                 self.rules
                     .winner(client, group, name)
                     .filter(|rule| rule.action == RuleAction::Deny)
-            });
-        if let Some(rule) = denials
-            .collect::<Option<Vec<_>>>()
-            .and_then(|mut rules| rules.pop())
-        {
+            })
+            .collect();
+        if let Some(rule) = denials.and_then(|mut rules| rules.pop()) {
             notes.has_no_effect(
                 subject,
                 format_args!(
@@ -207,12 +204,11 @@ impl Trial<'_> {
     }
 
     fn is_withheld(&self, name: &Name) -> bool {
-        let directive = self
-            .block
+        self.block
             .forward
             .iter()
-            .find(|directive| directive.covers(name));
-        directive.is_some_and(|directive| directive.is_local(name))
+            .find(|directive| directive.covers(name))
+            .is_some_and(|directive| directive.is_local(name))
     }
 
     /// Returns a client for each part of an audience that may be treated differently.

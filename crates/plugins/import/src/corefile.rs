@@ -158,12 +158,14 @@ impl CorefileDraft {
             0 => notes.differs(
                 Importance::Exposure,
                 "dns.port",
-                "the old server did not listen for plain DNS, but the Corefile does, on port 53; to prevent that, follow the manual's page on encrypted DNS",
+                "the old server did not listen for plain DNS, but the Corefile does, on port 53; \
+                 to prevent that, follow the manual's page on encrypted DNS",
             ),
             _ => {
                 self.port = Some(port);
                 let advice = format_args!(
-                    "the Corefile keeps port {port}, but devices ask port 53; unless another DNS server forwards to Portolan, set DNS_PORT=53"
+                    "the Corefile keeps port {port}, but devices ask port 53; unless another DNS \
+                     server forwards to Portolan, set DNS_PORT=53"
                 );
                 notes.differs(Importance::Outage, "dns.port", advice);
             }
@@ -223,10 +225,18 @@ impl QueryLogDraft {
         if self.is_off {
             return;
         }
-        let mut properties = Vec::from_iter(self.is_history_off.then(|| "history off".to_owned()));
-        properties.extend(self.stays_in_memory.then(|| "store off".to_owned()));
-        let max_age = self.max_age.map(|age| age.max(Duration::from_mins(1)));
-        properties.extend(max_age.map(|age| format!("max_age {}", duration_text(age))));
+
+        let mut properties = Vec::new();
+        if self.is_history_off {
+            properties.push("history off".to_owned());
+        }
+        if self.stays_in_memory {
+            properties.push("store off".to_owned());
+        }
+        if let Some(age) = self.max_age {
+            let age = age.max(Duration::from_mins(1));
+            properties.push(format!("max_age {}", duration_text(age)));
+        }
         properties.extend(word_lines("except", self.except.iter().map(dotted)));
         properties.extend(word_lines("except_clients", &self.except_clients));
         file.directive("querylog", properties);

@@ -162,7 +162,8 @@ impl SetupDraft {
         };
         let url = ListUrl::parse(&source.url).map_err(|error| match error {
             ListUrlError::NotHttp => anyhow!(
-                "only the Corefile can name a file; copy it next to the Corefile, and name it after '{directive}'"
+                "only the Corefile can name a file; copy it next to the Corefile, and name it \
+                 after '{directive}'"
             ),
             error => error.into(),
         })?;
@@ -250,7 +251,7 @@ impl SetupDraft {
             self.groups.len(),
             self.records.len()
         );
-        let mut settings = Vec::from_iter(self.named_lists().map(Setting::List));
+        let mut settings: Vec<_> = self.named_lists().map(Setting::List).collect();
         settings.extend(self.groups.values().cloned().map(Setting::Group));
         settings.extend(self.clients.values().cloned().map(Setting::Client));
         settings.extend(self.records.settings().chain(self.rules.settings()));

@@ -69,8 +69,9 @@ impl KeyTable {
     pub(super) fn index(&self) -> KeyIndex {
         let keys =
             |lists: &'static [&'static str]| lists.iter().flat_map(|list| list.split_whitespace());
-        let mut uses =
-            BTreeMap::from_iter(keys(self.irrelevant).map(|key| (key, KeyUse::Irrelevant)));
+        let mut uses: BTreeMap<_, _> = keys(self.irrelevant)
+            .map(|key| (key, KeyUse::Irrelevant))
+            .collect();
         uses.extend(keys(self.imported).map(|key| (key, KeyUse::Imported)));
         uses.extend(
             self.noted

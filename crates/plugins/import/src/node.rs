@@ -60,8 +60,11 @@ impl ConfigNode<'_> {
 
     /// Returns the lines of all items, except for empty ones and comments.
     pub(super) fn lines(self) -> Vec<String> {
-        let lines = |item: Self| Vec::from_iter(content_lines(&item.text()).map(str::to_owned));
-        self.items().flat_map(lines).collect()
+        let mut lines = Vec::new();
+        for item in self.items() {
+            lines.extend(content_lines(&item.text()).map(str::to_owned));
+        }
+        lines
     }
 
     /// Parses the value of `key`. An invalid one gets a note, and counts as missing.

@@ -124,7 +124,7 @@ pub(super) fn one_line(text: &str, length: usize) -> String {
     text.trim()
         .chars()
         .take(length)
-        .map(|it| if it.is_control() { ' ' } else { it })
+        .map(|c| if c.is_control() { ' ' } else { c })
         .collect()
 }
 

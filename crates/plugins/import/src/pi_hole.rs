@@ -52,8 +52,9 @@ fn import_rules(database: &GravityDatabase, groups: &CombinedGroups, draft: &mut
         .domains
         .iter()
         .filter(|entry| !domains::allows(entry.kind));
-    let blocking = lists.chain(denials).filter(|entry| entry.is_enabled);
-    let blocking_ids: BTreeSet<_> = blocking
+    let blocking_ids: BTreeSet<_> = lists
+        .chain(denials)
+        .filter(|entry| entry.is_enabled)
         .flat_map(|entry| entry.groups.iter().copied())
         .collect();
     let blocking_groups = groups.containing(&Vec::from_iter(blocking_ids));

@@ -69,14 +69,14 @@ fn adjust_rank(
             None => expressions.push(Rc::clone(rule)),
         }
     }
+
     let weak_rules = |draft: &SetupDraft| {
-        Vec::from_iter(
-            draft
-                .rules
-                .all()
-                .filter(|it| it.source.rank == rank)
-                .cloned(),
-        )
+        draft
+            .rules
+            .all()
+            .filter(|rule| rule.source.rank == rank)
+            .cloned()
+            .collect::<Vec<_>>()
     };
     let mut count = |pairs| {
         *comparisons += pairs;
@@ -86,12 +86,12 @@ fn adjust_rank(
         );
         Ok(())
     };
+
     for weak in weak_rules(draft) {
-        let name = weak.names.name().into_iter();
-        for strong in name
-            .flat_map(|name| by_name.enclosing(name.as_wire()))
-            .flatten()
-        {
+        let Some(name) = weak.names.name() else {
+            continue;
+        };
+        for strong in by_name.enclosing(name.as_wire()).flatten() {
             count(1)?;
             adjust(
                 draft,
@@ -101,6 +101,7 @@ fn adjust_rank(
             );
         }
     }
+
     for strong in &expressions {
         // Only one expression is compiled at a time, to bound the memory.
         let regex = strong.names.expression().and_then(Expression::compile);

@@ -130,13 +130,13 @@ impl ImportedRecords {
         is_boundary: impl Fn(&Name) -> bool,
         notes: &mut ImportNotes,
     ) {
-        for name in self
+        let names: Vec<_> = self
             .names
             .keys()
             .filter(|name| !name.is_wildcard())
             .cloned()
-            .collect::<Vec<_>>()
-        {
+            .collect();
+        for name in names {
             if let Some(wildcard) = self.wildcard_above(&name, &is_boundary) {
                 notes.check(
                     format_args!("record {} below {}", dotted(&wildcard), dotted(&name)),
@@ -159,7 +159,7 @@ impl ImportedRecords {
 pub(super) fn hosts_line(line: &str) -> Option<(IpAddr, Vec<&str>)> {
     let mut words = line.split('#').next()?.split_whitespace();
     let address = words.next()?.parse().ok()?;
-    let names = Vec::from_iter(words);
+    let names: Vec<_> = words.collect();
     (!names.is_empty()).then_some((address, names))
 }
 

@@ -142,13 +142,15 @@ impl ImportedRules {
             self.compiled_count <= 2 * MAX_REGEXES,
             "there are too many regular expressions; move them into a list"
         );
-        Expression::parse(text).map(NamePattern::Regex).map_err(|error| match error {
-            ExpressionError::Invalid(_) => anyhow!(
-                "the regular expression is invalid, too complex, or has back-references or approximate \
-                 matching; rewrite it, and add it with portolan block"
-            ),
-            error => error.into(),
-        })
+        Expression::parse(text)
+            .map(NamePattern::Regex)
+            .map_err(|error| match error {
+                ExpressionError::Invalid(_) => anyhow!(
+                    "the regular expression is invalid, too complex, or has back-references or \
+                     approximate matching; rewrite it, and add it with portolan block"
+                ),
+                error => error.into(),
+            })
     }
 
     /// Returns the rule for exactly these names and clients.
@@ -169,8 +171,11 @@ impl ImportedRules {
     }
 
     pub(super) fn has_denials(&self) -> bool {
-        let denies = |rule: &Rc<ImportedRule>| rule.source.rank.action() == RuleAction::Deny;
-        !self.services.is_empty() || self.all().any(denies)
+        if !self.services.is_empty() {
+            return true;
+        }
+        self.all()
+            .any(|rule| rule.source.rank.action() == RuleAction::Deny)
     }
 
     pub(super) fn settings(&self) -> impl Iterator<Item = Setting> {

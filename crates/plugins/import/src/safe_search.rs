@@ -34,12 +34,14 @@ pub(super) fn replace_records(draft: &mut SetupDraft) {
             .values_mut()
             .for_each(|group| group.safe_search = true);
     }
-    let remaining = draft
+
+    // Google has a name for each country, so one stands for all.
+    let remaining: BTreeMap<_, _> = draft
         .records
         .all()
-        .filter_map(|records| Some((safe_search_alias(&records.name)?, &records.name)));
-    // Google has a name for each country, so one stands for all.
-    for name in BTreeMap::from_iter(remaining).into_values() {
+        .filter_map(|records| Some((safe_search_alias(&records.name)?, &records.name)))
+        .collect();
+    for name in remaining.into_values() {
         let advice = "such records resolve even while a group is offline; to prevent that, delete them, and run portolan group set NAME --safe-search on";
         draft.notes.differs(
             Importance::Answer,

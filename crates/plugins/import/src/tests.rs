@@ -190,14 +190,13 @@ fn a_pause_does_not_lift_what_applied_while_blocking_was_off() {
 
 #[test]
 fn a_client_with_services_of_its_own_gets_a_group() {
-    let setup = adguard_home(
-        "dns: {upstream_dns: [192.0.2.53]}
+    let config = "dns: {upstream_dns: [192.0.2.53]}
 filtering: {blocked_services: {ids: [tiktok, twitch, 'a b']}}
 clients:
   persistent:
     - {name: tv, ids: [192.0.2.7], use_global_settings: true, use_global_blocked_services: true, blocked_services: {ids: [netflix]}}
-    - {name: tablet, ids: [192.0.2.8], use_global_settings: true, blocked_services: {ids: [tiktok, roblox]}}",
-    );
+    - {name: tablet, ids: [192.0.2.8], use_global_settings: true, blocked_services: {ids: [tiktok, roblox]}}";
+    let setup = adguard_home(config);
     let expected = [
         "service:roblox for the group tablet",
         "service:tiktok for all clients",
@@ -240,7 +239,10 @@ filtering:
             setup.rule_texts(),
             [format!("service:tiktok for the group default {times}")]
         );
-        let has_zone = |setting: &Setting| matches!(setting, Setting::Group(group) if group.time_zone.as_deref() == Some(expected));
+        let has_zone = |setting: &Setting| match setting {
+            Setting::Group(group) => group.time_zone.as_deref() == Some(expected),
+            _ => false,
+        };
         assert!(setup.settings.iter().any(has_zone), "{setup:?}");
         setup.assert_notes(notes);
     }

@@ -77,14 +77,16 @@ impl<'a> ImportedClients<'a> {
             .map(|rule| &rule.selector)
             .filter(|selector| selector.needs_groups())
             .collect();
-        let filters = selectors.iter().flat_map(|it| [&it.clients, &it.tags]);
-        let values: Vec<_> = filters
-            .flat_map(|it| it.included.iter().chain(&it.excluded))
+        let values: Vec<_> = selectors
+            .iter()
+            .flat_map(|selector| [&selector.clients, &selector.tags])
+            .flat_map(|filter| filter.included.iter().chain(&filter.excluded))
             .collect();
         ensure!(
             values.len() <= MAX_SELECTOR_VALUES,
             "the rules exclude clients or select tags in more than {MAX_SELECTOR_VALUES} ways: remove some, and import again"
         );
+
         let services = setting(config, "blocked_services");
         let unknown = SourceClient {
             // The global switch is often off only for a moment, which must not cost the rules.
@@ -107,6 +109,7 @@ impl<'a> ImportedClients<'a> {
                 advice,
             );
         }
+
         let clients = read_clients(config, &unknown, &values, &mut draft.notes)?;
         let selected_ids: Vec<_> = values
             .iter()
@@ -120,10 +123,10 @@ impl<'a> ImportedClients<'a> {
                 || client.ids.iter().map(ToString::to_string).collect(),
                 id_texts,
             );
-            let label = ids
-                .first()
-                .filter(|_| client.node.is_none())
-                .unwrap_or(&client.name);
+            let label = match ids.first() {
+                Some(id) if client.node.is_none() => id,
+                _ => &client.name,
+            };
             let treatment = client.treatment(&selectors);
             let group_label = treatment.label(&default).unwrap_or(label);
             let group = imported.group(treatment, group_label, draft)?;
@@ -155,11 +158,12 @@ impl<'a> ImportedClients<'a> {
                     .differs(Importance::Answer, format_args!("address {label}"), advice);
             }
         }
-        let groups = imported.groups.iter();
-        services::import(
-            groups.map(|(treatment, name)| (*name, &*treatment.services)),
-            draft,
-        );
+
+        let groups = imported
+            .groups
+            .iter()
+            .map(|(treatment, name)| (*name, &*treatment.services));
+        services::import(groups, draft);
         Ok(imported)
     }
 
@@ -173,7 +177,7 @@ impl<'a> ImportedClients<'a> {
     /// Returns the audiences of a rule, and reports the clients in it that do not exist.
     pub(super) fn audiences(&self, rule: &UserRule<'_>, draft: &mut SetupDraft) -> Vec<Audience> {
         let selector = &rule.selector;
-        let filter = &rule.selector.clients;
+        let filter = &selector.clients;
         for value in filter.included.iter().chain(&filter.excluded) {
             if !self.names.contains_key(value) && ClientId::parse(value).is_none() {
                 draft.notes.skipped(
@@ -183,25 +187,29 @@ impl<'a> ImportedClients<'a> {
                 );
             }
         }
+
         if selector.needs_groups() || filter.included.is_empty() {
-            let applies = |it: &Treatment<'_>| {
-                it.protection.filtering
-                    && (!selector.needs_groups() || it.selectors.contains(selector))
-            };
-            let groups = self
+            let groups: Vec<_> = self
                 .groups
                 .iter()
-                .filter(|(treatment, _)| applies(treatment));
-            return draft.audiences(&Vec::from_iter(groups.map(|(_, name)| *name)));
+                .filter(|(treatment, _)| treatment.protection.filtering)
+                .filter(|(treatment, _)| {
+                    !selector.needs_groups() || treatment.selectors.contains(selector)
+                })
+                .map(|(_, name)| *name)
+                .collect();
+            return draft.audiences(&groups);
         }
-        let patterns = filter
+
+        filter
             .included
             .iter()
             .filter_map(|value| match self.names.get(value) {
                 Some(name) => name.map(|name| ClientPattern::Name(name.as_str().into())),
                 None => ClientId::parse(value).map(ClientPattern::Id),
-            });
-        patterns.map(Audience::Clients).collect()
+            })
+            .map(Audience::Clients)
+            .collect()
     }
 
     fn group(
@@ -228,16 +236,14 @@ impl Treatment<'_> {
         let [is_default_parental, _] = default.protection.online_services;
         if !protection.filtering && !protection.needs_lists() {
             Some("unfiltered")
-        } else if (&self.selectors, &self.services) != (&default.selectors, &default.services) {
+        } else if self.selectors != default.selectors || self.services != default.services {
             None
         } else if is_parental && !is_default_parental {
             Some("parental-control")
+        } else if protection.safe_search {
+            Some("safe-search")
         } else {
-            Some(if protection.safe_search {
-                "safe-search"
-            } else {
-                "filtered"
-            })
+            Some("filtered")
         }
     }
 }
@@ -329,11 +335,10 @@ fn read_clients<'a>(
         nodes
     };
     check_client_count(nodes.items().count())?;
-    let mut clients = Vec::from_iter(
-        nodes
-            .items()
-            .map(|node| SourceClient::read(node, unknown, notes)),
-    );
+    let mut clients: Vec<_> = nodes
+        .items()
+        .map(|node| SourceClient::read(node, unknown, notes))
+        .collect();
     for id in selected.iter().filter_map(|value| ClientId::parse(value)) {
         if !clients.iter().any(|client| client.ids.contains(&id)) {
             let owner = clients

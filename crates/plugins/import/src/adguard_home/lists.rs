@@ -28,10 +28,11 @@ pub(super) fn import(
     draft: &mut SetupDraft,
 ) {
     let names = |is_wanted: &dyn Fn(Protection) -> bool| {
-        let wanted = groups
+        groups
             .iter()
-            .filter(|(_, protection)| is_wanted(*protection));
-        BTreeSet::from_iter(wanted.map(|(name, _)| *name))
+            .filter(|(_, protection)| is_wanted(*protection))
+            .map(|(name, _)| *name)
+            .collect::<BTreeSet<_>>()
     };
     // These groups filter only for the sake of a substitute.
     let without_lists = names(&|protection| protection.needs_lists() && !protection.uses_lists);
@@ -46,14 +47,13 @@ pub(super) fn import(
             });
         }
     }
+
     for (position, (_, service, name)) in ONLINE_SERVICES.into_iter().enumerate() {
-        let [users, others] = [true, false]
-            .map(|is_on| names(&|protection| protection.online_services[position] == is_on));
-        let Some(entry) = CATALOG
-            .iter()
-            .find(|entry| entry.name == name)
-            .filter(|_| !users.is_empty())
-        else {
+        let users = names(&|protection| protection.online_services[position]);
+        if users.is_empty() {
+            continue;
+        }
+        let Some(entry) = CATALOG.iter().find(|entry| entry.name == name) else {
             continue;
         };
         for group in &users {
@@ -66,6 +66,7 @@ pub(super) fn import(
                 advice,
             );
         }
+        let others = names(&|protection| !protection.online_services[position]);
         draft.add_list(SourceList {
             name: name.to_owned(),
             url: entry.url.to_owned(),

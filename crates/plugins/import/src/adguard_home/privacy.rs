@@ -50,7 +50,8 @@ pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
             .filter(|age| *age != DEFAULT_INTERVAL);
         &["querylog", "statistics"]
     } else {
-        let interval = (config.get("statistics.interval"))
+        let interval = config
+            .get("statistics.interval")
             .or(config.get("dns.statistics_interval"))
             .parse("statistics.interval", notes);
         log.is_history_off = true;

@@ -61,10 +61,10 @@ pub(super) fn apply_exceptions(exceptions: &RewriteExceptions, draft: &mut Setup
     }
     for (exception, only_type) in exceptions {
         let subject = format_args!("exception for {}", dotted(exception));
-        let domain = exception
-            .parent()
-            .filter(|_| exception.is_wildcard())
-            .unwrap_or_else(|| exception.clone());
+        let domain = match exception.parent() {
+            Some(parent) if exception.is_wildcard() => parent,
+            _ => exception.clone(),
+        };
         if draft.records.has(exception) {
             let advice = "a name with a record cannot keep one type of the upstream's addresses; add a record for that type too";
             draft.notes.skipped(Importance::Answer, subject, advice);

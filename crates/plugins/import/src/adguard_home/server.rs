@@ -38,10 +38,8 @@ pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
     }
     if dns.get("use_dns64").is_set() {
         // AdGuard Home synthesizes addresses with the first prefix.
-        draft.corefile.dns64_prefix = dns
-            .get("dns64_prefixes")
-            .items()
-            .next()
+        let first = dns.get("dns64_prefixes").items().next();
+        draft.corefile.dns64_prefix = first
             .and_then(|prefix| prefix.parse("dns.dns64_prefixes", &mut draft.notes))
             .or_else(|| DEFAULT_DNS64_PREFIX.parse().ok());
     }
@@ -170,7 +168,8 @@ fn import_cache(dns: ConfigNode<'_>, draft: &mut SetupDraft) {
             .parse(&format!("dns.{key}"), notes)
             .filter(|ttl| *ttl > 0)
     };
-    (cache.min_ttl, cache.max_ttl) = (ttl("cache_ttl_min"), ttl("cache_ttl_max"));
+    cache.min_ttl = ttl("cache_ttl_min");
+    cache.max_ttl = ttl("cache_ttl_max");
     if dns.get("cache_optimistic").is_set() {
         let mut interval = |key| {
             dns.get(key)

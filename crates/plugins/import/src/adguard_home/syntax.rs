@@ -40,10 +40,10 @@ impl<'a> UserRule<'a> {
         let exception = text.strip_prefix("@@");
         let rest = exception.unwrap_or(text);
         let is_regex = rest.starts_with('/') && rest.ends_with('/');
-        let (pattern, modifiers) = rest
-            .rsplit_once('$')
-            .filter(|_| !is_regex)
-            .unwrap_or((rest, ""));
+        let (pattern, modifiers) = match rest.rsplit_once('$') {
+            Some(parts) if !is_regex => parts,
+            _ => (rest, ""),
+        };
         let (rank, important) = match exception {
             Some(_) => (SourceRank::Allow, SourceRank::ImportantAllow),
             None => (SourceRank::Deny, SourceRank::ImportantDeny),
@@ -65,7 +65,8 @@ impl<'a> UserRule<'a> {
                     "a record has no exceptions; to take a domain out of a wildcard, add a forward line for it to the Corefile"
                 ),
                 ("dnsrewrite", value) => {
-                    (rule.rank, rule.answer) = (SourceRank::Refuse, rewrite_answer(value)?);
+                    rule.answer = rewrite_answer(value)?;
+                    rule.rank = SourceRank::Refuse;
                 }
                 ("dnstype" | "denyallow", _) => has_condition = true,
                 ("badfilter", _) => bail!(USE_A_LIST),
@@ -119,7 +120,8 @@ impl ValueFilter {
 
 /// Returns the answer in `VALUE` or `RCODE;TYPE;VALUE`, or `None` if the rewrite blocks.
 fn rewrite_answer(value: &str) -> anyhow::Result<Option<&str>> {
-    match *value.split(';').collect::<Vec<_>>() {
+    let parts: Vec<_> = value.split(';').collect();
+    match *parts {
         ["" | "NOERROR" | "NXDOMAIN" | "REFUSED" | "SERVFAIL"]
         | [_, "", ""]
         | [.., "0.0.0.0" | "::"] => Ok(None),

@@ -133,9 +133,10 @@ fn parse_pattern(rule: &UserRule<'_>, draft: &mut SetupDraft) -> anyhow::Result<
         Some(RuleTarget::Name(name, _)) => Ok(NamePattern::Exact(name)),
         Some(RuleTarget::Regex(text)) => draft.rules.parse_regex(&text),
         Some(RuleTarget::Glob(glob)) => {
-            let parts = glob
+            let parts: Vec<_> = glob
                 .literals()
-                .map(|part| String::from_utf8_lossy(part).replace('.', r"\."));
+                .map(|part| String::from_utf8_lossy(part).replace('.', r"\."))
+                .collect();
             let start = if pattern.starts_with("||") {
                 r"(^|\.)"
             } else {
@@ -143,7 +144,7 @@ fn parse_pattern(rule: &UserRule<'_>, draft: &mut SetupDraft) -> anyhow::Result<
             };
             draft
                 .rules
-                .parse_regex(&format!("{start}{}$", Vec::from_iter(parts).join(".*")))
+                .parse_regex(&format!("{start}{}$", parts.join(".*")))
         }
         Some(RuleTarget::Network(_)) => bail!(USE_A_LIST),
         None => bail!("this is not a rule; correct it, and import again"),

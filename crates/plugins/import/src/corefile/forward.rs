@@ -158,10 +158,12 @@ impl ForwardDraft {
 
     /// Adds a server that resolves the host names of upstreams.
     pub(crate) fn add_bootstrap_server(&mut self, text: &str, notes: &mut ImportNotes) {
-        let server = Upstream::parse(text).ok().map(|(server, _)| server);
-        let server = server.filter(|server| {
-            server.address.is_some() && server.transport != UpstreamTransport::Encrypted
-        });
+        let server = Upstream::parse(text)
+            .ok()
+            .map(|(server, _)| server)
+            .filter(|server| {
+                server.address.is_some() && server.transport != UpstreamTransport::Encrypted
+            });
         let advice = "only plain addresses are possible; write the upstreams as tls://ADDRESS%NAME, which needs none";
         let result = server.context(advice).and_then(|server| {
             ensure!(

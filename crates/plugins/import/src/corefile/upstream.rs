@@ -66,7 +66,7 @@ impl Upstream {
             path.as_str()
         };
         let (host, port) = split_port(server)?;
-        let port = port.filter(|_| old_scheme != "quic");
+        let port = if old_scheme == "quic" { None } else { port };
         let address = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
         let (server, outage) = match (address, port) {
             (Some(address), Some(port)) => (
@@ -102,18 +102,18 @@ impl Upstream {
 /// Splits `HOST[:PORT]` or `HOST#PORT`.
 fn split_port(server: &str) -> anyhow::Result<(&str, Option<u16>)> {
     let is_address = server.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    let Some((host, port)) = server.rsplit_once(['#', ':']).filter(|_| !is_address) else {
+    if is_address {
+        return Ok((server, None));
+    }
+    let Some((host, port)) = server.rsplit_once(['#', ':']) else {
         return Ok((server, None));
     };
-    Ok((
-        host,
-        Some(
-            port.parse()
-                .ok()
-                .filter(|port| *port > 0)
-                .context(INVALID)?,
-        ),
-    ))
+    let port = port
+        .parse()
+        .ok()
+        .filter(|port| *port > 0)
+        .context(INVALID)?;
+    Ok((host, Some(port)))
 }
 
 /// Returns `HOST[:PORT]`, and why the host may be out of reach.
@@ -122,7 +122,8 @@ fn host_with_port(host: &str, port: Option<u16>) -> anyhow::Result<(String, Opti
     let top_level = name.labels().last().and_then(|label| label.first());
     ensure!(top_level.is_some_and(u8::is_ascii_alphabetic), INVALID);
     let outage = (name.label_count() == 1).then_some(
-        "the name of a container does not resolve in the host network; set UPSTREAMS to its published port, or use the unbound profile",
+        "the name of a container does not resolve in the host network; set UPSTREAMS to its \
+         published port, or use the unbound profile",
     );
     let port = port.map(|port| format!(":{port}")).unwrap_or_default();
     Ok((format!("{}{port}", dotted(&name)), outage))
@@ -131,14 +132,17 @@ fn host_with_port(host: &str, port: Option<u16>) -> anyhow::Result<(String, Opti
 /// Returns why an address may no longer reach the server that it did.
 fn loopback_difference(address: IpAddr, port: u16) -> Option<&'static str> {
     match (address, port) {
-        (IpAddr::V4(DOCKER_RESOLVER), 53) => {
-            Some("Docker's resolver does not exist in the host network; name another server in the Corefile")
-        }
+        (IpAddr::V4(DOCKER_RESOLVER), 53) => Some(
+            "Docker's resolver does not exist in the host network; name another server in the \
+             Corefile",
+        ),
         (IpAddr::V4(Ipv4Addr::LOCALHOST) | IpAddr::V6(Ipv6Addr::LOCALHOST), 53) => Some(
-            "in the host network, this is Portolan itself; name another port or server in the Corefile, or use the unbound profile",
+            "in the host network, this is Portolan itself; name another port or server in the \
+             Corefile, or use the unbound profile",
         ),
         _ => address.is_loopback().then_some(
-            "this server must keep running on Portolan's host, outside the old container; for unbound, use the unbound profile instead",
+            "this server must keep running on Portolan's host, outside the old container; for \
+             unbound, use the unbound profile instead",
         ),
     }
 }

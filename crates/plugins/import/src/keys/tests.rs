@@ -73,19 +73,22 @@ fn import_pi_hole(config: &Value) -> ImportedSetup {
 }
 
 fn import_adguard_home(config: &Value) -> ImportedSetup {
-    let entries = config.as_object().unwrap().iter();
-    let text = String::from_iter(entries.map(|(key, value)| format!("{key}: {value}\n")));
+    let text: String = config
+        .as_object()
+        .unwrap()
+        .iter()
+        .map(|(key, value)| format!("{key}: {value}\n"))
+        .collect();
     adguard_home::import(text.as_bytes()).unwrap().finish()
 }
 
 fn check_keys(list: &str, table: &KeyTable, import: fn(&Value) -> ImportedSetup) {
-    let lines = list
+    let cases: Vec<_> = list
         .lines()
-        .filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let cases = Vec::from_iter(lines.map(KeyCase::parse));
-    let index = table.index();
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .map(KeyCase::parse)
+        .collect();
     let mut defaults = Value::Null;
-    let mut faults = Vec::new();
     for case in &cases {
         set(&mut defaults, case.key, case.default);
     }
@@ -94,6 +97,9 @@ fn check_keys(list: &str, table: &KeyTable, import: fn(&Value) -> ImportedSetup)
         notes.len() <= 3 && !notes.concat().contains(UNKNOWN_KEY),
         "the defaults get {notes:#?}"
     );
+
+    let index = table.index();
+    let mut faults = Vec::new();
     for case in &cases {
         let key = case.key;
         let mut config = defaults.clone();

@@ -82,8 +82,13 @@ fn parse(text: &str) -> anyhow::Result<serde_json::Value> {
     portolan_text::toml::check_size(text).context("pihole.toml cannot be read")?;
     // The parser's own message quotes the line, which may have the hash of the password.
     toml::from_str(text).map_err(|error| {
-        let before = text.bytes().take(error.span().unwrap_or_default().start);
-        let line = before.filter(|byte| *byte == b'\n').count() + 1;
+        let offset = error.span().unwrap_or_default().start;
+        let line_breaks = text
+            .bytes()
+            .take(offset)
+            .filter(|byte| *byte == b'\n')
+            .count();
+        let line = line_breaks + 1;
         anyhow!(
             "line {line} of pihole.toml is invalid ({}): {EXPORT_ADVICE}",
             error.message()
@@ -143,8 +148,8 @@ fn import_cache(cache: ConfigNode<'_>, draft: &mut SetupDraft) {
     }
     let seconds = cache
         .get("optimizer")
-        .parse("dns.cache.optimizer", &mut draft.notes);
-    let seconds = seconds.filter(|seconds| *seconds != DEFAULT_STALE_TIME);
+        .parse("dns.cache.optimizer", &mut draft.notes)
+        .filter(|seconds| *seconds != DEFAULT_STALE_TIME);
     draft.corefile.cache.stale_for = seconds.map(|seconds: i32| match u64::try_from(seconds) {
         // A negative number turns stale answers off.
         Err(_) => Duration::ZERO,
@@ -160,19 +165,24 @@ fn import_listeners(dns: ConfigNode<'_>, draft: &mut SetupDraft) {
     let (importance, advice) = match &*dns.get("listeningMode").text().to_ascii_uppercase() {
         "" | "LOCAL" => (
             Importance::Exposure,
-            "Pi-hole answered only its own subnets, but now other subnets get local names, and private ones get all names; to limit that, add acl to the Corefile".to_owned(),
+            "Pi-hole answered only its own subnets, but now other subnets get local names, and \
+             private ones get all names; to limit that, add acl to the Corefile"
+                .to_owned(),
         ),
         "ALL" => (
             Importance::Minor,
-            "clients with public addresses get only local names; add those that you trust to allow_from in forward".to_owned(),
+            "clients with public addresses get only local names; add those that you trust to \
+             allow_from in forward"
+                .to_owned(),
         ),
         _ => {
-            let interface = Some(dns.get("interface").text()).filter(|name| !name.is_empty());
-            let interface = interface.as_deref().unwrap_or("INTERFACE");
-            (
-                Importance::Exposure,
-                format!("Portolan listens on all interfaces; to limit that, set BIND={interface} 127.0.0.1, with the name that the interface has on its host"),
-            )
+            let name = dns.get("interface").text();
+            let interface = if name.is_empty() { "INTERFACE" } else { &name };
+            let advice = format!(
+                "Portolan listens on all interfaces; to limit that, set BIND={interface} \
+                 127.0.0.1, with the name that the interface has on its host"
+            );
+            (Importance::Exposure, advice)
         }
     };
     draft.notes.differs(importance, "dns.listeningMode", advice);
@@ -187,15 +197,17 @@ fn import_web_ports(ports: ConfigNode<'_>, draft: &mut SetupDraft) {
     let mut ports = text
         .split(',')
         .map(|port| port.trim().rsplit_once(':').unwrap_or(("", port)));
-    let addresses = Vec::from_iter(ports.clone().map(|(host, _)| {
-        host.trim_matches(['[', ']'])
-            .parse()
-            .unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
-    }));
+    let addresses: Vec<_> = ports
+        .clone()
+        .map(|(host, _)| {
+            host.trim_matches(['[', ']'])
+                .parse()
+                .unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
+        })
+        .collect();
     console.listen_like(&addresses, KEY, &mut draft.notes);
     // The option `s` is for HTTPS, and `r` redirects to it.
-    let is_plain = |(_, port): (&str, &str)| !port.contains(['s', 'r']);
-    if !ports.any(is_plain) {
+    if ports.all(|(_, port)| port.contains(['s', 'r'])) {
         let advice = "Pi-hole's pages needed HTTPS, but the console serves plain HTTP; see tls on the manual's page on the console";
         draft.notes.differs(Importance::Exposure, KEY, advice);
     }
@@ -209,18 +221,21 @@ fn import_web_access(server: ConfigNode<'_>, draft: &mut SetupDraft) {
         .map(str::trim)
         .filter(|entry| !entry.is_empty())
         .skip_while(|entry| *entry == "-0.0.0.0/0")
-        .map(
-            |entry| match ClientId::parse(&entry.strip_prefix('+')?.replace(['[', ']'], ""))? {
+        .map(|entry| {
+            let allowed = entry.strip_prefix('+')?.replace(['[', ']'], "");
+            match ClientId::parse(&allowed)? {
                 ClientId::Network(range) => Some(range),
                 ClientId::Mac(_) => None,
-            },
-        );
-    match networks.collect::<Option<_>>() {
+            }
+        })
+        .collect();
+    match networks {
         Some(networks) => draft.corefile.console.networks = networks,
         None => draft.notes.skipped(
             Importance::Exposure,
             "webserver.acl",
-            "all private networks can open the console; list the allowed ones after allow_from in console in the Corefile",
+            "all private networks can open the console; list the allowed ones after allow_from in \
+             console in the Corefile",
         ),
     }
 }

@@ -100,8 +100,9 @@ fn read_entries(
         Ok(())
     })?;
     if table != "group" {
-        let (table, columns) = (format!("{table}_by_group"), format!("{table}_id, group_id"));
-        for_each_row(database, &table, &columns, |row| {
+        let memberships = format!("{table}_by_group");
+        let columns = format!("{table}_id, group_id");
+        for_each_row(database, &memberships, &columns, |row| {
             if let Some(entry) = entries.get_mut(&row.get::<_, i64>(0)?) {
                 entry.groups.push(row.get(1)?);
             }

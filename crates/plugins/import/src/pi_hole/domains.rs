@@ -63,12 +63,14 @@ pub(super) fn allows(kind: i64) -> bool {
 
 /// Lets each allow rule win over the Corefile's `deny` lines for the names that it matches, as in Pi-hole.
 pub(super) fn lift_special_domains(draft: &mut SetupDraft) {
-    let denied = Vec::from_iter(draft.corefile.blocking.denied_names());
-    let allowing = draft
+    let denied: Vec<_> = draft.corefile.blocking.denied_names().collect();
+    let allowing: Vec<_> = draft
         .rules
         .all()
-        .filter(|rule| rule.source.rank == SourceRank::Allow);
-    for rule in Vec::from_iter(allowing.map(Rc::clone)) {
+        .filter(|rule| rule.source.rank == SourceRank::Allow)
+        .map(Rc::clone)
+        .collect();
+    for rule in allowing {
         let regex = rule.names.expression().and_then(Expression::compile);
         for name in &denied {
             let is_outranked = match &rule.names {

@@ -24,8 +24,10 @@ impl CombinedGroups {
         draft: &mut SetupDraft,
     ) -> anyhow::Result<Self> {
         check_client_count(database.clients.len())?;
-        let enabled = database.groups.iter().filter(|group| group.is_enabled);
-        let labels: BTreeMap<_, _> = enabled
+        let labels: BTreeMap<_, _> = database
+            .groups
+            .iter()
+            .filter(|group| group.is_enabled)
             .map(|group| (group.id, one_line(&group.text, MAX_NAME_LENGTH)))
             .collect();
         let enabled = |ids: &[i64]| {

@@ -19,10 +19,10 @@ const OWN_NAME: &str = "pi.hole";
 
 pub(super) fn import(dns: ConfigNode<'_>, hosts_file: &str, draft: &mut SetupDraft) {
     let domain = domain_name(&dns.get("domain.name").or(dns.get("domain")).text()).ok();
-    let suffix = domain
-        .as_ref()
-        .filter(|_| dns.get("expandHosts").is_set())
-        .map(dotted);
+    let suffix = match &domain {
+        Some(domain) if dns.get("expandHosts").is_set() => Some(dotted(domain)),
+        _ => None,
+    };
     let own_lines = dns.get("hosts").lines();
     // Every hosts file has lines for localhost and for the multicast groups of IPv6.
     let is_standard = |(address, names): (IpAddr, Vec<&str>)| {
@@ -101,9 +101,10 @@ fn import_hosts<'a>(
             continue;
         };
         for name in names {
-            let expanded = suffix
-                .filter(|_| !name.contains('.'))
-                .map(|suffix| format!("{name}.{suffix}"));
+            let expanded = match suffix {
+                Some(suffix) if !name.contains('.') => Some(format!("{name}.{suffix}")),
+                _ => None,
+            };
             for name in expanded.as_deref().into_iter().chain([name]) {
                 let result = draft.records.add(name, &address.to_string(), None);
                 draft

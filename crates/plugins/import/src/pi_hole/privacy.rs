@@ -25,7 +25,8 @@ pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
     let days = config
         .get("database.maxDBdays")
         .parse("database.maxDBdays", notes);
-    log.stays_in_memory = days == Some(0) || database.0.is_string() && database.text().is_empty();
+    let has_no_file = database.0.is_string() && database.text().is_empty();
+    log.stays_in_memory = days == Some(0) || has_no_file;
     // Without its database, Pi-hole shows the queries of one day.
     let days = if log.stays_in_memory {
         Some(1)
@@ -61,7 +62,8 @@ pub(super) fn import(config: ConfigNode<'_>, draft: &mut SetupDraft) {
             None => notes.skipped(
                 Importance::Exposure,
                 format_args!("excluded client {regex}"),
-                "its queries are shown; add its address to except_clients in querylog in the Corefile",
+                "its queries are shown; add its address to except_clients in querylog in the \
+                 Corefile",
             ),
         }
     }
