@@ -117,10 +117,10 @@ fn list(options: &ServerOptions, args: &QueriesArgs) -> anyhow::Result<()> {
             false => show(&args.server, "", show_logged_queries(&list.items)),
         }
         if list.next.is_some() {
-            let shown = list.items.len();
-            let total = list.total;
             print_error(&format!(
-                "These are {shown} of {total} entries. Use --limit to see more."
+                "These are {} of {} entries. Use --limit to see more.",
+                list.items.len(),
+                list.total
             ));
         }
     }

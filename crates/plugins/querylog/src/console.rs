@@ -342,12 +342,10 @@ impl QueryLogConsole {
         task.await
             .unwrap_or_else(|error| Err(error.into()))
             .map_err(|error| {
-                failure(
-                    507,
-                    format!(
-                        "the entries were removed from memory, but not from the files: {error}"
-                    ),
-                )
+                let detail = format!(
+                    "the entries were removed from memory, but not from the files: {error}"
+                );
+                failure(507, detail)
             })
     }
 }

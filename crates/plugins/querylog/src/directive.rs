@@ -161,8 +161,12 @@ impl Directive for QueryLogDirective {
     }
 
     fn validate(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
-        let directives = blocks.iter().flat_map(|block| block.plugins.get::<Self>());
-        HistorySettings::combine(&Vec::from_iter(directives.map(|it| &it.value)), sink);
+        let directives: Vec<_> = blocks
+            .iter()
+            .flat_map(|block| block.plugins.get::<Self>())
+            .map(|directive| &directive.value)
+            .collect();
+        HistorySettings::combine(&directives, sink);
     }
 }
 

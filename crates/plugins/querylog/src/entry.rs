@@ -121,7 +121,7 @@ impl<'a> RecordedClient<'a> {
             ClientPattern::Id(_) => pattern.matches(&earlier),
             ClientPattern::Name(_) => {
                 pattern.matches_trusted(&directory.recognize(earlier))
-                    || pattern.matches(&earlier) && !is_name_reused(earlier, directory)
+                    || (pattern.matches(&earlier) && !is_name_reused(earlier, directory))
             }
         }
     }

@@ -108,7 +108,7 @@ impl FromStr for RecordedOutcome {
     fn from_str(text: &str) -> Result<Self, String> {
         Self::ALL
             .into_iter()
-            .find(|it| it.as_str() == text)
+            .find(|outcome| outcome.as_str() == text)
             .ok_or_else(|| {
                 let known = Self::ALL.map(Self::as_str).join(", ");
                 format!("{text:?} is not one of {known}")

@@ -56,9 +56,9 @@ impl Plugin for QueryHistoryService {
     }
 
     fn activate(&mut self, plan: &mut Self::Plan, _: &Tasks) {
+        let directives: Vec<_> = plan.iter().collect();
         // The configuration has been validated, so the directives agree.
-        let settings =
-            HistorySettings::combine(&Vec::from_iter(&*plan), &mut Diagnostics::default());
+        let settings = HistorySettings::combine(&directives, &mut Diagnostics::default());
         self.configure(settings.as_ref());
         let policy = settings.map(|settings| SightingPolicy {
             is_stored: settings.keeps_entries && settings.store != HistoryStorage::Off,
@@ -86,7 +86,7 @@ async fn find_container(builder: TableBuilderHandle, name: Name) -> Option<Strin
     let wildcards = name
         .parent()
         .into_iter()
-        .flat_map(|it| it.ancestors())
+        .flat_map(|parent| parent.ancestors())
         .filter_map(|ancestor| ancestor.wildcard_child());
     let owners: Vec<Name> = std::iter::once(name).chain(wildcards).collect();
     for owner in owners {

@@ -134,13 +134,11 @@ impl QueryHistoryService {
             Some(running) => running,
             None => self.start()?,
         };
-        let clients = self.0.handles.clients.clone();
-        let buffers = Arc::clone(&running.buffers);
         Ok(QueryRecorder::new(
             directive,
             &self.0.exclusions,
-            clients,
-            buffers,
+            self.0.handles.clients.clone(),
+            Arc::clone(&running.buffers),
         ))
     }
 
@@ -194,19 +192,20 @@ impl QueryHistoryService {
 
     fn start(&self) -> io::Result<&RunningCollector> {
         let shared = &self.0;
-        let handles = &self.0.handles;
+        let handles = &shared.handles;
         let dropped = IntCounter::new(
             "portolan_querylog_dropped_total",
             "Queries that the query log could not record.",
-        );
-        let entries = IntGauge::new("portolan_querylog_entries", "Entries in the query log.");
-        let bytes = IntGauge::new(
+        )
+        .map_err(io::Error::other)?;
+        let entries_gauge = IntGauge::new("portolan_querylog_entries", "Entries in the query log.")
+            .map_err(io::Error::other)?;
+        let bytes_gauge = IntGauge::new(
             "portolan_querylog_bytes",
             "Memory that the entries of the query log occupy.",
-        );
-        let dropped = dropped.map_err(io::Error::other)?;
-        let entries_gauge = entries.map_err(io::Error::other)?;
-        let bytes_gauge = bytes.map_err(io::Error::other)?;
+        )
+        .map_err(io::Error::other)?;
+
         let buffers = Arc::new(RecordBuffers::new(handles.threads, dropped.clone()));
         let (container_answers, lookups) = mpsc::channel(MAX_QUEUED_LOOKUPS);
         let collector = CollectorHandle::spawn(CollectorLinks {
@@ -219,12 +218,14 @@ impl QueryHistoryService {
             entries_gauge: entries_gauge.clone(),
             bytes_gauge: bytes_gauge.clone(),
         })?;
+
         let registry = &handles.registry;
         registry
             .register(Box::new(dropped))
             .and_then(|()| registry.register(Box::new(entries_gauge)))
             .and_then(|()| registry.register(Box::new(bytes_gauge)))
             .map_err(io::Error::other)?;
+
         let naming = self.clone().name_containers(collector.clone(), lookups);
         let running = shared
             .running

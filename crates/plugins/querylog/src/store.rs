@@ -121,10 +121,12 @@ impl SegmentStore {
         let damaged = loaded
             .skipped
             .iter()
-            .filter(|file| matches!(file.error, SegmentReadError::Damaged));
+            .filter(|file| matches!(file.error, SegmentReadError::Damaged))
+            .map(|file| file.path.clone())
+            .collect();
         let store = Self {
             statistics,
-            damaged: damaged.map(|file| file.path.clone()).collect(),
+            damaged,
             directory,
             files,
             lock: None,
@@ -232,8 +234,11 @@ impl SegmentStore {
         let path = segment_path(&self.directory, segment.number);
         let wanted = checksums(&segment.chunks);
         // The contents of the file are unknown until the write has succeeded.
-        let stored = self.files.insert(segment.number, None).flatten();
-        let stored = stored.filter(|stored| wanted.starts_with(stored) && path.exists());
+        let stored = self
+            .files
+            .insert(segment.number, None)
+            .flatten()
+            .filter(|stored| wanted.starts_with(stored) && path.exists());
         match stored.and_then(|stored| segment.chunks.get(stored.len()..)) {
             Some([]) => {}
             Some(added) => write_chunks(&OpenOptions::new().append(true).open(path)?, added)?,
@@ -257,22 +262,25 @@ impl SegmentStore {
 
 /// Deletes the history and the statistics in a directory that is not in use.
 pub(crate) fn remove_store(directory: &Path) -> io::Result<()> {
-    let removed = Some(directory.join(STATISTICS_FILE))
-        .filter(|path| path.exists())
-        .map_or(Ok(()), |path| remove_file(&path));
+    let statistics = directory.join(STATISTICS_FILE);
+    let removed = if statistics.exists() {
+        remove_file(&statistics)
+    } else {
+        Ok(())
+    };
     remove_segment_files(directory, |_| true).and(removed)
 }
 
 /// Deletes the segment files in `directory` whose numbers `is_removed` accepts, any temporary file
 /// and those that were set aside. Files with other names are not touched.
 fn remove_segment_files(directory: &Path, is_removed: impl Fn(u64) -> bool) -> io::Result<()> {
-    let paths = list(directory)?
+    let segments = list(directory)?
         .into_iter()
-        .filter(|it| is_removed(*it))
-        .map(|number| segment_path(directory, number))
-        .chain(Some(directory.join(TEMPORARY_NAME)).filter(|it| it.exists()));
+        .filter(|number| is_removed(*number))
+        .map(|number| segment_path(directory, number));
+    let temporary = Some(directory.join(TEMPORARY_NAME)).filter(|path| path.exists());
     let mut result = Ok(());
-    for path in paths.chain(damaged_files(directory)) {
+    for path in segments.chain(temporary).chain(damaged_files(directory)) {
         let removed = remove_file(&path);
         result = result.and(removed);
     }
@@ -305,8 +313,9 @@ fn list(directory: &Path) -> io::Result<BTreeSet<u64>> {
         let number = path.file_stem()?.to_str()?.parse::<u32>().ok()?.into();
         (path == segment_path(directory, number) && path.is_file()).then_some(number)
     };
-    let numbers = entries.filter_map(|entry| number(entry.ok()?.path()));
-    Ok(numbers.collect())
+    Ok(entries
+        .filter_map(|entry| number(entry.ok()?.path()))
+        .collect())
 }
 
 fn segment_path(directory: &Path, number: u64) -> PathBuf {

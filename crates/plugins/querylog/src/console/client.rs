@@ -95,8 +95,10 @@ impl QueryLogConsole {
     /// Returns whether a blocked query is known to be answered now.
     fn passes_now(&self, item: &LoggedQuery, device: &Device) -> bool {
         let client = device.identity.address;
-        let is_known = durable_client(&self.console.view.clients.by_address(client)) == device.key;
-        let Some(qname) = item.name.parse().ok().filter(|_| is_known) else {
+        if durable_client(&self.console.view.clients.by_address(client)) != device.key {
+            return false;
+        }
+        let Ok(qname) = item.name.parse() else {
             return false;
         };
         let traces = self.console.view.probe(&QueryTraceRequest {

@@ -71,14 +71,12 @@ fn entry_line(item: &LoggedQuery) -> String {
         &item.client_label,
     ]
     .map(|field| field.as_deref().unwrap_or_default());
-    let count = item.count.to_string();
-    let name = without_final_dot(&item.name);
     line([
         &item.time,
-        &count,
+        &item.count.to_string(),
         &item.client,
         client_name,
-        name,
+        without_final_dot(&item.name),
         &item.rtype,
         item.outcome.as_str(),
         rcode,
@@ -103,7 +101,11 @@ fn cell(text: &str) -> String {
             safe.push('\'');
         }
         safe.push(character);
-        is_at_start = ",;\t\r\n".contains(character) || is_at_start && " \"".contains(character);
+        is_at_start = match character {
+            ',' | ';' | '\t' | '\r' | '\n' => true,
+            ' ' | '"' => is_at_start,
+            _ => false,
+        };
     }
     format!("\"{}\"", safe.replace('"', "\"\""))
 }

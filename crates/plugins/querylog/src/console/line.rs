@@ -59,12 +59,8 @@ impl QueryLogConsole {
                 line.device_filter = client.to_string();
                 line.device_key = durable_client(&client);
             }
-            line.device_label = line
-                .item
-                .client_label
-                .as_ref()
-                .unwrap_or(&line.device_filter)
-                .clone();
+            let label = line.item.client_label.as_ref();
+            line.device_label = label.unwrap_or(&line.device_filter).clone();
         }
         lines
     }
@@ -158,12 +154,12 @@ impl LookupLine {
 
     /// Returns the details that [`Self::outcome`] leaves out.
     pub(super) fn details(&self) -> String {
-        let cause = cause(&self.item).filter(|_| restriction(&self.item).is_none());
-        cause
-            .into_iter()
-            .chain(result(&self.item))
-            .collect::<Vec<_>>()
-            .join(", ")
+        let mut parts = Vec::new();
+        if restriction(&self.item).is_none() {
+            parts.extend(cause(&self.item));
+        }
+        parts.extend(result(&self.item));
+        parts.join(", ")
     }
 
     /// Returns the link to the explanation, if the name can be typed.
@@ -225,8 +221,9 @@ impl OfferedRule {
 
 /// Returns the source of an entry if it has blocked or replaced the answer.
 fn restriction(item: &LoggedQuery) -> Option<&str> {
-    let source = item.source.as_deref();
-    source.filter(|source| item.outcome == RecordedOutcome::Blocked || *source == SAFE_SEARCH)
+    item.source
+        .as_deref()
+        .filter(|source| item.outcome == RecordedOutcome::Blocked || *source == SAFE_SEARCH)
 }
 
 /// Returns whether a name other than the root can be passed to `explain` and to rules as it is.

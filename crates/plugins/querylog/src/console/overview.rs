@@ -127,27 +127,35 @@ impl QueryLogConsole {
         request: &AdminRequest,
     ) -> Result<StatisticsItem, RequestError> {
         let StatisticsParameters { period } = fields::read(&request.query)?;
-        let period = period
-            .map_or(Some(&PERIODS[0]), |key| Period::find(&key))
-            .ok_or_else(|| UrlParameterError::predicate("period", "must be 24h, 7d or 90d"))?;
+        let period = match period {
+            Some(key) => Period::find(&key)
+                .ok_or_else(|| UrlParameterError::predicate("period", "must be 24h, 7d or 90d"))?,
+            None => &PERIODS[0],
+        };
         let mut report = self.service.statistics(period.hours).await?;
         if request.identity.author().is_none() {
             report.remove_names();
         }
+
         let counts = sum(&report.hours);
         let queries = total(&counts);
         let blocked = counts[RecordedOutcome::Blocked as usize];
         let series = |outcome: RecordedOutcome| {
-            (
-                outcome.as_str(),
-                report
-                    .hours
-                    .iter()
-                    .map(|counts| counts[outcome as usize])
-                    .collect(),
-            )
+            let hours = report
+                .hours
+                .iter()
+                .map(|counts| counts[outcome as usize])
+                .collect();
+            (outcome.as_str(), hours)
         };
-        let clients = self.busiest(&report).into_iter();
+        let clients = self
+            .busiest(&report)
+            .into_iter()
+            .map(|device| QueryCount {
+                value: device.identity.to_string(),
+                count: device.queries,
+            })
+            .collect();
         Ok(StatisticsItem {
             queries,
             blocked,
@@ -160,12 +168,7 @@ impl QueryLogConsole {
                 .zip(counts)
                 .collect(),
             hours: RecordedOutcome::ALL.map(series).into(),
-            clients: clients
-                .map(|device| QueryCount {
-                    value: device.identity.to_string(),
-                    count: device.queries,
-                })
-                .collect(),
+            clients,
             names: report.names,
             blocked_names: report.blocked_names,
             missing_members: report.missing_members,

@@ -109,10 +109,12 @@ impl QueryLogConsole {
             if !counts.is_empty() && !page.has_any(&[parameter]) {
                 let mut table =
                     TopTable::of_counts(heading, counts, |value| page.link_with(parameter, value));
-                for line in table.lines.iter_mut().filter(|_| parameter == "client") {
-                    let client = client_named(self.service.clients(), &line.text);
-                    if let Some(label) = client.and_then(|client| self.label(&client)) {
-                        line.text = label;
+                if parameter == "client" {
+                    for line in &mut table.lines {
+                        let client = client_named(self.service.clients(), &line.text);
+                        if let Some(label) = client.and_then(|client| self.label(&client)) {
+                            line.text = label;
+                        }
                     }
                 }
                 page.tables.push(table);

@@ -48,10 +48,10 @@ pub(crate) fn show_logged_queries(items: &[LoggedQuery]) -> Vec<String> {
 
 /// Formats the most frequent values as a table. `heading` names the kind of value.
 pub(crate) fn show_top_queries(list: &TopQueryList, heading: &str) -> Vec<String> {
-    let rows = list.items.iter().map(|it| {
+    let rows = list.items.iter().map(|item| {
         [
-            it.count.to_string(),
-            without_final_dot(&it.value).to_owned(),
+            item.count.to_string(),
+            without_final_dot(&item.value).to_owned(),
         ]
     });
     let head = ["QUERIES", heading].map(str::to_owned);
@@ -63,7 +63,7 @@ pub(crate) fn show_cleared_queries(report: &HistoryClearReport) -> Vec<String> {
     let missing = report
         .missing_members
         .iter()
-        .map(|it| format!("{} was not cleared: {}.", it.member, it.reason));
+        .map(|missing| format!("{} was not cleared: {}.", missing.member, missing.reason));
     let removed = format!("Removed {}.", counted(report.removed, "entry", "entries"));
     std::iter::once(removed).chain(missing).collect()
 }
@@ -90,9 +90,12 @@ impl LoggedQueryList {
 
 /// Returns a sentence for each member whose queries are missing.
 pub(crate) fn missing_member_notes(members: &[MissingMember]) -> Vec<String> {
-    let note =
-        |it: &MissingMember| format!("The queries of {} are missing: {}.", it.member, it.reason);
-    members.iter().map(note).collect()
+    members
+        .iter()
+        .map(|MissingMember { member, reason }| {
+            format!("The queries of {member} are missing: {reason}.")
+        })
+        .collect()
 }
 
 /// Describes what decided the answer, and the answer itself.
@@ -166,8 +169,7 @@ pub(crate) fn counted(number: u64, singular: &str, plural: &str) -> String {
 pub(crate) fn without_final_dot(name: &str) -> &str {
     // A label that ends in an escaped dot needs the final dot to be read back correctly.
     name.strip_suffix('.')
-        .filter(|it| !it.ends_with('.'))
-        .filter(|it| !it.is_empty())
+        .filter(|short| !short.is_empty() && !short.ends_with('.'))
         .unwrap_or(name)
 }
 

@@ -121,7 +121,10 @@ impl SealedChunk {
 
     /// Restores a stored chunk. Returns `None` if it is damaged.
     pub(crate) fn from_bytes(bytes: &[u8], checksum: u32) -> Option<Self> {
-        let (header, _) = parse(bytes).filter(|_| crc32fast::hash(bytes) == checksum)?;
+        let (header, _) = parse(bytes)?;
+        if crc32fast::hash(bytes) != checksum {
+            return None;
+        }
         Some(Self {
             header,
             checksum,

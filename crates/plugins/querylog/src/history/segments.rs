@@ -39,8 +39,8 @@ impl HistorySegment {
     fn has_client(&self, is_wanted: impl Fn(&[u8]) -> bool) -> bool {
         self.chunks
             .iter()
-            .flat_map(|it| it.client_weights())
-            .any(|it| is_wanted(it.client))
+            .flat_map(|chunk| chunk.client_weights())
+            .any(|share| is_wanted(share.client))
     }
 }
 
@@ -151,11 +151,12 @@ impl SegmentList {
             }
             lead = lead.abs_diff(it.weight);
         }
+
         let own: u64 = weights()
-            .filter(|it| RecordedClient::device(it.client) == candidate)
-            .map(|it| it.weight)
+            .filter(|share| RecordedClient::device(share.client) == candidate)
+            .map(|share| share.weight)
             .sum();
-        let total: u64 = weights().map(|it| it.weight).sum();
+        let total: u64 = weights().map(|share| share.weight).sum();
         (own > total / 2).then(|| candidate.to_vec())
     }
 

@@ -187,7 +187,8 @@ proptest! {
         }
         if let Some(chunk) = SealedChunk::from_bytes(&bytes, crc32fast::hash(&bytes)) {
             let chunks = vec![Arc::new(chunk)];
-            history.restore(vec![HistorySegment { number: 0, chunks }], 1, None, START_MS);
+            let segments = vec![HistorySegment { number: 0, chunks }];
+            history.restore(segments, 1, None, START_MS);
             find(&history.snapshot(), HistoryFilter::default());
             history.seal(u64::MAX / 2);
             history.expire(u64::MAX / 2);

@@ -95,7 +95,8 @@ impl CollectorHandle {
     /// Starts the collector thread with an empty history.
     pub(crate) fn spawn(links: CollectorLinks) -> io::Result<Self> {
         let (commands, receiver) = mpsc::channel(MAX_QUEUED_COMMANDS);
-        let (buffers, limits) = (Arc::clone(&links.buffers), *links.limits.borrow());
+        let buffers = Arc::clone(&links.buffers);
+        let limits = *links.limits.borrow();
         let collector = RecordCollector {
             history: QueryHistory::new(limits),
             held: HeldRecords::new(Arc::clone(&links.exclusions), limits.buffer_size / 2),
@@ -248,10 +249,9 @@ impl RecordCollector {
         self.maintained_us = now_us;
         self.history.seal(now_ms());
         self.history.expire(expiry_ms());
-        let entries = self.history.entry_count();
-        let bytes = self.history.size();
-        let links = &self.links;
-        links.entries_gauge.set(gauge_value(entries));
-        links.bytes_gauge.set(gauge_value(bytes));
+        self.links
+            .entries_gauge
+            .set(gauge_value(self.history.entry_count()));
+        self.links.bytes_gauge.set(gauge_value(self.history.size()));
     }
 }

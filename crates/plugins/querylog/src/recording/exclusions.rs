@@ -27,8 +27,9 @@ impl ClientExclusions {
     /// Returns whether the result of [`contains`](Self::contains) can change once the client's name
     /// and MAC address are known.
     pub(super) fn depend_on_lookups(&self) -> bool {
-        let is_range = |it: &ClientPattern| matches!(it, ClientPattern::Id(ClientId::Network(_)));
-        !self.0.iter().all(is_range)
+        self.0
+            .iter()
+            .any(|pattern| !matches!(pattern, ClientPattern::Id(ClientId::Network(_))))
     }
 }
 
@@ -38,7 +39,7 @@ impl ExclusionRegistry {
         let mut all = self.0.lock();
         let number = all
             .iter()
-            .position(|it| it == exclusions)
+            .position(|known| known == exclusions)
             .unwrap_or_else(|| {
                 all.push(exclusions.clone());
                 all.len() - 1

@@ -64,7 +64,7 @@ impl HeldRecords {
         let exclusions = record
             .header
             .pending
-            .map(|it| self.exclusions.get(it))
+            .map(|number| self.exclusions.get(number))
             .unwrap_or_default();
         let may_wait = record.header.time_us.abs_diff(now_us) < MAX_HOLD_US
             && self.bytes.len() + record.bytes.len() <= self.capacity;

@@ -47,7 +47,7 @@ impl QueryRecorder {
     fn details<'a>(&self, event: &QueryEvent<'a>) -> QueryDetails<'a> {
         let target = event
             .blocked
-            .and_then(|it| it.target.as_ref())
+            .and_then(|reason| reason.target.as_ref())
             .map(Name::as_wire);
         let list = event.blocked.map(|reason| &*reason.list);
         let outcome = RecordedOutcome::of(event);
@@ -107,15 +107,15 @@ fn is_safe_search(event: &QueryEvent<'_>, outcome: RecordedOutcome) -> bool {
 
 /// Returns the bytes of the first address in the answer section of a response.
 fn first_address(response: &[u8]) -> Option<&[u8]> {
-    let found = scan_records(response)
-        .take_while(|it| it.section == Section::Answer)
-        .find(|it| {
+    scan_records(response)
+        .take_while(|record| record.section == Section::Answer)
+        .find(|record| {
             matches!(
-                (it.rtype, it.rdata.len()),
+                (record.rtype, record.rdata.len()),
                 (Rtype::A, 4) | (Rtype::AAAA, 16)
             )
-        });
-    found.map(|record| record.rdata)
+        })
+        .map(|record| record.rdata)
 }
 
 fn zone_set(zones: &[Name]) -> SuffixMap<()> {

@@ -42,15 +42,13 @@ impl FromStr for SearchCursor {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let positions = text
-            .split('.')
+        text.split('.')
             .map(|position| {
                 let (key, id) = position.split_once('-')?;
                 let key = u32::from_str_radix(key, 16).ok()?;
                 Some((key, u64::from_str_radix(id, 16).ok()?))
             })
-            .collect::<Option<_>>();
-        positions
+            .collect::<Option<_>>()
             .map(Self)
             .ok_or_else(|| "is not the value of next from an earlier page".to_owned())
     }

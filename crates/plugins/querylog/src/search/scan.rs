@@ -123,22 +123,41 @@ impl HistoryScan<'_> {
         {
             return None;
         }
-        let any = |accepted: Vec<bool>| accepted.contains(&true).then_some(accepted);
-        let clients = ByteReader(sections.clients).strings();
-        let clients = any(clients
-            .map(|it| filter.accepts_client(it, &self.bounds.clients))
-            .collect())?;
-        let details = ByteReader(sections.details).strings();
-        let details = any(details.map(|it| filter.accepts_details(it)).collect())?;
+
+        let clients: Vec<_> = ByteReader(sections.clients)
+            .strings()
+            .map(|client| filter.accepts_client(client, &self.bounds.clients))
+            .collect();
+        if !clients.contains(&true) {
+            return None;
+        }
+
+        let details: Vec<_> = ByteReader(sections.details)
+            .strings()
+            .map(|details| filter.accepts_details(details))
+            .collect();
+        if !details.contains(&true) {
+            return None;
+        }
+
         let mut wire = Vec::new();
         let mut text = Vec::new();
-        let names = chunk.tables().names.into_iter().map(|name| {
-            self.matchers
-                .iter()
-                .all(|matcher| matcher.matches(name.join(&mut wire), &mut text))
-        });
+        let names: Vec<_> = chunk
+            .tables()
+            .names
+            .into_iter()
+            .map(|name| {
+                self.matchers
+                    .iter()
+                    .all(|matcher| matcher.matches(name.join(&mut wire), &mut text))
+            })
+            .collect();
+        if !names.contains(&true) {
+            return None;
+        }
+
         Some(AcceptedValues {
-            names: any(names.collect())?,
+            names,
             clients,
             details,
         })

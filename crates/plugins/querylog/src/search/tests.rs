@@ -198,7 +198,7 @@ fn the_most_frequent_values_survive_any_number_of_rare_ones() {
     let top: Vec<_> = counter
         .finish(2, as_text)
         .into_iter()
-        .map(|it| format!("{} {}", it.value, it.count))
+        .map(|item| format!("{} {}", item.value, item.count))
         .collect();
     assert_eq!(top, ["late 4", "early 3"]);
 }

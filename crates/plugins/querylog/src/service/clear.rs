@@ -54,15 +54,12 @@ impl QueryHistoryService {
             client,
             addresses: BTreeSet::new(),
         };
-        let removed;
-        (removed, request.addresses) = self.clear_locally(request.clone()).await;
+        let (removed, addresses) = self.clear_locally(request.clone()).await;
+        request.addresses = addresses;
+
         let body = serde_json::to_vec(&request)?;
-        let others = self
-            .0
-            .handles
-            .members
-            .send(CLEAR_TOPIC, &body, CLEAR_TIMEOUT);
-        let others = others.await;
+        let members = &self.0.handles.members;
+        let others = members.send(CLEAR_TOPIC, &body, CLEAR_TIMEOUT).await;
         let counts = others
             .replies
             .iter()
@@ -74,11 +71,11 @@ impl QueryHistoryService {
     }
 
     pub(super) fn answer_member_clears(&self, is_enabled: bool) {
-        let service = self.clone();
         let members = &self.0.handles.members;
         if !is_enabled {
             return members.unregister(CLEAR_TOPIC);
         }
+        let service = self.clone();
         members.register(CLEAR_TOPIC, move |request| {
             let service = service.clone();
             async move {
@@ -126,7 +123,7 @@ impl QueryHistoryService {
                 if matches && addresses.borrow().len() < MAX_ADDRESSES {
                     addresses.borrow_mut().insert(client.address);
                 }
-                matches || client.name.is_none() && request.addresses.contains(&client.address)
+                matches || (client.name.is_none() && request.addresses.contains(&client.address))
             };
             match &request.client {
                 Some(pattern) => history.remove_clients(|client| {

@@ -136,12 +136,13 @@ impl QueryHistoryService {
     }
 
     pub(super) fn answer_member_searches(&self, is_enabled: bool) {
+        let members = &self.0.handles.members;
         for topic in [SEARCH_TOPIC, RANGE_TOPIC] {
-            let service = self.clone();
-            let members = &self.0.handles.members;
-            match is_enabled {
-                true => members.register(topic, move |it| service.clone().answer_search(it)),
-                false => members.unregister(topic),
+            if is_enabled {
+                let service = self.clone();
+                members.register(topic, move |request| service.clone().answer_search(request));
+            } else {
+                members.unregister(topic);
             }
         }
     }

@@ -69,11 +69,11 @@ impl QueryHistoryService {
     }
 
     pub(super) fn answer_member_statistics(&self, is_enabled: bool) {
-        let service = self.clone();
         let members = &self.0.handles.members;
         if !is_enabled {
             return members.unregister(TOPIC);
         }
+        let service = self.clone();
         members.register(TOPIC, move |request| {
             let service = service.clone();
             async move {

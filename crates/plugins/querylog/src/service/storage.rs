@@ -171,8 +171,12 @@ impl QueryHistoryService {
         let limits = *self.0.limits.borrow();
         // The files also contain the entries that were still changeable.
         let max_size = limits.sealed_size + 2 * limits.recent_size;
-        let open = move || SegmentStore::open(directory, max_size);
-        let (store, loaded) = self.0.runtime.spawn_blocking(open).await.ok()?;
+        let (store, loaded) = self
+            .0
+            .runtime
+            .spawn_blocking(move || SegmentStore::open(directory, max_size))
+            .await
+            .ok()?;
         for SkippedSegment { path, error } in &loaded.skipped {
             tracing::warn!(
                 plugin = "querylog",

@@ -59,8 +59,8 @@ impl ServiceFixture {
 
     fn log(&self, name: &str, plugin: &'static str) {
         let header = [0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-        let name = name.parse::<Name>();
-        let message = [&header, name.unwrap().as_wire(), &[0, 1, 0, 1]].concat();
+        let name: Name = name.parse().unwrap();
+        let message = [&header, name.as_wire(), &[0, 1, 0, 1]].concat();
         self.recorder.log(&QueryEvent {
             query: &Query::read(&message).unwrap(),
             message: &message,
@@ -129,15 +129,17 @@ impl MemberTransport for SilentCluster {
         _: Duration,
     ) -> oneshot::Receiver<MemberReplies> {
         let mut replies = MemberReplies::default();
-        let (sender, receiver) = oneshot::channel();
-        let name = "attic".to_owned();
-        let id = "2".to_owned();
-        if only.is_none_or(|ids| ids.contains(&id)) {
+        let member = MemberIdentity {
+            name: "attic".to_owned(),
+            id: "2".to_owned(),
+        };
+        if only.is_none_or(|ids| ids.contains(&member.id)) {
             replies.failures.push(MemberFailure {
-                member: MemberIdentity { name, id },
+                member,
                 reason: MemberFailureReason::Timeout,
             });
         }
+        let (sender, receiver) = oneshot::channel();
         sender.send(replies).unwrap();
         receiver
     }

@@ -113,7 +113,7 @@ fn add(tallies: &mut Tallies, value: &[u8], tally: Tally) {
 
 pub(super) fn keep_most_frequent(tallies: &mut Tallies, limit: usize) {
     if tallies.len() > limit {
-        let mut all = Vec::from_iter(std::mem::take(tallies));
+        let mut all: Vec<_> = std::mem::take(tallies).into_iter().collect();
         all.select_nth_unstable_by_key(limit, |(_, tally)| Reverse((tally.queries, tally.last_ms)));
         tallies.extend(all.into_iter().take(limit));
     }

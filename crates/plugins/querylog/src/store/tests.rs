@@ -76,7 +76,8 @@ fn the_sample_of_version_1_is_read_and_written() {
 
 #[test]
 fn new_chunks_are_appended_to_a_file_that_only_its_owner_can_read() {
-    let (directory, mut history) = (TempDir::new().unwrap(), history(SMALL));
+    let directory = TempDir::new().unwrap();
+    let mut history = history(SMALL);
     let (mut store, _) = open(&directory);
     let mut save = |history: &QueryHistory| {
         store.save(&history.snapshot()).unwrap();
@@ -101,7 +102,8 @@ fn new_chunks_are_appended_to_a_file_that_only_its_owner_can_read() {
 
 #[test]
 fn a_file_that_is_cut_or_changed_anywhere_loses_only_the_chunks_from_there_on() {
-    let (directory, mut history) = (TempDir::new().unwrap(), history(SMALL));
+    let directory = TempDir::new().unwrap();
+    let mut history = history(SMALL);
     record_sealed(&mut history, 0, "a.example");
     let first_end = 16 + history.snapshot()[0].chunks[0].as_bytes().len();
     record_sealed(&mut history, 1, "b.example");
@@ -129,7 +131,8 @@ fn a_file_that_is_cut_or_changed_anywhere_loses_only_the_chunks_from_there_on() 
 
 #[test]
 fn entries_that_a_crash_left_in_two_files_are_loaded_once() {
-    let (directory, mut history) = (TempDir::new().unwrap(), history(SMALL));
+    let directory = TempDir::new().unwrap();
+    let mut history = history(SMALL);
     record_sealed(&mut history, 0, "a.example");
     open(&directory).0.save(&history.snapshot()).unwrap();
     let path = |number| segment_path(directory.path(), number);
@@ -158,15 +161,20 @@ fn a_file_of_a_later_version_is_kept_until_the_log_is_cleared() {
 
 #[test]
 fn the_files_stay_within_max_size_and_equal_the_history() {
-    let (directory, mut history) = (TempDir::new().unwrap(), history(SMALL));
+    let directory = TempDir::new().unwrap();
+    let mut history = history(SMALL);
     let (mut store, _) = open(&directory);
     for number in 1..=30_000 {
         let host = if number % 50 == 0 { 1 } else { 66 };
         record(&mut history, number, host, &format!("n{number}.example"));
         if number % 5_000 == 0 {
             store.save(&history.snapshot()).unwrap();
-            let files = directory.path().read_dir().unwrap();
-            let size: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
+            let size: u64 = directory
+                .path()
+                .read_dir()
+                .unwrap()
+                .map(|file| file.unwrap().metadata().unwrap().len())
+                .sum();
             assert!(size < SMALL, "{size}");
         }
     }
