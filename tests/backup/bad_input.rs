@@ -14,8 +14,8 @@ fn a_truncated_foreign_newer_or_oversized_file_changes_nothing() -> anyhow::Resu
         let start = format!("\"{list}\": [");
         SAMPLE.replace(&start, &format!("{start}{}", "0,".repeat(count)))
     };
-    let record =
-        json!({"ttl": 60, "values": Vec::from_iter((0..16).map(|it| format!("192.0.2.{it}")))});
+    let values: Vec<_> = (0..16).map(|it| format!("192.0.2.{it}")).collect();
+    let record = json!({"ttl": 60, "values": values});
     let records = (0..1_251).map(|it| (format!("record/n{it}.test. A"), record.to_string()));
     let regexes = (0..4_001).map(|number| (format!("block/regex/^r{number}x"), "deny".to_owned()));
     for (file, cause) in [

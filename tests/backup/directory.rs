@@ -52,9 +52,10 @@ fn start_as_user(home: &Household, may_chown: bool) -> anyhow::Result<TestServer
 #[test]
 #[ignore = "needs root"]
 fn the_wrong_owner_is_repaired_without_following_links() -> anyhow::Result<()> {
-    let (home, outside) = (copied_by_root()?, TempDir::new()?);
+    let home = copied_by_root()?;
+    let directory = TempDir::new()?;
     let state = home.server.state_directory();
-    let outside = outside.path();
+    let outside = directory.path();
     let soft = outside.join("soft");
     let hard = outside.join("hard");
     fs::write(&soft, "")?;

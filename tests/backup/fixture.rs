@@ -114,10 +114,11 @@ pub(super) fn ensure_sample(server: &TestServer) -> anyhow::Result<()> {
 
 /// Returns a backup with `settings` and without zones.
 pub(crate) fn file_with(settings: impl IntoIterator<Item = (String, String)>) -> Value {
-    let settings = settings
+    let settings: Vec<_> = settings
         .into_iter()
-        .map(|(key, value)| json!({"key": key, "value": value}));
-    json!({"format": "portolan-backup", "version": 1, "settings": Vec::from_iter(settings), "zones": []})
+        .map(|(key, value)| json!({"key": key, "value": value}))
+        .collect();
+    json!({"format": "portolan-backup", "version": 1, "settings": settings, "zones": []})
 }
 
 /// Returns the rules that block `n0`, `n1` and so on in `zone`.

@@ -230,13 +230,11 @@ fn a_file_in_utf_16_from_a_clock_that_is_ahead_keeps_the_length_of_its_pause() -
     file["created"] = "2999-01-01T00:00:00Z".into();
     file["settings"][0]["ends"] = "2999-01-01T05:00:00Z".into();
     let path = home.server.process.directory().join("saved");
-    fs::write(
-        &path,
-        format!("\u{feff}{file}")
-            .encode_utf16()
-            .flat_map(u16::to_le_bytes)
-            .collect::<Vec<_>>(),
-    )?;
+    let utf_16: Vec<_> = format!("\u{feff}{file}")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
+    fs::write(&path, utf_16)?;
     output(&home.server, &format!("restore {}", path.display()), "")?;
     ensure!(output(&home.server, "block", "")?.contains("for another 5 h"));
     Ok(())

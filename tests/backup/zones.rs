@@ -53,8 +53,10 @@ fn a_zone_moves_between_the_stores_and_reaches_all_hosts_of_etcd() -> anyhow::Re
     let first = &Household::launch(portolan(), &store)?.server;
     let second = &Household::launch(portolan(), &store)?.server;
     // These names need several transactions.
-    let names = (0..300).map(|number| format!("n{number} A 192.0.2.1\n"));
-    let local = UpdateServer::seeded(&format!("{SEED}{}", String::from_iter(names)))?;
+    let names: String = (0..300)
+        .map(|number| format!("n{number} A 192.0.2.1\n"))
+        .collect();
+    let local = UpdateServer::seeded(&format!("{SEED}{names}"))?;
     let mut small = backup(first)?;
     small["zones"][0]["records"] = json!(["a.example.org. 60 IN A 192.0.2.1"]);
     let report = restore(first, backup(&local)?)?;

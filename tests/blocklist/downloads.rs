@@ -123,8 +123,10 @@ fn a_silent_server_does_not_hold_up_other_lists() -> anyhow::Result<()> {
     let silent = TcpListener::bind("127.0.0.1:0")?;
     // More lists wait than are read at a time.
     let address = silent.local_addr()?;
-    let urls = (0..30).map(|number| format!("http://{address}/{number}.txt"));
-    let waiting = format!("blocklist {}", Vec::from_iter(urls).join(" "));
+    let urls: Vec<_> = (0..30)
+        .map(|number| format!("http://{address}/{number}.txt"))
+        .collect();
+    let waiting = format!("blocklist {}", urls.join(" "));
     let site = FilteringServer::start(&waiting, &[])?;
     let _connection = silent.accept()?;
     site.reload(&format!("{waiting} {}", lists.url("ads.txt")))?;
@@ -198,10 +200,8 @@ fn bootstrap_dns_resolves_the_host_instead_of_forward() -> anyhow::Result<()> {
 #[ignore = "needs root, nginx"]
 fn without_a_network_the_stored_copy_blocks_and_the_download_is_retried() -> anyhow::Result<()> {
     let mut lists = list_server()?;
-    let (state, directives) = (
-        TempDir::new()?,
-        format!("blocklist {}", lists.url("ads.txt")),
-    );
+    let state = TempDir::new()?;
+    let directives = format!("blocklist {}", lists.url("ads.txt"));
     let mut site = start_with_state(&state, &directives)?;
     site.await_rules("example.org", "")?;
     site.server.end()?;
@@ -281,10 +281,8 @@ fn a_connection_that_breaks_off_keeps_the_old_copy() -> anyhow::Result<()> {
     );
     thread::spawn(move || {
         for (index, stream) in listener.incoming().flatten().enumerate() {
-            BufReader::new(&stream)
-                .lines()
-                .map_while(Result::ok)
-                .find(String::is_empty);
+            let mut request = BufReader::new(&stream).lines().map_while(Result::ok);
+            request.find(String::is_empty);
             let (length, body) = if index == 0 {
                 (12, "example.org\n")
             } else {
@@ -336,7 +334,8 @@ fn a_rule_for_all_of_com_is_held_back_but_one_for_a_rare_suffix_applies() -> any
 #[test]
 #[ignore = "needs root, nginx"]
 fn a_version_that_blocks_most_of_what_clients_use_is_held_back() -> anyhow::Result<()> {
-    let (lists, state) = (list_server()?, TempDir::new()?);
+    let lists = list_server()?;
+    let state = TempDir::new()?;
     let site = start_with_state(
         &state,
         &format!("blocklist {} {{; refresh 1s; }}", lists.url("ads.txt")),

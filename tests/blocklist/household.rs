@@ -35,18 +35,17 @@ impl FilteringServer {
     fn command(&self, line: &str, input: &str) -> anyhow::Result<CommandOutput> {
         let line = format!("{line} --at portolan/{}", self.server.ports.dns);
         let words: Vec<_> = line.split(' ').map(|word| word.replace('~', " ")).collect();
-        run_with_input(
-            &words.iter().map(String::as_str).collect::<Vec<_>>(),
-            &[],
-            input,
-        )
+        let arguments: Vec<_> = words.iter().map(String::as_str).collect();
+        run_with_input(&arguments, &[], input)
     }
 
     /// Checks that a command exits with `code` and prints `expected`, apart from line breaks.
     fn ensure_output(&self, line: &str, code: i32, expected: &str) -> anyhow::Result<()> {
         let ended = self.command(line, "")?;
-        let text = format!("{} {}", ended.stdout, ended.stderr);
-        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        let text = format!("{} {}", ended.stdout, ended.stderr)
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
         ensure!(
             ended.code == Some(code) && text.contains(expected),
             "{line}: {ended:?}"

@@ -31,7 +31,10 @@ const PUBLIC: &str = "192.0.2.1";
 const FROM_ROUTER: &str = "192.0.2.254";
 
 /// The catalog of services, which stands in for AdGuard's.
-const SERVICES: &str = r#"{"blocked_services": [{"id": "tiktok", "name": "TikTok", "group": "social_network", "rules": ["||clips.example.org^"]}]}"#;
+const SERVICES: &str = concat!(
+    r#"{"blocked_services": [{"id": "tiktok", "name": "TikTok", "group": "social_network", "#,
+    r#""rules": ["||clips.example.org^"]}]}"#,
+);
 
 /// A finished run of `portolan import`.
 struct ImportRun {
@@ -177,7 +180,7 @@ impl MigratedServer {
         let values: Vec<_> = response
             .answers
             .iter()
-            .map(|it| it.data.to_string())
+            .map(|record| record.data.to_string())
             .collect();
         Ok(match values.is_empty() {
             true => format!("{:?}", response.metadata.response_code),

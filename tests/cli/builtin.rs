@@ -45,12 +45,8 @@ impl IsolatedServer {
 
     /// Runs a command of the binary under test, which must exit with `code`, and returns all its output.
     fn command(&self, line: &str, code: i32) -> anyhow::Result<String> {
-        let ended = self.run(
-            &[BINARY]
-                .into_iter()
-                .chain(line.split(' '))
-                .collect::<Vec<_>>(),
-        )?;
+        let program: Vec<_> = [BINARY].into_iter().chain(line.split(' ')).collect();
+        let ended = self.run(&program)?;
         ended.ensure_code(code)?;
         Ok(ended.stdout + &ended.stderr)
     }

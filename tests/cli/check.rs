@@ -287,8 +287,7 @@ pub(crate) fn examples(page: &str) -> Vec<(&str, String)> {
 
 fn change_built_in(diff: &str) -> String {
     let [before, after] = ['-', '+'].map(|sign| {
-        let lines = diff.split_inclusive('\n');
-        lines
+        diff.split_inclusive('\n')
             .filter_map(|line| line.strip_prefix([' ', sign]))
             .collect::<String>()
     });

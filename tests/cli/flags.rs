@@ -46,11 +46,11 @@ fn plugins_are_listed_sorted_one_per_line_with_a_blank_last_line() -> anyhow::Re
     for flag in ["-plugins", "--plugins"] {
         let ended = run(&[flag], &[])?;
         ended.ensure_code(0)?;
-        let names = ended
+        let list = ended
             .stdout
             .strip_suffix("\n\n")
             .context("no blank last line")?;
-        let names: Vec<&str> = names.split('\n').collect();
+        let names: Vec<&str> = list.split('\n').collect();
         ensure!(names.is_sorted(), "{names:?}");
         for name in [
             "cache",

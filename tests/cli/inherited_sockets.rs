@@ -122,8 +122,8 @@ fn timing_ten_restarts_under_load_lose_no_query() -> anyhow::Result<()> {
     let upstream = TestServer::start(&corefile(0, "").replace(".:0", ".:@dns"))?;
     let (udp, tcp) = sockets()?;
     let address = udp.local_addr()?;
-    let corefile = corefile(address.port(), &format!("forward . {}", upstream.addr()));
-    let corefile = corefile.replace(" forwarded.example", "");
+    let corefile = corefile(address.port(), &format!("forward . {}", upstream.addr()))
+        .replace(" forwarded.example", "");
     let loads = [
         load(address, "local.example", 500)?,
         load(address, "forwarded.example", 20)?,
@@ -211,7 +211,8 @@ fn a_server_that_switches_users_reads_its_state_before_it_answers() -> anyhow::R
     program::require_root()?;
     let upstream = ScriptedUpstream::answering(300)?;
     let (udp, tcp) = sockets()?;
-    let (address, state) = (udp.local_addr()?, TempDir::new()?);
+    let address = udp.local_addr()?;
+    let state = TempDir::new()?;
     let port = address.port();
     let seed = state.path().join("seed");
     fs::write(
@@ -243,8 +244,8 @@ fn a_server_that_switches_users_reads_its_state_before_it_answers() -> anyhow::R
     server.stop()?;
 
     // These queries wait in the socket while no server runs.
-    let blocked = LoadPlan::new("games.example", 200, Duration::from_mins(2));
-    let blocked = LoadGenerator::start(address, &blocked, |_, response| {
+    let plan = LoadPlan::new("games.example", 200, Duration::from_mins(2));
+    let blocked = LoadGenerator::start(address, &plan, |_, response| {
         let is_blocked = response.rcode == ResponseCode::NXDomain;
         is_blocked
             .then_some(())

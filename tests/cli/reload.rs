@@ -50,8 +50,8 @@ fn a_change_triggers_a_reload_but_a_comment_does_not() -> anyhow::Result<()> {
 
     server.ports.await_address("a.example", [192, 0, 2, 2])?;
     server.await_count("[INFO] Reloading complete", 1)?;
-    let digests = server.process.lines();
-    let digests: Vec<&String> = digests
+    let lines = server.process.lines();
+    let digests: Vec<&String> = lines
         .iter()
         .filter(|line| line.contains("SHA512 = "))
         .collect();

@@ -81,10 +81,9 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
         Rtype::A => ReplyBuilder::to(query).a([192, 0, 2, 5], 1).send(),
         _ => ReplyBuilder::to(query).soa(60, 60).send(),
     }))?;
-    let names = Command::new(BINARY).arg("-plugins").output()?;
-    let names = String::from_utf8(names.stdout)?;
-    let names = names.split_whitespace();
-    let lines: Vec<String> = names
+    let output = Command::new(BINARY).arg("-plugins").output()?;
+    let lines: Vec<String> = String::from_utf8(output.stdout)?
+        .split_whitespace()
         .map(|name| {
             stanza_for(
                 name.trim_start_matches("dns."),
@@ -98,9 +97,11 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
     let corefile = format!(".:@dns {{\n{}\n}}\n", lines.join("\n"));
     let kubernetes = FakeKubernetes::start()?;
     let server = TestServer::start_with(&corefile, |launch, _| {
-        let launch = launch.args(["-log-format", "text"]).file("zone", ZONE);
-        let launch = launch.file("kubeconfig", &kubernetes.kubeconfig());
-        launch.file("db.auto.example", ZONE)
+        launch
+            .args(["-log-format", "text"])
+            .file("zone", ZONE)
+            .file("kubeconfig", &kubernetes.kubeconfig())
+            .file("db.auto.example", ZONE)
     })?;
     server
         .ports

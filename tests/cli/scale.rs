@@ -13,7 +13,7 @@ fn a_block_with_many_zones_and_forwards_starts_and_reloads() -> anyhow::Result<(
         let forwards: Vec<String> = zones
             .iter()
             .take(300)
-            .map(|it| format!("forward {it} 127.0.0.1:9"))
+            .map(|zone| format!("forward {zone} 127.0.0.1:9"))
             .collect();
         format!(
             "{keys}:@dns {{\nbind 127.0.0.1\nrrl\nhosts /dev/null {{\n192.0.2.{last} a.z7.example\n\

@@ -33,7 +33,8 @@ struct StartingServer {
 impl StartingServer {
     /// Starts the server as root, and waits for its announcement.
     fn start() -> anyhow::Result<Self> {
-        let (directory, state) = (TempDir::new()?, TempDir::new()?);
+        let directory = TempDir::new()?;
+        let state = TempDir::new()?;
         let pipe = directory.path().join("Corefile");
         mkfifo(&pipe, Mode::S_IRWXU)?;
         // Another server ends its announcement only after it has logged its banner.
@@ -150,9 +151,11 @@ fn the_service_manager_is_notified_when_commands_work() -> anyhow::Result<()> {
         NetworkNamespace::new()?.enter(|| {
             let manager = UnixDatagram::bind_addr(&address)?;
             manager.set_read_timeout(Some(TEST_TIMEOUT))?;
-            let server = portolan().env("NOTIFY_SOCKET", variable);
-            let server = server.args(["--user", "65534:65534"]);
-            let _server = server.corefile(COREFILE).start()?;
+            let _server = portolan()
+                .env("NOTIFY_SOCKET", variable)
+                .args(["--user", "65534:65534"])
+                .corefile(COREFILE)
+                .start()?;
             let mut message = [0; 64];
             let length = manager.recv(&mut message)?;
             ensure!(&message[..length] == b"READY=1\n", "{message:?}");
@@ -167,8 +170,10 @@ fn the_service_manager_is_notified_when_commands_work() -> anyhow::Result<()> {
 #[ignore = "needs namespaces"]
 fn a_server_runs_although_it_cannot_notify_the_service_manager() -> anyhow::Result<()> {
     NetworkNamespace::new()?.enter(|| {
-        let server = portolan().env("NOTIFY_SOCKET", "/nonexistent");
-        let server = server.corefile(COREFILE).start()?;
+        let server = portolan()
+            .env("NOTIFY_SOCKET", "/nonexistent")
+            .corefile(COREFILE)
+            .start()?;
         server.wait_for_line("cannot tell the service manager")?;
         run(&["health"], &[])?.ensure_code(0)
     })

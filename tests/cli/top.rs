@@ -102,11 +102,10 @@ fn top_shows_the_server_until_q_is_pressed() -> anyhow::Result<()> {
                 .query("nas.example.org", RecordType::TXT)?;
         }
         shows("MOST QUERIED     SAMPLED QUERIES\nnas.example.org  3\n")?;
-        let more = COREFILE.replace(
-            "@nobody",
-            dead_upstream.split(':').next_back().unwrap_or_default(),
-        );
-        let more = more.replace("192.0.2.10 nas", "192.0.2.10 nas.example.org tv");
+        let dead_port = dead_upstream.split(':').next_back().unwrap_or_default();
+        let more = COREFILE
+            .replace("@nobody", dead_port)
+            .replace("192.0.2.10 nas", "192.0.2.10 nas.example.org tv");
         server.rewrite(&more)?;
         server
             .process

@@ -85,8 +85,9 @@ impl HomeLan {
         let command = command
             .file("token", TOKEN)
             .file("hosts", &format!("192.0.2.10 {LOCAL_NAME}\n"));
-        let launch = || TestServer::launch(command, &corefile(directives));
-        let server = network.namespace(LanHost::Server as usize).enter(launch)?;
+        let server = network
+            .namespace(LanHost::Server as usize)
+            .enter(|| TestServer::launch(command, &corefile(directives)))?;
         Ok(Self { server, network })
     }
 
@@ -178,16 +179,15 @@ impl HomeLan {
                 .as_array()
                 .into_iter()
                 .flatten()
-                .any(|it| it == address)
+                .any(|listed| listed == address)
         };
         eventually(|| {
             let list = self.api("clients")?;
-            let client = list["items"]
+            list["items"]
                 .as_array()
                 .into_iter()
                 .flatten()
-                .find(has_address);
-            client
+                .find(has_address)
                 .filter(|client| is_expected(client))
                 .cloned()
                 .with_context(|| format!("{address}: {list:#}"))

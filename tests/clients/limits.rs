@@ -27,7 +27,8 @@ fn ten_thousand_addresses_use_bounded_memory_and_few_ptr_queries() -> anyhow::Re
     lan.ip(Phone, "route add local fd99:1::/64 dev lo")?;
     let server = lan.server_address("fd99::3")?;
     let query = Query::new(LOCAL_NAME, RecordType::A);
-    let (before, start) = (lan.server.process.anonymous_kib()?, clock());
+    let before = lan.server.process.anonymous_kib()?;
+    let start = clock();
     lan.on(Phone, || {
         fs::write("/proc/sys/net/ipv6/ip_nonlocal_bind", "1")?;
         (1..=10_000)
@@ -43,10 +44,11 @@ fn ten_thousand_addresses_use_bounded_memory_and_few_ptr_queries() -> anyhow::Re
     router.wait_for_line("query[PTR]")?;
     // The forwarder may repeat a query that is not answered at once, so count the names.
     let lines = router.lines();
-    let names = lines
+    let names: BTreeSet<_> = lines
         .iter()
-        .filter_map(|line| line.split_once("query[PTR] ")?.1.split(' ').next());
-    let count = u64::try_from(names.collect::<BTreeSet<_>>().len())?;
+        .filter_map(|line| line.split_once("query[PTR] ")?.1.split(' ').next())
+        .collect();
+    let count = u64::try_from(names.len())?;
     let seconds = start.elapsed().as_secs() + 1;
     ensure!(count <= 5 * seconds, "{count} queries in {seconds} s");
     Ok(())

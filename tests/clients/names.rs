@@ -16,8 +16,7 @@ const PHONE_RECORD: &str = "--host-record=Pixel.lan,10.99.0.3,3600";
 
 #[test]
 #[ignore = "needs namespaces, dnsmasq, ip"]
-fn timing_a_temporary_ipv6_address_belongs_to_the_same_client_within_a_second() -> anyhow::Result<()>
-{
+fn timing_a_temporary_ipv6_address_joins_its_client_within_a_second() -> anyhow::Result<()> {
     let lan = HomeLan::start(WITH_ROUTER)?;
     let _router = lan.start_router(&[PHONE_RECORD])?;
     lan.query(Phone, PHONE)?;

@@ -136,8 +136,8 @@ fn a_host_without_an_address_is_explained() -> anyhow::Result<()> {
             APP_QUERY,
             "no_address",
             "app.example.org is not a local name. Container web has this name, but the address of \
-             this host is unknown. Clients get an empty answer. -> Set HOSTIP to the address of this \
-             host.",
+             this host is unknown. Clients get an empty answer. -> Set HOSTIP to the address of \
+             this host.",
         )
     })
 }
@@ -222,8 +222,11 @@ fn status_reports_an_upstream_as_answering_after_its_first_response() -> anyhow:
     engine.run("web", "app.example.org");
     let server = engine.serve(&format!("forward . {}", upstream.addr()), &[])?;
     let await_status = |text: &'static str| {
-        let status = || api_get(&server, "status").ok();
-        eventually(|| status().filter(|it| it.to_string().contains(text))).context(text)
+        eventually(|| {
+            let status = api_get(&server, "status").ok()?;
+            status.to_string().contains(text).then_some(status)
+        })
+        .context(text)
     };
     await_status("The upstream has not been queried yet.")?;
     server.ports.address("www.example.net")?;
@@ -243,7 +246,7 @@ fn the_step_of_pools_has_the_line_of_the_pool_with_the_name() -> anyhow::Result<
             .as_array()
             .into_iter()
             .flatten()
-            .find(|it| it["step"] == "pool")
+            .find(|step| step["step"] == "pool")
             .context("no step")?;
         ensure!(step["written"] == "Corefile:13", "{step}");
     }
@@ -278,8 +281,11 @@ fn names_in_unread_labels_get_a_hint() -> anyhow::Result<()> {
         image.clone_into(&mut container.image);
         engine.0.control().run(container);
         let server = engine.serve("", &[])?;
-        let explain = || api_get(&server, &format!("explain?{APP_QUERY}")).ok();
-        eventually(|| explain().filter(|it| it.to_string().contains(hint))).context(hint)?;
+        eventually(|| {
+            let explanation = api_get(&server, &format!("explain?{APP_QUERY}")).ok()?;
+            explanation.to_string().contains(hint).then_some(())
+        })
+        .context(hint)?;
     }
     Ok(())
 }
@@ -290,8 +296,11 @@ fn a_zone_file_with_a_forgotten_dot_gets_hints() -> anyhow::Result<()> {
     let engine = EngineFixture::start()?;
     let server = engine.serve("file db example.org", &[("db", &zone)])?;
     let at = format!("--at=127.0.0.1:{}", server.ports.health);
-    let explain = || run(&["explain", "app.example.org", &at], &[]).ok();
-    eventually(|| explain().filter(|it| it.stdout.contains("final dot"))).context("no hint")?;
+    eventually(|| {
+        let ended = run(&["explain", "app.example.org", &at], &[]).ok()?;
+        ended.stdout.contains("final dot").then_some(())
+    })
+    .context("no hint")?;
     ensure!(
         run(&["records", &at], &[])?
             .stdout

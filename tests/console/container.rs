@@ -134,8 +134,13 @@ fn the_joyride_corefile_serves_the_console_on_its_health_port() -> anyhow::Resul
     require_docker()?;
     let options = ["--env", "HOSTIP=192.0.2.10", "--publish", "127.0.0.1::5454"];
     let container = ServerContainer::start("joyride", COREFILE_CLUSTER, &options)?;
-    let port = docker(&["port", &container.name, "5454/tcp"])?;
-    let port = port.trim().rsplit(':').next().context("no port")?.parse()?;
+    let address = docker(&["port", &container.name, "5454/tcp"])?;
+    let port = address
+        .trim()
+        .rsplit(':')
+        .next()
+        .context("no port")?
+        .parse()?;
     let (_, page) = eventually(|| {
         http::get(port, "/")
             .ok()

@@ -192,9 +192,11 @@ fn control_characters_and_html_in_labels_are_escaped() -> anyhow::Result<()> {
     let port = server.ports.health;
     let has_escaped_label = |body: &str| body.contains("\\u{1b}[31m") && body.contains("alert(1)");
     let path = "/explain?name=evil.example.org";
-    let page =
-        eventually(|| Some(http::get(port, path).ok()?.1).filter(|page| has_escaped_label(page)))
-            .with_context(|| format!("{:?}", http::get(port, path)))?;
+    let page = eventually(|| {
+        let (_, page) = http::get(port, path).ok()?;
+        has_escaped_label(&page).then_some(page)
+    })
+    .with_context(|| format!("{:?}", http::get(port, path)))?;
     let mut command = Command::new(BINARY);
     command.args([
         "explain",

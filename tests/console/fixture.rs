@@ -247,12 +247,12 @@ impl ConsoleFixture {
             ],
             Some(false) => vec![ScriptedUpstream::silent()?],
         };
-        let forward = upstreams
+        let addresses = upstreams
             .iter()
             .map(|upstream| upstream.addr().to_string())
             .collect::<Vec<_>>()
             .join(" ");
-        let forward = match &*forward {
+        let forward = match &*addresses {
             "" => String::new(),
             to => format!("cache\n    forward . {to} {{\n        health_check 1s\n    }}"),
         };

@@ -48,8 +48,7 @@ fn facts(document: &Value) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_document_keeps_every_operation_parameter_and_field_of_the_last_release() -> anyhow::Result<()>
-{
+fn the_document_keeps_every_released_operation_parameter_and_field() -> anyhow::Result<()> {
     let upstreams = [
         ScriptedUpstream::answering(60)?,
         ScriptedUpstream::answering(60)?,

@@ -29,7 +29,7 @@ fn check_pages(fixtures: fn() -> anyhow::Result<Vec<ConsoleFixture>>) -> anyhow:
     let fixtures = fixtures()?;
     let pages: Vec<String> = fixtures
         .iter()
-        .map(|it| format!("{}={}", it.state, it.url()))
+        .map(|fixture| format!("{}={}", fixture.state, fixture.url()))
         .collect();
     let mut arguments = vec!["look"];
     arguments.extend(pages.iter().map(String::as_str));

@@ -117,8 +117,8 @@ fn query_names() -> BTreeSet<String> {
     // The suffix rule turns these into the names below example.org.
     let rewritten: Vec<String> = names
         .iter()
-        .filter_map(|it| it.strip_suffix(".example.org."))
-        .map(|it| format!("{it}.example.net."))
+        .filter_map(|name| name.strip_suffix(".example.org."))
+        .map(|labels| format!("{labels}.example.net."))
         .collect();
     names.extend(rewritten);
     names
@@ -144,7 +144,7 @@ fn compare_explain(
         &format!("explain?name={name}&to={server}&resolve=true"),
     )?;
     let values: BTreeSet<String> = list(&explained["records"])
-        .filter_map(|it| it.as_str()?.rsplit(' ').next())
+        .filter_map(|record| record.as_str()?.rsplit(' ').next())
         .map(str::to_owned)
         .collect();
     ensure!(

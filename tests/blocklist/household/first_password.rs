@@ -154,7 +154,8 @@ fn with_lost_settings_the_code_leads_to_a_login_and_a_restore_keeps_the_password
 #[test]
 fn there_is_no_code_without_settings_or_console_or_while_the_file_is_unread() -> anyhow::Result<()>
 {
-    let (own, used) = (TempDir::new()?, TempDir::new()?);
+    let own = TempDir::new()?;
+    let used = TempDir::new()?;
     let holder = FilteringServer::with_state(&used, "blocklist")?;
     holder
         .command("password", "correct-horse\n")?

@@ -130,8 +130,7 @@ fn dns64_synthesizes_the_address_of_the_safe_alias() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_console_words_a_refusal_without_commands_whatever_the_client_is_called() -> anyhow::Result<()>
-{
+fn the_console_words_a_refusal_without_commands_for_any_client_name() -> anyhow::Result<()> {
     let site = FilteringServer::start("blocklist", &[])?;
     site.change(&[
         "group set servers",

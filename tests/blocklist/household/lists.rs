@@ -10,7 +10,8 @@ use crate::blocklist::nginx::ListServer;
 #[test]
 #[ignore = "needs root, nginx"]
 fn a_list_applies_to_its_groups_when_it_is_confirmed_and_after_a_restart() -> anyhow::Result<()> {
-    let (lists, state) = (ListServer::start()?, TempDir::new()?);
+    let lists = ListServer::start()?;
+    let state = TempDir::new()?;
     lists.put("ads.txt", "||ads.example.org^\n")?;
     lists.put("games.txt", "||games.example.org^\n")?;
     lists.put("good.txt", "good.ads.example.org\n")?;

@@ -73,7 +73,8 @@ fn a_login_survives_a_restart_and_ends_when_the_password_changes() -> anyhow::Re
 #[test]
 #[ignore = "needs curl"]
 fn the_console_is_served_with_the_certificate_of_a_listener() -> anyhow::Result<()> {
-    let (identity, directory) = (PemIdentity::self_signed(&["localhost"])?, TempDir::new()?);
+    let identity = PemIdentity::self_signed(&["localhost"])?;
+    let directory = TempDir::new()?;
     let certificate = directory.path().join("cert.pem");
     let key = directory.path().join("key.pem");
     fs::write(&certificate, &identity.certificate)?;

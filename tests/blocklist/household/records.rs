@@ -10,12 +10,13 @@ use crate::blocklist::fixture::FilteringServer;
 use crate::dns::upstream::ScriptedUpstream;
 
 fn values(site: &FilteringServer, name: &str, qtype: RecordType) -> anyhow::Result<String> {
-    let answers = site.query(name, qtype)?.answers;
-    Ok(answers
+    let values: Vec<_> = site
+        .query(name, qtype)?
+        .answers
         .iter()
         .map(|record| record.data.to_string())
-        .collect::<Vec<_>>()
-        .join(" "))
+        .collect();
+    Ok(values.join(" "))
 }
 
 #[test]

@@ -44,12 +44,12 @@ fn pick<'a>(random: &mut StdRng, choices: &[&'a str]) -> &'a str {
 }
 
 fn pi_hole(random: &mut StdRng) -> anyhow::Result<Vec<u8>> {
-    let mut sql = "INSERT INTO \"group\" (id, enabled, name) VALUES (1, 1, 'Kids');
+    let fixed_rows = "INSERT INTO \"group\" (id, enabled, name) VALUES (1, 1, 'Kids');
         INSERT INTO client (id, ip, comment) VALUES (1, '127.0.0.7', 'Tablet'), (2, '127.0.0.8', '');
         INSERT INTO client_by_group VALUES (1, 1), (2, 0), (2, 1);
         INSERT INTO adlist (id, address, enabled, type) VALUES (1, 'HTTP://127.0.0.1:1/a/../ads', 1, 0);
-        INSERT INTO adlist_by_group VALUES (1, 1);"
-        .to_owned();
+        INSERT INTO adlist_by_group VALUES (1, 1);";
+    let mut sql = fixed_rows.to_owned();
     for id in 0..8 {
         let kind = random.random_range(0..4);
         let group = random.random_range(0..2);
@@ -69,16 +69,17 @@ fn pi_hole(random: &mut StdRng) -> anyhow::Result<Vec<u8>> {
 }
 
 fn adguard_home(random: &mut StdRng) -> Vec<u8> {
-    let rules = (0..8).map(|_| {
-        let pattern = match random.random() {
-            true => format!("||{}^", pick(random, &SITES)),
-            false => format!("/{}/", pick(random, &EXPRESSIONS)),
-        };
-        let start = pick(random, &["", "@@"]);
-        let end = pick(random, &["", "$important", "$client=127.0.0.7"]);
-        json!(format!("{start}{pattern}{end}"))
-    });
-    let rules = Value::from_iter(rules);
+    let rules: Value = (0..8)
+        .map(|_| {
+            let pattern = match random.random() {
+                true => format!("||{}^", pick(random, &SITES)),
+                false => format!("/{}/", pick(random, &EXPRESSIONS)),
+            };
+            let start = pick(random, &["", "@@"]);
+            let end = pick(random, &["", "$important", "$client=127.0.0.7"]);
+            json!(format!("{start}{pattern}{end}"))
+        })
+        .collect();
     let rewrites = json!([{"domain": pick(random, &SITES[..4]), "answer": pick(random, &SITES)}]);
     format!(
         "dns:\n  port: 53\nfiltering:\n  rewrites: {rewrites}\nuser_rules: {rules}\nschema_version: 29\n"
@@ -135,7 +136,7 @@ impl FilteringServer {
     }
 
     fn all_answers(&self) -> anyhow::Result<Vec<String>> {
-        let answers = CLIENTS
+        CLIENTS
             .into_iter()
             .flat_map(|client| SITES.map(|site| (client, site)))
             .map(|(client, site)| {
@@ -149,8 +150,8 @@ impl FilteringServer {
                     "{client} {site} {} {values:?}",
                     response.metadata.response_code
                 ))
-            });
-        answers.collect()
+            })
+            .collect()
     }
 
     /// Removes everything under the name with which it is listed.
@@ -159,9 +160,10 @@ impl FilteringServer {
         let name = |item: &Value| item["name"].as_str().unwrap_or_default().replace(' ', "~");
         let blocking = self.json("block --json")?;
         for rule in items(&blocking["rules"]) {
-            let options = ["client", "group"]
-                .map(|field| Some(format!(" --{field} {}", rule[field].as_str()?)));
-            let options: String = options.into_iter().flatten().collect();
+            let options: String = ["client", "group"]
+                .into_iter()
+                .filter_map(|field| Some(format!(" --{field} {}", rule[field].as_str()?)))
+                .collect();
             let exact = if rule["exact"] == true {
                 " --exact"
             } else {

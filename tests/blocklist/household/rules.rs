@@ -32,8 +32,8 @@ fn a_mistake_is_refused_with_its_fix_and_changes_nothing() -> anyhow::Result<()>
     site.add_kids()?;
     let state = || -> anyhow::Result<Vec<String>> {
         ["block", "client", "group"]
-            .map(|line| Ok(site.command(line, "")?.stdout))
             .into_iter()
+            .map(|line| Ok(site.command(line, "")?.stdout))
             .collect()
     };
     let before = state()?;

@@ -11,8 +11,17 @@ use crate::blocklist::nginx::ListServer;
 
 /// Returns a catalog in which each service has the domain `ID.example.org`.
 fn catalog(ids: &[&str]) -> String {
-    let services = ids.iter().map(|id| json!({"id": id, "name": id.to_uppercase(), "rules": [format!("||{id}.example.org^"), "||t.example.net^"]}));
-    json!({"blocked_services": Vec::from_iter(services)}).to_string()
+    let services: Vec<_> = ids
+        .iter()
+        .map(|id| {
+            json!({
+                "id": id,
+                "name": id.to_uppercase(),
+                "rules": [format!("||{id}.example.org^"), "||t.example.net^"],
+            })
+        })
+        .collect();
+    json!({"blocked_services": services}).to_string()
 }
 
 #[test]
@@ -82,7 +91,8 @@ fn a_service_ranks_between_names_and_lists() -> anyhow::Result<()> {
 #[ignore = "needs root, nginx"]
 fn a_rule_outlasts_a_catalog_that_is_missing_damaged_or_without_its_service() -> anyhow::Result<()>
 {
-    let (lists, state) = (ListServer::start()?, TempDir::new()?);
+    let lists = ListServer::start()?;
+    let state = TempDir::new()?;
     let directive = format!("blocklist {{;services {};}}", lists.url("services.json"));
     let mut site = FilteringServer::with_state(&state, &directive)?;
     let publish = |site: &FilteringServer, text: &str, status: &str| {

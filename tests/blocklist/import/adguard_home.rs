@@ -219,8 +219,9 @@ dns: {upstream_dns: [192.0.2.53]}
 querylog: {enabled: false, file_enabled: false, interval: 6h, ignored: [logged.example]}
 statistics: {enabled: true, interval: 720h, ignored: [clinic.example]}";
     let corefile = ImportRun::new("adguard-home", text)?.output.stdout;
-    let lines = corefile.lines().map(str::trim);
-    let directive: Vec<_> = lines
+    let directive: Vec<_> = corefile
+        .lines()
+        .map(str::trim)
         .skip_while(|line| *line != "querylog {")
         .take(5)
         .collect();

@@ -158,10 +158,11 @@ fn bad_yaml_is_refused_with_the_cause() -> anyhow::Result<()> {
 
 #[test]
 fn each_entry_beyond_a_limit_of_the_settings_is_named() -> anyhow::Result<()> {
-    let lists = (0..=200).map(|n| format!("- url: https://example.org/{n}\n"));
+    let lists: String = (0..=200)
+        .map(|n| format!("- url: https://example.org/{n}\n"))
+        .collect();
     let regexes = (0..=2_000).map(|n| format!("- /a{n}/\n"));
     let records = (0..=10_000).map(|n| format!("- 192.0.2.1 a{n}.lan\n"));
-    let lists = String::from_iter(lists);
     let rules: String = regexes.chain(records).collect();
     ImportRun::new(
         "adguard-home",

@@ -49,8 +49,8 @@ fn the_rule_that_won_still_wins_or_is_named() -> anyhow::Result<()> {
         let (selector, clients) = random.pick(&AUDIENCES);
         let rank = random.below(RANKS.len());
         let (start, modifier) = RANKS[rank];
-        let text = format!("{start}{pattern}${modifier},{selector}").replace("$,", "$");
-        let text = text
+        let text = format!("{start}{pattern}${modifier},{selector}")
+            .replace("$,", "$")
             .trim_end_matches(['$', ','])
             .replace('%', &format!("case{case}"));
         RandomRule {
@@ -70,10 +70,11 @@ fn the_rule_that_won_still_wins_or_is_named() -> anyhow::Result<()> {
     let import = ImportRun::new("adguard-home", network.fill(&config))?;
     let server = network.migrate(&import)?;
     let notes = &import.output.stderr;
-    let subjects = notes
+    let named: Vec<_> = notes
         .lines()
-        .filter_map(|note| note.strip_prefix("Differs: ")?.split(": ").next());
-    let named: Vec<_> = subjects.flat_map(|subjects| subjects.split("; ")).collect();
+        .filter_map(|note| note.strip_prefix("Differs: ")?.split(": ").next())
+        .flat_map(|subjects| subjects.split("; "))
+        .collect();
     ensure!(named.len() < CASES / 4, "{notes}");
     for (case, rules) in cases.iter().enumerate() {
         for (name, client) in NAMES
@@ -82,7 +83,7 @@ fn the_rule_that_won_still_wins_or_is_named() -> anyhow::Result<()> {
         {
             let winner = rules
                 .iter()
-                .filter(|it| it.names.contains(name) && it.clients.contains(&client))
+                .filter(|rule| rule.names.contains(name) && rule.clients.contains(&client))
                 .max_by_key(|rule| rule.rank);
             let answer = server.answer(client, &format!("{name}case{case}.test"), RecordType::A)?;
             ensure!(

@@ -9,8 +9,9 @@ pub(super) type LimitCase = (&'static str, &'static str, fn() -> InputFiles);
 
 /// Repeats a text with the numbers from 1 to `count` in place of `@`.
 pub(super) fn numbered(count: usize, text: &str) -> String {
-    let copy = |number: usize| text.replace('@', &number.to_string());
-    (1..=count).map(copy).collect()
+    (1..=count)
+        .map(|number| text.replace('@', &number.to_string()))
+        .collect()
 }
 
 pub(super) fn block(lines: &str) -> InputFiles {

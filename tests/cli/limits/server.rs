@@ -72,7 +72,8 @@ pub(super) const CASES: &[LimitCase] = &[
         ))
     }),
     ("seeds of a cluster", "only the first 64 of 65", || {
-        let [port, discovery] = [free_port(), free_port()];
+        let port = free_port();
+        let discovery = free_port();
         let seeds = numbered(65, &format!("127.0.0.@:{port} "));
         block(&format!(
             "docker-cluster {{\ndocker_socket unix:///dev/null\nhost_ip 192.0.2.1\n\
@@ -107,11 +108,9 @@ fn an_input_beyond_a_limit_is_logged_with_the_limit() -> anyhow::Result<()> {
 
 /// Returns a block and `count` empty files, which have a number in place of the `@` in `name`.
 fn with_files(lines: &str, count: usize, name: &str) -> InputFiles {
-    let file = |number: usize| (name.replace('@', &number.to_string()), String::new());
-    block(lines)
-        .into_iter()
-        .chain((1..=count).map(file))
-        .collect()
+    let empty_files =
+        (1..=count).map(|number| (name.replace('@', &number.to_string()), String::new()));
+    block(lines).into_iter().chain(empty_files).collect()
 }
 
 fn traefik(text: String) -> InputFiles {

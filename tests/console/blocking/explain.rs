@@ -190,8 +190,11 @@ fn explain(fixture: &BlockingFixture, name: &str) -> anyhow::Result<Value> {
 }
 
 fn results(explanation: &Value) -> anyhow::Result<Vec<&str>> {
-    let steps = explanation["steps"].as_array().context("no steps")?.iter();
-    Ok(steps.filter_map(|step| step["result"].as_str()).collect())
+    let steps = explanation["steps"].as_array().context("no steps")?;
+    Ok(steps
+        .iter()
+        .filter_map(|step| step["result"].as_str())
+        .collect())
 }
 
 /// Runs the command that the explanation of a blocked name suggests, and checks that it helps.

@@ -106,11 +106,8 @@ impl BlockingFixture {
     pub(super) fn output(&self, line: &str) -> anyhow::Result<String> {
         let ended = self.command(line)?;
         ended.ensure_code(0)?;
-        Ok(ended
-            .stdout
-            .split_whitespace()
-            .collect::<Vec<_>>()
-            .join(" "))
+        let words: Vec<_> = ended.stdout.split_whitespace().collect();
+        Ok(words.join(" "))
     }
 
     /// Sends a request with the token to a path below `/api/v1`, and returns the status and body.

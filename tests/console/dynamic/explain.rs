@@ -25,9 +25,9 @@ fn explain_names_the_author_of_a_record_and_of_its_deletion() -> anyhow::Result<
     // The result must not depend on the directive that provides the zone.
     for directives in ["", "zone"] {
         let fixture = DynamicFixture::start(directives)?;
-        let update = Update::new(ZONE).add("printer", 60, "A", "192.0.2.9");
-        let update = update.add("*.lab", 60, "A", "192.0.2.8");
-        update
+        Update::new(ZONE)
+            .add("printer", 60, "A", "192.0.2.9")
+            .add("*.lab", 60, "A", "192.0.2.8")
             .add("print", 60, "CNAME", "printer.example.org.")
             .apply(fixture.udp())?;
         let found = fixture.explain("printer.example.org", "A", "dynamic")?;
@@ -70,17 +70,17 @@ fn explain_names_the_author_of_a_record_and_of_its_deletion() -> anyhow::Result<
 #[test]
 fn explain_repeats_the_last_refusal_for_a_name() -> anyhow::Result<()> {
     let fixture = DynamicFixture::start("")?;
-    let update = Update::new(ZONE)
+    Update::new(ZONE)
         .key("acme")
-        .add("tv", 60, "A", "192.0.2.9");
-    update.expect(fixture.udp(), ResponseCode::Refused)?;
+        .add("tv", 60, "A", "192.0.2.9")
+        .expect(fixture.udp(), ResponseCode::Refused)?;
     let found = fixture.explain("tv.example.org", "A", "update_refused")?;
     ensure_has(&found["text"], "Key acme sent an update for it at ")?;
     ensure_has(&found["text"], "got REFUSED")?;
     ensure_has(&found["remedy"], "allow acme ")?;
 
-    let update = Update::new(ZONE).if_absent("web", "ANY");
-    update
+    Update::new(ZONE)
+        .if_absent("web", "ANY")
         .add("web", 60, "A", "192.0.2.9")
         .expect(fixture.udp(), ResponseCode::YXDomain)?;
     let found = fixture.explain("web.example.org", "A", "known")?;
@@ -92,8 +92,8 @@ fn explain_shows_that_a_challenge_record_stops_a_wildcard() -> anyhow::Result<()
     let fixture = DynamicFixture::start("")?;
     fixture.engine.run("proxy", "*.example.org");
     await_values(fixture.addr(), "app", "A", &["192.0.2.10"])?;
-    let update = Update::new(ZONE).key("acme");
-    update
+    Update::new(ZONE)
+        .key("acme")
         .add("_acme-challenge.app", 60, "TXT", "token")
         .apply(fixture.udp())?;
     fixture.ensure_values("app", "A", &[])?;
@@ -116,13 +116,19 @@ fn explain_shows_that_a_challenge_record_stops_a_wildcard() -> anyhow::Result<()
 #[test]
 fn a_record_is_listed_as_hidden_while_a_container_has_its_name() -> anyhow::Result<()> {
     let fixture = DynamicFixture::start("")?;
-    let update = Update::new(ZONE).add("wiki", 60, "A", "192.0.2.9");
-    update.add("wiki", 60, "TXT", "kept").apply(fixture.udp())?;
+    Update::new(ZONE)
+        .add("wiki", 60, "A", "192.0.2.9")
+        .add("wiki", 60, "TXT", "kept")
+        .apply(fixture.udp())?;
     let states = |query: &str| {
         let list = api_get(&fixture, &format!("records?{query}"))?;
-        let rows = list["items"].as_array().into_iter().flatten();
-        let row = |it: &Value| json!([it["type"], it["owner"]["author"], it["reason"]]);
-        anyhow::Ok(Value::from_iter(rows.map(row)))
+        let rows: Value = list["items"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|row| json!([row["type"], row["owner"]["author"], row["reason"]]))
+            .collect();
+        anyhow::Ok(rows)
     };
     let served = json!([["A", "key admin", null], ["TXT", "key admin", null]]);
     ensure!(states("q=wiki")? == served, "{}", states("q=wiki")?);
@@ -149,8 +155,12 @@ fn a_record_is_listed_as_hidden_while_a_container_has_its_name() -> anyhow::Resu
 fn the_records_of_a_seed_file_are_listed_once() -> anyhow::Result<()> {
     let server = UpdateServer::seeded(SEED)?;
     let list = api_get(&server, "records?state=served")?;
-    let rows = list["items"].as_array().into_iter().flatten();
-    let rows = Value::from_iter(rows.map(|it| json!([it["type"], it["owner"]["author"]])));
+    let rows: Value = list["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|row| json!([row["type"], row["owner"]["author"]]))
+        .collect();
     let expected = json!([
         ["NS", "seed file"],
         ["SOA", "seed file"],

@@ -50,7 +50,8 @@ pub(super) struct FamilyFixture {
 impl FamilyFixture {
     /// Starts members with these names at 14:00 UTC on a Wednesday. Bedtime is from 21:00 to 07:00.
     pub(super) fn start(names: &[&str]) -> anyhow::Result<Self> {
-        let (upstream, state) = (ScriptedUpstream::answering(300)?, TempDir::new()?);
+        let upstream = ScriptedUpstream::answering(300)?;
+        let state = TempDir::new()?;
         let clock = ShiftedClock::new()?;
         let seed = free_port();
         // Unix time starts on a Thursday.
