@@ -72,7 +72,9 @@ fn replicas_and_queries_are_for_the_gateway_and_secrets_for_the_publisher() -> a
     let service = &named(&objects, "Service", GATEWAY)?["spec"];
     ensure!(service["selector"] == *selector, "{service}");
     ensure!(service["externalTrafficPolicy"] == "Local", "{service}");
-    let protocols = Vec::from_iter(items(&service["ports"]).map(|port| &port["protocol"]));
+    let protocols: Vec<_> = items(&service["ports"])
+        .map(|port| &port["protocol"])
+        .collect();
     ensure!(protocols == ["UDP", "TCP"], "{service}");
     for (name, spec) in [(GATEWAY, gateway), (PUBLISHER, publisher)] {
         let policy = &named(&objects, "NetworkPolicy", name)?["spec"];

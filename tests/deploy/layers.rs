@@ -42,18 +42,20 @@ pub(super) fn members() -> anyhow::Result<Vec<Member>> {
         let group = group?;
         for entry in fs::read_dir(group.path())? {
             let entry = entry?;
-            let manifest = fs::read_to_string(entry.path().join("Cargo.toml"))?;
-            let manifest: toml::Table = manifest.parse()?;
-            let ours = manifest
+            let manifest: toml::Table =
+                fs::read_to_string(entry.path().join("Cargo.toml"))?.parse()?;
+            let dependencies = manifest
                 .get("dependencies")
                 .and_then(toml::Value::as_table)
                 .into_iter()
                 .flat_map(toml::Table::keys)
-                .filter_map(|name| name.strip_prefix("portolan-"));
+                .filter_map(|name| name.strip_prefix("portolan-"))
+                .map(str::to_owned)
+                .collect();
             members.push(Member {
                 name: file_name(&entry),
                 group: file_name(&group),
-                dependencies: ours.map(str::to_owned).collect(),
+                dependencies,
             });
         }
     }

@@ -102,8 +102,11 @@ fn registrable_name(line: &str) -> Option<&str> {
         previous = word;
         let url = word.split_once("://").map(|(_, rest)| rest);
         let address = url.unwrap_or(word);
-        let host = address.split(['/', ':']).next().unwrap_or_default();
-        let host = host.trim_end_matches('.');
+        let host = address
+            .split(['/', ':'])
+            .next()
+            .unwrap_or_default()
+            .trim_end_matches('.');
         let has_public_host = host
             .rsplit_once('.')
             .is_some_and(|(_, top)| top.len() > 1 && top.bytes().all(|c| c.is_ascii_lowercase()));
@@ -111,7 +114,10 @@ fn registrable_name(line: &str) -> Option<&str> {
         let is_reserved = RESERVED
             .iter()
             .any(|domain| host == *domain || host.ends_with(&format!(".{domain}")));
-        if word.contains("portolan") && (is_image || is_address) && !is_reserved {
+        if is_reserved || !word.contains("portolan") {
+            continue;
+        }
+        if is_image || is_address {
             return Some(word);
         }
     }

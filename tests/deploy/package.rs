@@ -234,18 +234,15 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
 fn the_service_takes_commands_right_after_a_restart_and_reloads() -> anyhow::Result<()> {
     let directory = packages()?;
     let debian = DebianContainer::start(directory.path())?;
-    debian
-        .run(
-            "set -e; dpkg --install /packages/portolan_*-1_*.deb
+    let script = "set -e; dpkg --install /packages/portolan_*-1_*.deb
          (echo BIND=127.0.0.1; echo UPSTREAMS=127.0.0.1:9) >/etc/portolan/env
          cp /usr/share/portolan/home/Corefile /etc/portolan/Corefile
          systemctl restart portolan
          grep -q @portolan/53 /proc/net/unix
          portolan block deny ads.example.net
          test ! -e /bin/kill
-         systemctl reload portolan",
-        )
-        .with_context(|| debian.log())?;
+         systemctl reload portolan";
+    debian.run(script).with_context(|| debian.log())?;
     eventually(|| {
         let log = debian.log();
         ensure!(log.contains("Reloading complete"), "{log}");
@@ -284,10 +281,9 @@ fn restart_and_upgrade_without_loss(debian: &DebianContainer) -> anyhow::Result<
         .stdout(Stdio::piped())
         .spawn()?;
     // Without `reset-failed`, systemd would refuse so many starts in a row.
-    let restarted = debian.run(
-        "set -e; for round in $(seq 10); do systemctl reset-failed portolan; systemctl restart portolan; sleep 0.5; done
-         systemctl reset-failed portolan; dpkg --install /packages/portolan_*-2_*.deb",
-    );
+    let script = "set -e; for round in $(seq 10); do systemctl reset-failed portolan; systemctl restart portolan; sleep 0.5; done
+         systemctl reset-failed portolan; dpkg --install /packages/portolan_*-2_*.deb";
+    let restarted = debian.run(script);
     let is_served = debian.await_name(&debian.address, "53", "mine.example.org");
     kill(Pid::from_raw(load.id().try_into()?), Signal::SIGINT)?;
     let report = String::from_utf8(load.wait_with_output()?.stdout)?;
@@ -307,9 +303,9 @@ fn resolves_over_tls(debian: &DebianContainer) -> anyhow::Result<()> {
     let authority = TestAuthority::new()?;
     let PemIdentity { certificate, key } =
         authority.issue(&["dns.example.org"], CertificateValidity::Current)?;
-    let client = include_str!("../../deploy/clients/resolved.conf");
+    let client =
+        include_str!("../../deploy/clients/resolved.conf").replace("192.0.2.10", &debian.address);
     let root = authority.pem();
-    let client = client.replace("192.0.2.10", &debian.address);
     debian.run(&format!(
         "set -e; mkdir -p /etc/systemd/resolved.conf.d /etc/ssl/certs /usr/lib/ssl; cd /etc/portolan
          echo '{client}' >/etc/systemd/resolved.conf.d/portolan.conf

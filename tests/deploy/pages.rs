@@ -107,18 +107,20 @@ fn every_link_resolves() -> anyhow::Result<()> {
 
 /// Returns whether a page has a heading with this anchor.
 fn has_anchor(page: &str, anchor: &str) -> bool {
-    let mut anchors = page
-        .lines()
+    page.lines()
         .filter(|line| line.starts_with('#'))
-        .map(|line| {
-            let heading = line.trim_start_matches('#').trim().to_lowercase();
-            heading
-                .chars()
-                .filter(|c| c.is_alphanumeric() || " -_".contains(*c))
-                .collect::<String>()
-                .replace(' ', "-")
-        });
-    anchors.any(|found| found == anchor)
+        .any(|line| anchor_of(line) == anchor)
+}
+
+fn anchor_of(heading: &str) -> String {
+    heading
+        .trim_start_matches('#')
+        .trim()
+        .to_lowercase()
+        .chars()
+        .filter(|c| c.is_alphanumeric() || " -_".contains(*c))
+        .collect::<String>()
+        .replace(' ', "-")
 }
 
 #[test]

@@ -46,8 +46,7 @@ fn certbot_gets_a_certificate_for_the_apex_and_a_wildcard() -> anyhow::Result<()
 #[ignore = "needs namespaces, ipv6, certbot, ip, openssl, pebble"]
 fn certbot_without_an_algorithm_fails_and_the_log_names_the_setting() -> anyhow::Result<()> {
     let fixture = AcmeFixture::start("certbot", "allow acme _acme-challenge")?;
-    let credentials = block(GUIDE, "dns_rfc2136_server")?;
-    let credentials = credentials.replace("dns_rfc2136_algorithm", "# ");
+    let credentials = block(GUIDE, "dns_rfc2136_server")?.replace("dns_rfc2136_algorithm", "# ");
     let mut certbot = fixture.client.start(fixture.certbot(&credentials)?)?;
     ensure!(!certbot.wait()?.success());
     // This is dnspython's text for BADKEY.

@@ -154,18 +154,22 @@ fn rrset(server: SocketAddr, name: &str, rtype: &str) -> anyhow::Result<BTreeSet
         .map(|record| match &record.data {
             RData::SOA(soa) => (record.ttl, format!("{} {}", soa.mname, soa.refresh)),
             data => (record.ttl, data.to_string().to_lowercase()),
-        });
-    Ok(values.collect())
+        })
+        .collect();
+    Ok(values)
 }
 
 /// Transfers the zone, and returns its records in lower case and without the serial.
 fn zone(server: SocketAddr) -> anyhow::Result<BTreeSet<String>> {
-    let records = transfer(server, &[])?.into_iter().map(|record| {
-        let mut fields: Vec<_> = record.split(' ').collect();
-        if let [_, _, _, "SOA", _, _, serial, ..] = fields.as_mut_slice() {
-            *serial = "-";
-        }
-        fields.join(" ").to_lowercase()
-    });
-    Ok(records.collect())
+    let records = transfer(server, &[])?
+        .into_iter()
+        .map(|record| {
+            let mut fields: Vec<_> = record.split(' ').collect();
+            if let [_, _, _, "SOA", _, _, serial, ..] = fields.as_mut_slice() {
+                *serial = "-";
+            }
+            fields.join(" ").to_lowercase()
+        })
+        .collect();
+    Ok(records)
 }

@@ -236,13 +236,17 @@ fn encode_data(rtype: RecordType, text: &str) -> anyhow::Result<Vec<u8>> {
     }
     if let Some(generic) = text.strip_prefix("\\# ") {
         let (_, digits) = generic.split_once(' ').unwrap_or_default();
-        let byte = |pair| Ok(u8::from_str_radix(str::from_utf8(pair)?, 16)?);
-        return digits.as_bytes().chunks(2).map(byte).collect();
+        return digits
+            .as_bytes()
+            .chunks(2)
+            .map(|pair| Ok(u8::from_str_radix(str::from_utf8(pair)?, 16)?))
+            .collect();
     }
     // The encoder would compress the second name of a SOA record with an offset into its own
     // buffer, which is wrong in a message.
-    if let (RecordType::SOA, [primary, mailbox, numbers @ ..]) =
-        (rtype, text.split(' ').collect::<Vec<_>>().as_slice())
+    let fields: Vec<_> = text.split(' ').collect();
+    if rtype == RecordType::SOA
+        && let [primary, mailbox, numbers @ ..] = fields.as_slice()
     {
         let mut data = Name::from_ascii(primary)?.to_bytes()?;
         data.extend(Name::from_ascii(mailbox)?.to_bytes()?);

@@ -34,8 +34,8 @@ fn start() -> anyhow::Result<(UpdateServer, FakeEngine)> {
 fn prerequisites_see_a_container_and_updates_cannot_change_it() -> anyhow::Result<()> {
     let (server, _engine) = start()?;
     let update = || Update::new(ZONE);
-    let claim = update().if_absent("app", "ANY");
-    claim
+    update()
+        .if_absent("app", "ANY")
         .add("app", 60, "A", "192.0.2.9")
         .expect(server.udp(), ResponseCode::YXDomain)?;
     let check = update().if_present("app", "A").if_equal("app", "A", HOST);

@@ -162,7 +162,7 @@ impl DhcpFixture {
 
 impl Lease {
     fn reverse_name(&self) -> String {
-        let labels = Vec::from_iter(self.address.rsplit('.'));
+        let labels: Vec<_> = self.address.rsplit('.').collect();
         format!("{}.in-addr.arpa.", labels.join("."))
     }
 }

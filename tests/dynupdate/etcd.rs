@@ -37,8 +37,10 @@ fn of_two_hosts_that_claim_a_name_at_once_only_one_succeeds() -> anyhow::Result<
         let name = format!("claimed{round}");
         let barrier = Barrier::new(2);
         let claim = |host: usize| {
-            let update = Update::new(ZONE).if_absent(&name, "ANY");
-            let update = update.add(&name, 60, "A", &format!("192.0.2.{host}"));
+            let address = format!("192.0.2.{host}");
+            let update = Update::new(ZONE)
+                .if_absent(&name, "ANY")
+                .add(&name, 60, "A", &address);
             let barrier = &barrier;
             let client = hosts[host].tcp();
             move || {
@@ -121,8 +123,9 @@ fn an_update_beyond_the_limits_of_a_transaction_is_refused() -> anyhow::Result<(
     let etcd = EtcdCluster::start(1)?;
     let host = start_host(&etcd)?;
     let with_names = |count: usize, rtype: &str, value: &str| {
-        let add = |update: Update, number| update.add(&format!("n{number}"), 60, rtype, value);
-        (0..count).fold(Update::new(ZONE), add)
+        (0..count).fold(Update::new(ZONE), |update, number| {
+            update.add(&format!("n{number}"), 60, rtype, value)
+        })
     };
     // Each name is written as a whole, so a small change to large names makes a large transaction.
     let large = format!("\\# 45000 {}", "ab".repeat(45_000));
@@ -135,8 +138,10 @@ fn an_update_beyond_the_limits_of_a_transaction_is_refused() -> anyhow::Result<(
     ensure_reason(&update.expect(host.tcp(), ResponseCode::Refused)?, "bytes")?;
     ensure!(etcd.revision()? == revision);
     with_names(25, "A", "192.0.2.9").apply(host.tcp())?;
-    let clear = |update: Update, number| update.delete_rrset(&format!("n{number}"), "ANY");
-    (0..27).fold(Update::new(ZONE), clear).apply(host.tcp())?;
+    let clear = (0..27).fold(Update::new(ZONE), |update, number| {
+        update.delete_rrset(&format!("n{number}"), "ANY")
+    });
+    clear.apply(host.tcp())?;
     // This is the default batch of octoDNS, which is still one transaction.
     let revision = etcd.revision()?;
     with_names(1_000, "A", "192.0.2.9").apply(host.tcp())?;

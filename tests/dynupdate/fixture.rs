@@ -199,11 +199,12 @@ pub(crate) fn values(server: SocketAddr, name: &str, rtype: &str) -> anyhow::Res
         matches!(rcode, ResponseCode::NoError | ResponseCode::NXDomain),
         "{name}: {response:?}"
     );
-    let records = response
+    let mut values: Vec<_> = response
         .answers
         .iter()
-        .filter(|record| record.record_type() == rtype);
-    let mut values = Vec::from_iter(records.map(|record| record.data.to_string()));
+        .filter(|record| record.record_type() == rtype)
+        .map(|record| record.data.to_string())
+        .collect();
     values.sort();
     Ok(values)
 }

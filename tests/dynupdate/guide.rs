@@ -66,8 +66,9 @@ impl GuideHost {
             dns: LOCAL_SERVER.port(),
             ..ServerPorts::choose()
         };
-        let spawn = || TestServer::spawn(command, ports, corefile);
-        let server = self.namespace.enter(spawn)?;
+        let server = self
+            .namespace
+            .enter(|| TestServer::spawn(command, ports, corefile))?;
         server.process.wait_for_line("Portolan-")?;
         Ok(server)
     }

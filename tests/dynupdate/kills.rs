@@ -111,7 +111,7 @@ pub(crate) fn ensure_kills_lose_nothing(server: &mut UpdateServer) -> anyhow::Re
         let texts = owners(" IN TXT ");
         let lost: Vec<_> = acknowledged.difference(&addresses).collect();
         ensure!(lost.is_empty(), "kill {round} has lost {lost:?}");
-        let halves = Vec::from_iter(addresses.symmetric_difference(&texts));
+        let halves: Vec<_> = addresses.symmetric_difference(&texts).collect();
         ensure!(halves.is_empty(), "kill {round} has split {halves:?}");
     }
     Ok(())
@@ -130,8 +130,12 @@ fn write_during(
         let mut outcome = RoundOutcome::default();
         while !is_over.load(Ordering::Relaxed) && outcome.errors.is_empty() {
             let name = format!("round{round}-{writer}-{}", outcome.acknowledged.len());
-            let update = Update::new(ZONE).add(&name, 60, "A", "192.0.2.9");
-            let update = update.add(&name, 60, "TXT", "second half");
+            let update = Update::new(ZONE).add(&name, 60, "A", "192.0.2.9").add(
+                &name,
+                60,
+                "TXT",
+                "second half",
+            );
             // Over TCP, a client notices at once that the server is dead.
             match update.expect(DnsClient::tcp(server), ResponseCode::NoError) {
                 Ok(_) => {
@@ -146,7 +150,7 @@ fn write_during(
     thread::scope(|scope| {
         let write = &write;
         let writers: Vec<_> = (0..WRITERS)
-            .map(|it| scope.spawn(move || write(it)))
+            .map(|writer| scope.spawn(move || write(writer)))
             .collect();
         let disturbed = disturb(&count);
         is_over.store(true, Ordering::Relaxed);

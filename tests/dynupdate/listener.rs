@@ -65,8 +65,9 @@ fn an_unknown_key_is_logged_with_its_name() -> anyhow::Result<()> {
 #[test]
 fn an_update_that_is_too_large_for_udp_is_logged_with_the_fix() -> anyhow::Result<()> {
     let server = UpdateServer::start()?;
-    let add = |update: Update, index| update.add(&format!("h{index}"), 60, "A", "192.0.2.9");
-    let update = (0..1_200).fold(Update::new(ZONE), add);
+    let update = (0..1_200).fold(Update::new(ZONE), |update, index| {
+        update.add(&format!("h{index}"), 60, "A", "192.0.2.9")
+    });
     let reply = send_bytes(server.udp(), update.encode()?, None)?;
     ensure!(reply.rcode == ResponseCode::FormErr, "{reply:?}");
     ensure_logged(&server, "update rejected", &["over TCP"])?;

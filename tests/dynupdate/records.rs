@@ -117,10 +117,12 @@ fn adding_an_existing_record_changes_only_the_ttl_of_its_rrset() -> anyhow::Resu
 fn an_update_of_only_the_serial_is_served() -> anyhow::Result<()> {
     let server = UpdateServer::seeded(SEED)?;
     let response = server.udp().query(ZONE, RecordType::SOA)?;
-    let soa = response.answers[0].data.to_string();
     let serial = server.serial()?;
     let wanted = serial + 1_000_000;
-    let soa = soa.replace(&serial.to_string(), &wanted.to_string());
+    let soa = response.answers[0]
+        .data
+        .to_string()
+        .replace(&serial.to_string(), &wanted.to_string());
     let update = Update::new(ZONE).add("@", response.answers[0].ttl, "SOA", &soa);
     update.apply(server.udp())?;
     ensure!(eventually(|| server.serial().is_ok_and(|it| it >= wanted)));
@@ -132,8 +134,10 @@ fn a_signed_query_right_after_the_reply_gets_the_record_signed() -> anyhow::Resu
     let server = UpdateServer::launch(portolan(), &corefile(ALLOW_ADMIN, "cache"))?;
     for number in 1..=20 {
         let address = format!("192.0.2.{number}");
-        let update = Update::new(ZONE).delete_rrset("host", "A");
-        update.add("host", 300, "A", &address).apply(server.udp())?;
+        Update::new(ZONE)
+            .delete_rrset("host", "A")
+            .add("host", 300, "A", &address)
+            .apply(server.udp())?;
         let mut query = Query::new(&absolute("host"), RecordType::A).encode()?;
         let mut exchange = sign(&mut query, "admin")?;
         let mut response = server.udp().exchange(&query)?.context("no response")?;
@@ -206,8 +210,9 @@ fn large_updates_are_accepted_over_udp_and_tcp() -> anyhow::Result<()> {
         let names: Vec<_> = (0..=size / 230)
             .map(|number| format!("r{number}.s{size}"))
             .collect();
-        let add = |update: Update, name: &String| update.add(name, 60, "TXT", &text);
-        let update = names.iter().fold(Update::new(ZONE), add);
+        let update = names.iter().fold(Update::new(ZONE), |update, name| {
+            update.add(name, 60, "TXT", &text)
+        });
         ensure!(update.encode()?.len() >= size);
         update.apply(client)?;
         for name in &names {
@@ -220,8 +225,9 @@ fn large_updates_are_accepted_over_udp_and_tcp() -> anyhow::Result<()> {
 #[test]
 fn an_update_of_more_than_four_kibibytes_is_accepted_over_udp() -> anyhow::Result<()> {
     let server = UpdateServer::start()?;
-    let add = |update: Update, n| update.add("pool", 60, "A", &format!("192.0.2.{n}"));
-    let update = (0..200).fold(Update::new(ZONE), add);
+    let update = (0..200).fold(Update::new(ZONE), |update, n| {
+        update.add("pool", 60, "A", &format!("192.0.2.{n}"))
+    });
     ensure!(update.encode()?.len() > 4_096);
     update.apply(server.udp())?;
     ensure!(super::fixture::values(server.addr(), "pool", "A")?.len() == 200);

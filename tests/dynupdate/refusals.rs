@@ -13,8 +13,9 @@ use crate::support::portolan;
 #[test]
 fn one_forbidden_record_among_fifty_refuses_all_of_them() -> anyhow::Result<()> {
     let server = UpdateServer::launch(portolan(), &corefile("allow dhcp * A", ""))?;
-    let add = |update: Update, number| update.add(&format!("h{number}"), 60, "A", "192.0.2.9");
-    let permitted = (1..50).fold(Update::new(ZONE).key("dhcp"), add);
+    let permitted = (1..50).fold(Update::new(ZONE).key("dhcp"), |update, number| {
+        update.add(&format!("h{number}"), 60, "A", "192.0.2.9")
+    });
     let reply = permitted
         .clone()
         .add("h50", 60, "TXT", "forbidden")
@@ -32,8 +33,9 @@ fn one_forbidden_record_among_fifty_refuses_all_of_them() -> anyhow::Result<()> 
 fn the_log_shows_a_rule_that_permits_the_refused_update() -> anyhow::Result<()> {
     let apex_rule = "allow acme example.org TXT";
     let server = UpdateServer::launch(portolan(), &corefile(apex_rule, ""))?;
-    let update = Update::new(ZONE).key("acme");
-    let update = update.add("_acme-challenge", 60, "TXT", "token");
+    let update = Update::new(ZONE)
+        .key("acme")
+        .add("_acme-challenge", 60, "TXT", "token");
     update.expect(server.udp(), ResponseCode::Refused)?;
     server.ensure_values("_acme-challenge", "TXT", &[])?;
 

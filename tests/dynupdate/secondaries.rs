@@ -98,7 +98,8 @@ fn an_update_of_a_signed_zone_validates_on_the_primary_and_on_bind() -> anyhow::
 
 /// Writes the trust anchor of a key in the syntax of delv.
 fn trust_anchor(key: &DnssecKeyFiles) -> anyhow::Result<NamedTempFile> {
-    let (ds, file) = (key.ds()?, NamedTempFile::new()?);
+    let ds = key.ds()?;
+    let file = NamedTempFile::new()?;
     let (head, digest) = ds.rsplit_once(' ').context("no digest")?;
     let head = head.replace("IN DS", "static-ds");
     fs::write(&file, format!("trust-anchors {{ {head} \"{digest}\"; }};"))?;

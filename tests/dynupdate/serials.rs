@@ -71,7 +71,8 @@ fn no_serial_has_two_contents_with_etcd() -> anyhow::Result<()> {
 #[expect(clippy::print_stderr, reason = "a long run shows its progress")]
 fn run_seeds(uses_etcd: bool) -> anyhow::Result<()> {
     let variable = |name| std::env::var(name).ok().and_then(|it| it.parse().ok());
-    let (start, seconds) = (clock(), variable("PORTOLAN_SOAK_SECONDS").unwrap_or(0));
+    let start = clock();
+    let seconds = variable("PORTOLAN_SOAK_SECONDS").unwrap_or(0);
     // These two seeds differ in every part of the set-up. The usual run gives one to each store.
     let first: u64 =
         variable("PORTOLAN_SEED").unwrap_or_else(|| case_count(15 + u64::from(uses_etcd), 15));
@@ -185,8 +186,9 @@ impl Site {
     }
 
     fn running(&self) -> Vec<usize> {
-        let hosts = 0..self.hosts.len();
-        hosts.filter(|at| Some(*at) != self.stopped).collect()
+        (0..self.hosts.len())
+            .filter(|at| Some(*at) != self.stopped)
+            .collect()
     }
 
     fn step(&mut self) -> anyhow::Result<()> {
@@ -307,16 +309,17 @@ impl Site {
     }
 
     fn add_version(&mut self, records: BTreeSet<String>) -> anyhow::Result<u32> {
-        let soa = records.iter().find(|it| it.contains(" IN SOA "));
-        let serial = soa
+        let serial = records
+            .iter()
+            .find(|record| record.contains(" IN SOA "))
             .and_then(|soa| soa.split(' ').nth(6))
-            .context("no SOA")?;
-        let serial = serial.parse()?;
+            .context("no SOA")?
+            .parse()?;
         let known = self
             .versions
             .entry(serial)
             .or_insert_with(|| records.clone());
-        let differences = Vec::from_iter(known.symmetric_difference(&records));
+        let differences: Vec<_> = known.symmetric_difference(&records).collect();
         ensure!(differences.is_empty(), "serial {serial}: {differences:#?}");
         Ok(serial)
     }

@@ -45,8 +45,8 @@ fn upgrade(old: ProcessBuilder, properties: &str) -> anyhow::Result<()> {
 
     let new = portolan()
         .file("keys.conf", &key_file())
-        .file("seed.db", SEED);
-    let new = new.env("STATE_DIRECTORY", &host.state_directory().to_string_lossy());
+        .file("seed.db", SEED)
+        .env("STATE_DIRECTORY", &host.state_directory().to_string_lossy());
     host.server = TestServer::spawn(new, host.ports, &corefile)?;
     host.server.process.wait_for_line("Portolan-")?;
     await_values(host.addr(), "n99", "A", &["192.0.2.9"])?;

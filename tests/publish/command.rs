@@ -43,9 +43,11 @@ fn names_are_listed_and_mass_deletions_wait_for_confirmation() -> anyhow::Result
         Ok::<_, anyhow::Error>((output.status.success(), text))
     };
     peer.await_values("n0.example.org", "A", "198.51.100.1")?;
-    let listed = || run(&["publish"]).ok().map(|(_, text)| text);
-    let listed = eventually(|| listed().filter(|text| text.contains("hand.example.org.  manual")))
-        .with_context(|| format!("{:?}", run(&["publish"])))?;
+    let listed = eventually(|| {
+        let (_, text) = run(&["publish"]).ok()?;
+        text.contains("hand.example.org.  manual").then_some(text)
+    })
+    .with_context(|| format!("{:?}", run(&["publish"])))?;
     for wanted in [
         "rfc2136 in example.org.: 12 of 13 names not published",
         "n0.example.org.  published",

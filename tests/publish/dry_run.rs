@@ -41,13 +41,13 @@ fn a_dry_run_shows_the_old_and_the_new_state_of_each_record() -> anyhow::Result<
     let mut found = Vec::new();
     for line in log.lines().filter(|line| line.contains("dry-run: would")) {
         let line: Value = serde_json::from_str(line).context(log.clone())?;
-        let fields = ["msg", "name", "type", "changes", "old", "new"];
-        let fields = fields.map(|field| line[field].as_str().unwrap_or("?"));
+        let fields = ["msg", "name", "type", "changes", "old", "new"]
+            .map(|field| line[field].as_str().unwrap_or("?"));
         found.push(fields.join(" | ").replace(".example.org.", ""));
     }
     found.sort();
     let usual = "198.51.100.1, TTL 300, proxy off";
-    let expected = [
+    let changes = [
         format!("create | new | A | record | none | {usual}"),
         "delete | both | AAAA | record | 2001:db8::1, TTL 300, proxy off | none".to_owned(),
         format!(
@@ -59,7 +59,7 @@ fn a_dry_run_shows_the_old_and_the_new_state_of_each_record() -> anyhow::Result<
         ),
         format!("update | slow | A | TTL, ownership | 198.51.100.1, TTL 3600, proxy off | {usual}"),
     ];
-    let expected = expected.map(|line| format!("dry-run: would {line}"));
+    let expected = changes.map(|line| format!("dry-run: would {line}"));
     ensure!(found == expected, "{found:#?}\n{log}");
     Ok(())
 }

@@ -179,7 +179,7 @@ fn the_log_level_and_the_shutdown_timeout_apply_while_the_dns_server_is_down() -
         let log = process.lines().join("\n");
         let found = ["DEBUG", "INFO", "WARN", "ERROR"]
             .into_iter()
-            .filter(|it| log.contains(&format!("\"level\":\"{it}\"")));
+            .filter(|name| log.contains(&format!("\"level\":\"{name}\"")));
         ensure!(Vec::from_iter(found).join(" ") == wanted, "{level}: {log}");
         ensure!(
             log.contains("shutdown timeout exceeded") == (level != "error"),

@@ -70,11 +70,12 @@ impl MockProviders {
     pub(crate) fn values(&self, account: &str, label: &str) -> anyhow::Result<String> {
         let zone = self.control(account, "zone")?;
         let name = format!("{label}.example.org ");
-        let records = zone.lines().filter_map(|line| line.strip_prefix(&name));
-        Ok(records
-            .flat_map(|it| it.split(' ').take(2))
-            .collect::<Vec<_>>()
-            .join(" "))
+        let words: Vec<_> = zone
+            .lines()
+            .filter_map(|line| line.strip_prefix(&name))
+            .flat_map(|record| record.split(' ').take(2))
+            .collect();
+        Ok(words.join(" "))
     }
 
     /// Waits until `label.example.org` has the types and values `wanted`.

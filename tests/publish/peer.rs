@@ -138,13 +138,13 @@ impl UpdateServer {
         let key = format!("hmac-sha256:portolan:{SECRET}");
         let text = dig(self.addr(), &["example.org", "axfr", "-y", &key])?;
         ensure!(text.contains(";; XFR size"), "{text}");
-        let is_record = |line: &&str| !line.is_empty() && !line.starts_with(';');
         let records = text
             .lines()
-            .filter(is_record)
-            .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
-        let is_content = |line: &String| !line.contains(" SOA ") && !line.contains(" TSIG ");
-        Ok(records.filter(is_content).collect())
+            .filter(|line| !line.is_empty() && !line.starts_with(';'))
+            .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
+            .filter(|record| !record.contains(" SOA ") && !record.contains(" TSIG "))
+            .collect();
+        Ok(records)
     }
 
     /// Updates the zone as another client would, with the nsupdate commands in `lines`.

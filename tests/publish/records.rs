@@ -13,9 +13,9 @@ use super::peer::{UpdateServer, UpdateServerKind};
 /// Returns the records of the zone that the publisher does not manage.
 fn others(peer: &UpdateServer) -> anyhow::Result<BTreeSet<String>> {
     let ours = ["app.", "six.", "own.", "web.", "_portolan-"];
-    let is_ours = |record: &String| ours.iter().any(|name| record.starts_with(name));
-    let records = peer.records()?.into_iter();
-    Ok(records.filter(|record| !is_ours(record)).collect())
+    let mut records = peer.records()?;
+    records.retain(|record| !ours.iter().any(|name| record.starts_with(name)));
+    Ok(records)
 }
 
 #[test]
@@ -128,8 +128,8 @@ fn records_outlive_the_server_and_are_known_again() -> anyhow::Result<()> {
 
         // Nothing is written at startup, and orphaned records are deleted after the linger time.
         let publisher = PublisherFixture::start(peer.addr(), "linger 1s")?;
-        let is_known = || publisher.site.line("DNS preflight check passed");
-        eventually(is_known).with_context(|| publisher.site.output())?;
+        eventually(|| publisher.site.line("DNS preflight check passed"))
+            .with_context(|| publisher.site.output())?;
         ensure!(peer.look_up("example.org", "SOA")? == serial, "{kind:?}");
         peer.await_values("app.example.org", "A", "")?;
     }

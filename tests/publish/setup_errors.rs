@@ -36,8 +36,8 @@ fn wrong_key_clock_permission_or_zone_is_named() -> anyhow::Result<()> {
             engine
                 .control()
                 .run(container("a", "app.example.org", "198.51.100.7"));
-            let corefile = corefile(&engine, peer.addr(), "key_file a.key");
-            let corefile = corefile.replace("zone example.org", zone);
+            let corefile =
+                corefile(&engine, peer.addr(), "key_file a.key").replace("zone example.org", zone);
             let site =
                 TestServer::start_with(&corefile, |launch, _| prepare(launch.file("a.key", file)))?;
             let line = eventually(|| site.line("reconciliation failed"))
@@ -109,8 +109,8 @@ fn unreachable_server_is_named_and_the_next_one_is_tried() -> anyhow::Result<()>
         ),
     ] {
         let engine = FakeEngine::in_temp_dir()?;
-        let corefile = corefile(&engine, peer.addr(), "key_file portolan.key");
-        let corefile = corefile.replace(&peer.addr().to_string(), &servers);
+        let corefile = corefile(&engine, peer.addr(), "key_file portolan.key")
+            .replace(&peer.addr().to_string(), &servers);
         let site = TestServer::start_with(&corefile, |launch, _| super::fixture::with_key(launch))?;
         eventually(|| site.line(wanted)).with_context(|| site.output())?;
     }

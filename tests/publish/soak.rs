@@ -69,11 +69,9 @@ fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> 
     }
     is_faulty.store(true, Ordering::Relaxed);
 
-    let (engine, begin, mut answers) = (
-        publisher.engine.control(),
-        clock(),
-        DurationSeries::default(),
-    );
+    let engine = publisher.engine.control();
+    let begin = clock();
+    let mut answers = DurationSeries::default();
     let mut running = "move".to_owned();
     let mut replace = |next: FakeContainer| {
         let before = std::mem::replace(&mut running, next.id.clone());
@@ -208,12 +206,14 @@ fn relay_with_fault(
         let mut message = receive(&mut server)?;
         let is_update = message[2] >> 3 & 15 == 5;
         let middle = message.len() / 2;
-        match fault.filter(|_| is_update || number >= good) {
-            Some("hang") => continue,
-            Some("refuse") => message[3] |= 2,
-            Some("lie") => message[middle] ^= 1,
-            Some(_) => break,
-            None => {}
+        if is_update || number >= good {
+            match fault {
+                Some("hang") => continue,
+                Some("refuse") => message[3] |= 2,
+                Some("lie") => message[middle] ^= 1,
+                Some(_) => break,
+                None => {}
+            }
         }
         send(&mut client, &message)?;
     }

@@ -51,8 +51,10 @@ fn a_webhook_that_refuses_random_names_loses_no_other_name() -> anyhow::Result<(
             mock.control(account, &format!("set refuse {}", refused.join(" ")))?;
             mock.control(account, &format!("watch {}", staying.join(" ")))?;
         }
-        let line = |n| Some(format!("{} {}\n", record(round, n)?.1, name(&n)));
-        std::fs::write(&next, (0..NAMES).filter_map(line).collect::<String>())?;
+        let lines: String = (0..NAMES)
+            .filter_map(|n| Some(format!("{} {}\n", record(round, n)?.1, name(&n))))
+            .collect();
+        std::fs::write(&next, lines)?;
         std::fs::rename(&next, &hosts)?;
         for (account, _) in ROUTERS {
             for n in &others {

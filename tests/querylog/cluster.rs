@@ -33,7 +33,7 @@ fn either_member_shows_one_list_and_clears_both() -> anyhow::Result<()> {
         })?;
         let names: Vec<_> = (0..6)
             .rev()
-            .map(|it| format!("q{it}.flood.test."))
+            .map(|number| format!("q{number}.flood.test."))
             .collect();
         ensure!(column(&items, "name") == names, "{items:?}");
         ensure!(
@@ -59,8 +59,11 @@ fn a_client_is_cleared_on_a_member_that_does_not_know_its_name() -> anyhow::Resu
     let [nas, attic] = start()?;
     let path = attic.server.process.directory().join("Corefile");
     let corefile = std::fs::read_to_string(&path)?;
-    let lines = corefile.lines().filter(|line| !line.contains("television"));
-    std::fs::write(&path, Vec::from_iter(lines).join("\n"))?;
+    let lines: Vec<_> = corefile
+        .lines()
+        .filter(|line| !line.contains("television"))
+        .collect();
+    std::fs::write(&path, lines.join("\n"))?;
     attic.server.process.signal(Signal::SIGUSR1)?;
     attic.server.await_count("Reloading complete", 1)?;
     nas.ask(TELEVISION, "one.flood.test")?;

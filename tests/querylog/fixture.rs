@@ -282,8 +282,7 @@ pub(crate) fn await_entries(
 pub(crate) fn column<'a>(items: &'a [Value], field: &str) -> Vec<&'a str> {
     items
         .iter()
-        .map(|item| item[field].as_str())
-        .map(Option::unwrap_or_default)
+        .map(|item| item[field].as_str().unwrap_or_default())
         .collect()
 }
 

@@ -34,7 +34,8 @@ fn under_load(
 
 #[test]
 fn one_name_asked_29_000_times_makes_an_entry_a_minute_with_exact_counts() -> anyhow::Result<()> {
-    let (fixture, start) = (QueryLogFixture::start("querylog")?, clock());
+    let fixture = QueryLogFixture::start("querylog")?;
+    let start = clock();
     fixture.ask(TELEVISION, "tv.flood.test")?;
     fixture.await_entries("", 1)?;
     flood(&fixture.server, TELEVISION, 1..29_000, |_| "tv".to_owned())?;
@@ -85,7 +86,7 @@ fn timing_a_flood_of_names_spares_other_clients_and_a_full_history_is_searched_p
         .files()?
         .into_iter()
         .filter(|path| !path.ends_with("statistics"))
-        .map(|it| Ok(it.metadata()?.len()))
+        .map(|path| Ok(path.metadata()?.len()))
         .sum::<anyhow::Result<u64>>()?;
     ensure!((64 << 10..256 << 10).contains(&size), "{size}");
     Ok(())
@@ -137,8 +138,8 @@ fn clear_during_searches_and_under_load_removes_the_entries_and_the_files() -> a
     ensure!(!stored.is_empty());
     under_load(server, || {
         thread::scope(|scope| {
-            let search = || (0..10).try_for_each(|_| api(server, "GET", "queries/top").map(drop));
-            let searches = scope.spawn(search);
+            let searches = scope
+                .spawn(|| (0..10).try_for_each(|_| api(server, "GET", "queries/top").map(drop)));
             for _ in 0..3 {
                 fixture.command(&["clear"])?.ensure_code(0)?;
             }

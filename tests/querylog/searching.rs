@@ -55,7 +55,7 @@ fn a_client_and_a_name_together_match_only_entries_with_both() -> anyhow::Result
     let lines: Vec<_> = output.stdout.lines().collect();
     let words: Vec<_> = lines
         .iter()
-        .flat_map(|it| it.split_whitespace())
+        .flat_map(|line| line.split_whitespace())
         .skip(10)
         .collect();
     let expected = [

@@ -72,11 +72,12 @@ pub(super) fn ensure_rejected(values: &Value, message: &str) -> anyhow::Result<(
 /// Returns the values in the YAML blocks of the chart's page in the manual.
 pub(super) fn examples() -> anyhow::Result<Vec<Value>> {
     let page = fs::read_to_string(deploy("../docs/install/helm.md"))?;
-    let blocks = page
+    let blocks: Vec<_> = page
         .split("~~~")
-        .filter_map(|part| part.strip_prefix(" yaml"));
-    let examples = python::run(&["manifests.py"], &Vec::from_iter(blocks).join("\n---\n"))?;
-    let examples = Vec::from_iter(items(&examples).cloned());
+        .filter_map(|part| part.strip_prefix(" yaml"))
+        .collect();
+    let documents = python::run(&["manifests.py"], &blocks.join("\n---\n"))?;
+    let examples: Vec<_> = items(&documents).cloned().collect();
     ensure!(examples.len() >= 5, "{examples:?}");
     Ok(examples)
 }

@@ -79,8 +79,9 @@ fn the_cluster_role_grants_exactly_what_the_gateway_requests() -> anyhow::Result
         "Service",
         "Node HTTPRoute TLSRoute GRPCRoute TCPRoute UDPRoute",
     ] {
+        let resources: Vec<_> = kinds.split(' ').collect();
         let objects = render(&json!({
-            "watchedResources": Vec::from_iter(kinds.split(' ')),
+            "watchedResources": resources,
             "gateway": {"upstreams": []},
         }))?;
         ensure_exact_permissions(&objects, GATEWAY)?;
@@ -183,7 +184,7 @@ fn granted(objects: &Value, name: &str) -> anyhow::Result<BTreeSet<String>> {
         });
         let scope = namespace
             .as_str()
-            .map(|it| format!("namespaces/{it}/"))
+            .map(|name| format!("namespaces/{name}/"))
             .unwrap_or_default();
         for rule in items(&role.context("no role")?["rules"]) {
             ensure!(rule["verbs"] == json!(["list", "watch"]), "{rule}");
@@ -198,9 +199,14 @@ fn granted(objects: &Value, name: &str) -> anyhow::Result<BTreeSet<String>> {
 
 /// Returns the API group of a request and its path after the version, separated by a space.
 fn collection(request: &str) -> String {
-    let path = request.split('?').next().unwrap_or_default();
-    let path = path.replace("GET /api/", "/").replace("GET /apis/", "");
-    match Vec::from_iter(path.splitn(3, '/'))[..] {
+    let path = request
+        .split('?')
+        .next()
+        .unwrap_or_default()
+        .replace("GET /api/", "/")
+        .replace("GET /apis/", "");
+    let parts: Vec<_> = path.splitn(3, '/').collect();
+    match parts[..] {
         [group, _version, rest] => format!("{group} {rest}"),
         _ => request.to_owned(),
     }

@@ -133,11 +133,15 @@ fn claim_volume(claim: &str) -> Value {
 /// Returns the volumes that a component mounts as its state directory.
 fn state_volumes(objects: &Value, name: &str) -> anyhow::Result<Vec<Value>> {
     let pod = &named(objects, "Deployment", name)?["spec"]["template"]["spec"];
-    let mounts = Vec::from_iter(items(&pod["containers"][0]["volumeMounts"]));
-    let volumes = Vec::from_iter(items(&pod["volumes"]));
+    let mounts: Vec<_> = items(&pod["containers"][0]["volumeMounts"]).collect();
+    let volumes: Vec<_> = items(&pod["volumes"]).collect();
     ensure!(mounts.len() == volumes.len(), "{pod}");
-    let state = volumes.into_iter().filter(|volume| {
-        mounts.contains(&&json!({"name": volume["name"], "mountPath": "/var/lib/portolan"}))
-    });
-    Ok(state.cloned().collect())
+    let state = volumes
+        .into_iter()
+        .filter(|volume| {
+            mounts.contains(&&json!({"name": volume["name"], "mountPath": "/var/lib/portolan"}))
+        })
+        .cloned()
+        .collect();
+    Ok(state)
 }

@@ -115,18 +115,19 @@ fn each_property_is_in_the_schema_or_documented_as_unavailable() -> anyhow::Resu
             .filter_map(|line| line.strip_prefix("    ")?.split(' ').next())
             .collect();
         let row = format!("| *{directive}* |");
-        let unavailable = manual
+        let cell = manual
             .lines()
             .find_map(|line| line.strip_prefix(&row))
-            .context("no row")?
-            .split('`')
-            .skip(1)
-            .step_by(2);
+            .context("no row")?;
+        let unavailable = cell.split('`').skip(1).step_by(2);
         let available = schema["definitions"][directive]["properties"]
             .as_object()
-            .context("no definition")?
-            .keys();
-        let known: BTreeSet<_> = available.map(String::as_str).chain(unavailable).collect();
+            .context("no definition")?;
+        let known: BTreeSet<_> = available
+            .keys()
+            .map(String::as_str)
+            .chain(unavailable)
+            .collect();
         ensure!(
             known == properties,
             "update values.schema.json or helm.md for these properties of {directive}: {:?}",

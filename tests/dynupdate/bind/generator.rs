@@ -235,8 +235,12 @@ impl UpdateGenerator {
             let refresh = self.random.pick(&[3600, 7200]);
             return format!("ns1.example.net. admin.example.net. {serial} {refresh} 600 86400 60");
         }
-        let rows = VALUES.iter().filter(|(it, _)| *it == rtype);
-        let values: Vec<_> = rows.flat_map(|(_, values)| *values).copied().collect();
+        let values: Vec<_> = VALUES
+            .iter()
+            .filter(|(listed, _)| *listed == rtype)
+            .flat_map(|(_, values)| *values)
+            .copied()
+            .collect();
         self.random.pick(&values).to_owned()
     }
 }

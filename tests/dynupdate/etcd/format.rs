@@ -97,9 +97,10 @@ fn a_bad_value_costs_its_own_name_and_can_be_repaired() -> anyhow::Result<()> {
 fn a_key_record_beside_an_alias_is_read_back() -> anyhow::Result<()> {
     let etcd = EtcdCluster::start(1)?;
     let key = format!("\\# 36 0200030f{}", "6b".repeat(32));
-    let update = Update::new(ZONE).add("gate", 60, "TYPE25", &key);
-    let update = update.add("gate", 60, "CNAME", "router.example.net.");
-    update.apply(start_host(&etcd)?.tcp())?;
+    Update::new(ZONE)
+        .add("gate", 60, "TYPE25", &key)
+        .add("gate", 60, "CNAME", "router.example.net.")
+        .apply(start_host(&etcd)?.tcp())?;
     start_host(&etcd)?.ensure_values("gate", "CNAME", &["router.example.net."])
 }
 

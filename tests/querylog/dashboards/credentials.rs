@@ -28,7 +28,8 @@ fn the_password_works_for_many_requests_at_once_until_it_changes() -> anyhow::Re
         let requests: Vec<_> = (0..20)
             .map(|_| scope.spawn(|| site.read(password, "status")))
             .collect();
-        (requests.into_iter())
+        requests
+            .into_iter()
             .try_for_each(|request| request.join().expect("a request does not panic").map(drop))
     })?;
     ensure!(
@@ -165,9 +166,10 @@ fn a_bad_request_gets_one_sentence_and_changes_nothing() -> anyhow::Result<()> {
 fn the_routes_that_take_a_form_also_take_json() -> anyhow::Result<()> {
     let site = QueryLogFixture::start(&format!("querylog\n{BLOCKLIST}"))?;
     let post = |path: &str, body: &str| {
-        let request = HttpRequest::new("POST", &format!("/api/v1/{path}"));
-        let request = request.fields(&[BEARER, "Content-Type: application/json"]);
-        request.body(body).send(site.server.ports.health)
+        HttpRequest::new("POST", &format!("/api/v1/{path}"))
+            .fields(&[BEARER, "Content-Type: application/json"])
+            .body(body)
+            .send(site.server.ports.health)
     };
     post("block/pause", r#"{"duration":"5m","client":"television"}"#)?.success()?;
     ensure!(!site.blocks(TELEVISION, ADS)? && site.blocks(TABLET, ADS)?);

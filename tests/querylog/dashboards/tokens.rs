@@ -46,8 +46,9 @@ fn all_paths(site: &QueryLogFixture) -> anyhow::Result<BTreeSet<String>> {
             let links = html
                 .split([' ', '>'])
                 .filter_map(|part| part.split_once("=\""))
-                .filter(|(name, _)| ["href", "action", "src"].contains(name));
-            next.extend(links.map(|(_, link)| format!("/{}", link.trim_matches(['"', '.']))));
+                .filter(|(name, _)| ["href", "action", "src"].contains(name))
+                .map(|(_, link)| format!("/{}", link.trim_matches(['"', '.'])));
+            next.extend(links);
             paths.insert(path);
         }
     }
@@ -112,7 +113,7 @@ fn a_read_only_token_changes_nothing_and_gets_no_names_on_any_route() -> anyhow:
             }
             // Below `/control/`, a route may refuse the body before it asks the API.
             let is_refused = [403, 404, 405, 501].contains(&response.status)
-                || is_control && response.status == 400;
+                || (is_control && response.status == 400);
             ensure!(is_refused || method == "GET", "{method} {path}: {text}");
             if !is_refused {
                 readable.extend(path.strip_prefix("/api/v1/"));

@@ -83,8 +83,8 @@ fn is_day(list: &Value) -> bool {
 
 fn is_ranking(list: &Value) -> bool {
     all(list, |item| {
-        let entries = item.as_object();
-        entries.is_some_and(|entries| entries.len() == 1 && entries.values().all(Value::is_u64))
+        item.as_object()
+            .is_some_and(|entries| entries.len() == 1 && entries.values().all(Value::is_u64))
     })
 }
 
@@ -153,8 +153,7 @@ fn each_widget_gets_its_fields_and_a_read_only_token_no_rankings() -> anyhow::Re
 }
 
 #[test]
-fn without_querylog_the_counts_are_zero_and_without_blocklist_there_is_no_api() -> anyhow::Result<()>
-{
+fn without_querylog_counts_are_zero_and_without_blocklist_there_is_no_api() -> anyhow::Result<()> {
     let site = QueryLogFixture::start(BLOCKLIST)?;
     let without_log = site.corefile.replace("querylog", "");
     site.server.reload(&without_log)?;
