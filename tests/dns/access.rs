@@ -57,8 +57,9 @@ example.com:@dns {{
         upstream.addr()
     );
     let server = TestServer::start_with(&corefile, |launch, _| {
-        let launch = launch.file("db.org", &format!("{SOA}{PUBLIC_ZONE}"));
-        launch.file("db.com", &format!("{SOA}db A {SECRET}\n"))
+        launch
+            .file("db.org", &format!("{SOA}{PUBLIC_ZONE}"))
+            .file("db.com", &format!("{SOA}db A {SECRET}\n"))
     })?;
     server.await_count("zone loaded", 2)?;
     server

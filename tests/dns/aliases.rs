@@ -129,7 +129,8 @@ fn a_target_in_no_block_is_forwarded_unless_a_view_keeps_it_from_the_client() ->
     let upstream = ScriptedUpstream::answering(300)?;
     let engine = engine_with_aliases(["www.example.net", "nas.lan"])?;
     let site = start(&format!(
-        "lan:@dns {{; view owner {{; expr client_ip() == '127.0.0.1'; }}; hosts {{; 10.0.0.2 nas.lan; }}; }}
+        "lan:@dns {{; view owner {{; expr client_ip() == '127.0.0.1'; }}; \
+         hosts {{; 10.0.0.2 nas.lan; }}; }}
          home.arpa:@dns {{; {}; forward . {}; }}",
         docker_cluster(&engine),
         upstream.addr()

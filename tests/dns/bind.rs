@@ -12,8 +12,7 @@ use crate::server::TestServer;
 /// Returns whether the server answers at `ip`, and asserts that UDP and TCP agree.
 fn answers(server: &TestServer, ip: &str) -> anyhow::Result<bool> {
     let addr = server.at(ip)?;
-    let udp = DnsClient::udp(addr);
-    let udp = udp.query("x.test", RecordType::A);
+    let udp = DnsClient::udp(addr).query("x.test", RecordType::A);
     let over_udp = udp.is_ok_and(|response| rcode(&response) == ResponseCode::NoError);
     let over_tcp = TcpStream::connect(addr).is_ok();
     assert_eq!(over_udp, over_tcp, "UDP and TCP differ on {addr}");

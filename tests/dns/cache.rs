@@ -177,8 +177,10 @@ fn aa_follows_the_upstream_and_ad_is_set_only_on_request() -> anyhow::Result<()>
         } else {
             0
         };
-        let reply = ReplyBuilder::to(query).flags(flags | Flags::AUTHENTIC_DATA);
-        reply.a([192, 0, 2, 1], 60).send()
+        ReplyBuilder::to(query)
+            .flags(flags | Flags::AUTHENTIC_DATA)
+            .a([192, 0, 2, 1], 60)
+            .send()
     })?;
     let server = server(&upstream, "cache")?;
     for name in ["a.test", "aa.test"] {

@@ -51,22 +51,21 @@ impl FakeClockServer {
     /// Starts the server. If `monotonic` is set, the monotonic clock jumps too, as it does after a
     /// suspend.
     fn start(corefile: &str, monotonic: bool) -> anyhow::Result<Self> {
-        let (library, directory) = (faketime_library()?, TempDir::new()?);
+        let library = faketime_library()?;
+        let directory = TempDir::new()?;
         let offset = directory.path().join("offset");
         fs::write(&offset, "+0\n")?;
-        let launch = || {
-            portolan()
-                .env("LD_PRELOAD", &library.to_string_lossy())
-                .env("FAKETIME_TIMESTAMP_FILE", &offset.to_string_lossy())
-                .env("FAKETIME_NO_CACHE", "1")
-                .env(
-                    "FAKETIME_DONT_FAKE_MONOTONIC",
-                    if monotonic { "0" } else { "1" },
-                )
-                .file("hosts", "192.0.2.7 local.test\n")
-        };
+        let launch = portolan()
+            .env("LD_PRELOAD", &library.to_string_lossy())
+            .env("FAKETIME_TIMESTAMP_FILE", &offset.to_string_lossy())
+            .env("FAKETIME_NO_CACHE", "1")
+            .env(
+                "FAKETIME_DONT_FAKE_MONOTONIC",
+                if monotonic { "0" } else { "1" },
+            )
+            .file("hosts", "192.0.2.7 local.test\n");
         Ok(Self {
-            server: TestServer::launch(launch(), corefile)?,
+            server: TestServer::launch(launch, corefile)?,
             offset,
             monotonic,
             _directory: directory,

@@ -143,11 +143,9 @@ fn a_router_gets_the_same_answers_through_this_server() -> anyhow::Result<()> {
     // Disable dnsmasq's cache. With it, even two instances in front of the same resolver can
     // disagree, because CNAME targets may be missing or differ.
     let no_cache = ["--cache-size=0"];
-    let routers =
-        [unbound.addr(), server.addr()].map(|addr| DnsmasqRouter::start(addr, addr, &no_cache));
-    let [direct, through] = routers;
-    let direct = direct?;
-    let through = through?;
+    let direct = DnsmasqRouter::start(unbound.addr(), unbound.addr(), &no_cache)?;
+    let through = DnsmasqRouter::start(server.addr(), server.addr(), &no_cache)?;
+
     let [udp, tcp] = direct.both();
     let whole = tcp;
     let [udp_through, tcp_through] = through.both();
@@ -420,14 +418,15 @@ impl ComparisonSetup {
             }
         }
         if self.mode == DeploymentMode::Routed {
-            (below, above) = (
-                u64::from(u32::MAX),
-                self.since.elapsed().as_secs() + TTL_TOLERANCE_SECS,
-            );
+            below = u64::from(u32::MAX);
+            above = self.since.elapsed().as_secs() + TTL_TOLERANCE_SECS;
         }
-        let mut pairs = expected.iter().zip(&ours);
+
         expected.len() == ours.len()
-            && pairs.all(|(expected, ours)| *ours <= expected + above && ours + below >= *expected)
+            && expected
+                .iter()
+                .zip(&ours)
+                .all(|(expected, ours)| *ours <= expected + above && ours + below >= *expected)
     }
 }
 

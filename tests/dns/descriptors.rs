@@ -44,7 +44,8 @@ fn timing_too_many_connections_leave_room_for_queries() -> anyhow::Result<()> {
     // Connections are accepted in order, so the server has seen all others when it answers this one.
     let patient = server.tcp().timeout(TEST_TIMEOUT);
     patient.query("local.test", RecordType::A)?;
-    let (start, used) = (clock(), server.cpu_seconds()?);
+    let start = clock();
+    let used = server.cpu_seconds()?;
     for round in 0..40 {
         let local = server.udp().query("local.test", RecordType::A)?;
         assert_eq!(rcode(&local), ResponseCode::NoError);

@@ -221,12 +221,11 @@ fn expect_one_address(answer: &LoadResponse) -> Result<(), String> {
 #[expect(clippy::print_stderr, reason = "the figures are what the test is for")]
 pub(super) fn print_report(what: &str, report: &LoadReport) {
     let over = |milliseconds: u128| {
-        let slow = |answer: &LoadResponse| answer.latency.as_millis() > milliseconds;
         report
             .samples
             .iter()
-            .filter_map(|s| s.answer.as_ref())
-            .filter(|answer| slow(answer))
+            .filter_map(|sample| sample.answer.as_ref())
+            .filter(|answer| answer.latency.as_millis() > milliseconds)
             .count()
     };
     eprintln!(

@@ -112,8 +112,8 @@ fn flood_of_names_keeps_memory_bounded_and_popular_names_cached() -> anyhow::Res
         server.udp().query(&popular(number), RecordType::A)?;
     }
     // A hedge may send a query twice, so allow some duplicates of cached names.
-    let asked = upstream.received_queries();
-    let asked = asked
+    let asked = upstream
+        .received_queries()
         .iter()
         .filter(|query| query.qname.to_string().ends_with("popular.test."))
         .count();

@@ -327,7 +327,8 @@ fn timing_server_that_forwards_to_itself_recovers() -> anyhow::Result<()> {
     );
     // CPU use returns to idle.
     pause(Duration::from_secs(2));
-    let (start, used) = (clock(), server.cpu_seconds()?);
+    let start = clock();
+    let used = server.cpu_seconds()?;
     pause(Duration::from_secs(2));
     let spent = (server.cpu_seconds()? - used) / start.elapsed().as_secs_f64();
     assert!(spent < 0.05, "{spent} of a processor");

@@ -110,7 +110,8 @@ fn forwarding_to_another_block_is_not_a_loop() -> anyhow::Result<()> {
                     .timeout(TEST_TIMEOUT)
                     .query(name, RecordType::A)
             };
-            [(); 3].map(|()| scope.spawn(ask)).into_iter().all(|asked| {
+            let clients = [(); 3].map(|()| scope.spawn(ask));
+            clients.into_iter().all(|asked| {
                 let response = asked.join().expect("no panic");
                 response.is_ok_and(|response| rcode(&response) == ResponseCode::NoError)
             })

@@ -60,10 +60,12 @@ impl PacketLottery {
             };
             return is_hit;
         }
+
+        let question_start = payload_start(packet) + 12;
         let name: Vec<u8> = packet
             .octets
             .iter()
-            .skip(payload_start(packet) + 12)
+            .skip(question_start)
             .copied()
             .take_while(|&octet| octet != 0)
             .collect();
@@ -219,10 +221,11 @@ fn damaged(packet: &CapturedPacket, rng: &mut SeededRng, limit: usize) -> Vec<u8
     let mut octets = packet.octets.clone();
     let data = payload_start(packet);
     let length = octets.len().saturating_sub(data).min(limit);
-    let limited = limit != usize::MAX;
     if length == 0 {
         return octets;
     }
+
+    let limited = limit != usize::MAX;
     let mut at = rng.below(length);
     if limited && (2..12).contains(&at) {
         // Damage to flags and counts is undetectable, so hit the question instead.

@@ -23,8 +23,12 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
             [198, 51, 100, 3],
             [198, 51, 100, 4],
         ];
-        let each = |reply: ReplyBuilder, address: [u8; 4]| reply.answer(Rtype::A, 300, &address);
-        addresses.into_iter().fold(reply, each).send()
+        addresses
+            .into_iter()
+            .fold(reply, |reply, address| {
+                reply.answer(Rtype::A, 300, &address)
+            })
+            .send()
     })
 }
 

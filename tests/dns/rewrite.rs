@@ -14,9 +14,8 @@ use crate::support::portolan;
 /// Starts an upstream on which `cdn.test` and `shop.test` are aliases of names below `old.test`.
 /// Other names resolve to 192.0.2.N, where N is the length of the first label.
 fn upstream() -> anyhow::Result<ScriptedUpstream> {
-    let alias = |name: &str| -> anyhow::Result<Name> { Ok(name.parse()?) };
-    let edge = alias("edge.old.test")?;
-    let till = alias("till.old.test")?;
+    let edge: Name = "edge.old.test".parse()?;
+    let till: Name = "till.old.test".parse()?;
     ScriptedUpstream::start(move |query| {
         let target = match query.question.get(..5) {
             Some(b"\x03cdn\x04") => &edge,
@@ -26,8 +25,8 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
                 return ReplyBuilder::to(query).a([192, 0, 2, length], 300).send();
             }
         };
-        let reply = ReplyBuilder::to(query).answer(Rtype::CNAME, 300, target.as_wire());
-        reply
+        ReplyBuilder::to(query)
+            .answer(Rtype::CNAME, 300, target.as_wire())
             .answer_of(target, Rtype::A, 300, &[203, 0, 113, 1])
             .send()
     })
@@ -61,7 +60,7 @@ fn cname_target_is_rewritten() -> anyhow::Result<()> {
                 let records: Vec<String> = response
                     .answers
                     .iter()
-                    .map(|it| format!("{} {}", it.name, it.data))
+                    .map(|record| format!("{} {}", record.name, record.data))
                     .collect();
                 let expected = [format!("{name} {target}"), format!("{target} {address}")];
                 assert_eq!(records, expected);
@@ -88,8 +87,8 @@ fn an_unchanged_cname_target_is_looked_up_again() -> anyhow::Result<()> {
             "cdn.test." => &edge,
             _ => return reply.a([192, 0, 2, 1], 300).send(),
         };
-        let reply = reply.answer(Rtype::CNAME, 300, target.as_wire());
         reply
+            .answer(Rtype::CNAME, 300, target.as_wire())
             .answer_of(target, Rtype::A, 300, &[203, 0, 113, 1])
             .send()
     })?;
@@ -115,8 +114,8 @@ fn looking_up_unchanged_targets_ends_with_the_upstreams_answer() -> anyhow::Resu
     // Every name is an alias of the same one, even that name itself when it is queried.
     let gate: Name = "gate.test".parse()?;
     let upstream = ScriptedUpstream::start(move |query| {
-        let reply = ReplyBuilder::to(query).answer(Rtype::CNAME, 300, gate.as_wire());
-        reply
+        ReplyBuilder::to(query)
+            .answer(Rtype::CNAME, 300, gate.as_wire())
             .answer_of(&gate, Rtype::A, 300, &[203, 0, 113, 1])
             .send()
     })?;

@@ -171,8 +171,8 @@ fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
             }
         }
         // The log is written by a thread of its own.
-        let logged = || (logged_queries(&server, name, "AAAA") > 0).then_some(());
-        eventually(logged).with_context(|| server.output())?;
+        eventually(|| (logged_queries(&server, name, "AAAA") > 0).then_some(()))
+            .with_context(|| server.output())?;
         pause(Duration::from_millis(100));
         assert_eq!(
             logged_queries(&server, name, "AAAA"),

@@ -92,14 +92,16 @@ fn unhandled_fallthrough_fails_and_is_logged() -> anyhow::Result<()> {
         );
     }
     let logged = || {
-        let lines = server.process.lines();
-        let about = |line: &&String| line.contains("2 x.test. A: ");
-        let lines: Vec<&String> = lines.iter().filter(about).collect();
-        (lines.len() == 2
-            && lines
-                .iter()
-                .all(|line| line.contains("no next plugin found")))
-        .then_some(())
+        let lines: Vec<String> = server
+            .process
+            .lines()
+            .into_iter()
+            .filter(|line| line.contains("2 x.test. A: "))
+            .collect();
+        let have_cause = lines
+            .iter()
+            .all(|line| line.contains("no next plugin found"));
+        (lines.len() == 2 && have_cause).then_some(())
     };
     assert!(eventually(logged).is_some(), "{}", server.output());
     Ok(())

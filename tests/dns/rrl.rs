@@ -210,8 +210,9 @@ fn random_names_do_not_evade_the_limit() -> anyhow::Result<()> {
                 ("example.net", RecordType::A),
                 ("example.com", RecordType::A),
             ] {
-                let query = |number| Query::new(&format!("n{number}.{zone}"), rtype);
-                let tally = flood(site, REMOTE, 100, query)?;
+                let tally = flood(site, REMOTE, 100, |number| {
+                    Query::new(&format!("n{number}.{zone}"), rtype)
+                })?;
                 ensure!(
                     (5..30).contains(&tally.full) && tally.truncated == 0,
                     "{zone}: {tally:?}"

@@ -221,8 +221,8 @@ http:
             "{label}"
         );
     }
-    let warnings = fixture.server.process.lines();
-    let warnings = warnings.iter().filter(|line| line.contains("NONE"));
+    let lines = fixture.server.process.lines();
+    let warnings = lines.iter().filter(|line| line.contains("NONE"));
     ensure!(
         warnings.clone().all(|line| line.contains("missing")),
         "the router is not named"

@@ -120,9 +120,8 @@ fn ensure_changes_are_followed(kind: PeerKind, signed: bool) -> anyhow::Result<(
 
 #[test]
 fn secondary_added_by_a_reload_is_notified() -> anyhow::Result<()> {
-    let [first, second] = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0"));
-    let first = first?;
-    let second = second?;
+    let first = UdpSocket::bind("127.0.0.1:0")?;
+    let second = UdpSocket::bind("127.0.0.1:0")?;
     let to = |socket: &UdpSocket| socket.local_addr().map(|at| format!("to {at}\n"));
     let is_notified = |socket: &UdpSocket| {
         socket.set_read_timeout(Some(TEST_TIMEOUT))?;
@@ -167,8 +166,12 @@ fn tsig_requests_are_verified_and_responses_signed() -> anyhow::Result<()> {
     };
     let right = format!("hmac-sha256:xfr:{SECRET}");
     // The first transfer waits until the server has queried the secondary's serial.
-    let whole = || ask(&["dig"], &right).ok();
-    eventually(|| whole().filter(|text| text.contains("XFR size"))).context("no transfer")?;
+    eventually(|| {
+        ask(&["dig"], &right)
+            .ok()
+            .filter(|text| text.contains("XFR size"))
+    })
+    .context("no transfer")?;
     let other_secret = format!("hmac-sha256:xfr:{}", SECRET.replace('6', "7"));
     let other_name = format!("hmac-sha256:xfs:{SECRET}");
     for (program, key, expected) in [
@@ -202,8 +205,12 @@ fn unauthorized_clients_cannot_transfer_a_zone() -> anyhow::Result<()> {
     let (server, metrics) = serve(ZONE, "transfer {\n to 127.0.0.7\n }")?;
     let ask = |arguments: &[&str]| dig(server.addr(), arguments);
     // The first transfer waits until the server has queried the secondary's serial.
-    let whole = || ask(&["-b", "127.0.0.7", "example.org", "axfr"]).ok();
-    eventually(|| whole().filter(|text| text.contains("192.0.2.25"))).context("no transfer")?;
+    eventually(|| {
+        ask(&["-b", "127.0.0.7", "example.org", "axfr"])
+            .ok()
+            .filter(|text| text.contains("192.0.2.25"))
+    })
+    .context("no transfer")?;
     for arguments in [
         &["example.org", "axfr"][..],
         &["example.org", "ixfr=0"],

@@ -105,8 +105,9 @@ fn forwarded_answer_is_truncated_to_each_clients_limit() -> anyhow::Result<()> {
 fn cname_chain_is_compressed_to_fit_a_datagram() -> anyhow::Result<()> {
     // The response is 520 bytes with uncompressed names, and 190 with compression.
     let zone = "region.content.production.company.example";
-    let name = |index: u8| format!("edge{index}.{zone}").parse::<Name>();
-    let names = (0..6).map(name).collect::<Result<Vec<_>, _>>()?;
+    let names = (0..6)
+        .map(|index| format!("edge{index}.{zone}").parse::<Name>())
+        .collect::<Result<Vec<_>, _>>()?;
     let first = names[0].clone();
     let upstream = ScriptedUpstream::start(move |query| {
         let reply = names
@@ -115,8 +116,9 @@ fn cname_chain_is_compressed_to_fit_a_datagram() -> anyhow::Result<()> {
             .fold(ReplyBuilder::to(query), |reply, (alias, target)| {
                 reply.answer_of(alias, Rtype::CNAME, 60, target.as_wire())
             });
-        let reply = reply.answer_of(&names[5], Rtype::A, 60, &[192, 0, 2, 9]);
-        reply.send()
+        reply
+            .answer_of(&names[5], Rtype::A, 60, &[192, 0, 2, 9])
+            .send()
     })?;
     let server = TestServer::start(&format!(
         ".:@dns {{\n forward . {}\n cache\n}}\n",

@@ -36,8 +36,12 @@ fn ttl(client: &DnsClient, name: &str, rtype: RecordType) -> anyhow::Result<u32>
 
 /// Waits until the TTLs are no longer those of a server that is starting.
 fn await_started(site: &TestServer) -> anyhow::Result<()> {
-    let is_long = || ttl(&site.ports.client(), "public.example.net", RecordType::A).ok();
-    eventually(|| is_long().filter(|ttl| *ttl > 100)).context("TTLs stay short")?;
+    eventually(|| {
+        ttl(&site.ports.client(), "public.example.net", RecordType::A)
+            .ok()
+            .filter(|ttl| *ttl > 100)
+    })
+    .context("TTLs stay short")?;
     Ok(())
 }
 

@@ -41,8 +41,9 @@ fn upstream_packets(
     }
     // Also capture health probes, which start at once and repeat every 500 ms.
     pause(Duration::from_millis(700));
-    let all = capture.packets().split_off(before);
-    Ok(all
+    Ok(capture
+        .packets()
+        .split_off(before)
         .into_iter()
         .filter(|packet| packet.from != port && packet.to != port)
         .collect())

@@ -61,9 +61,14 @@ fn replace(server: &TestServer, name: &str, text: &str) -> anyhow::Result<()> {
 
 /// Waits until `name` resolves to `expected`.
 fn await_addresses(server: &TestServer, name: &str, expected: &[&str]) -> anyhow::Result<()> {
-    let found = || server.udp().query(name, RecordType::A).ok();
-    let found = || found().filter(|response| addresses(response) == ips(expected));
-    eventually(found).with_context(|| format!("{name}: {}", server.output()))?;
+    eventually(|| {
+        server
+            .udp()
+            .query(name, RecordType::A)
+            .ok()
+            .filter(|response| addresses(response) == ips(expected))
+    })
+    .with_context(|| format!("{name}: {}", server.output()))?;
     Ok(())
 }
 
@@ -343,8 +348,8 @@ fn zones_of_two_blocks_have_separate_metrics() -> anyhow::Result<()> {
         "lan.test:@dns {{\n file db\n prometheus 127.0.0.1:{metrics}\n}}\nlan.test:{other} {{\n file small\n}}\n"
     );
     let db = format!("{ZONE_HEADER}www A 192.0.2.1\n");
-    let launch = || portolan().file("db", &db).file("small", ZONE_HEADER);
-    let server = TestServer::launch(launch(), &corefile)?;
+    let launch = portolan().file("db", &db).file("small", ZONE_HEADER);
+    let server = TestServer::launch(launch, &corefile)?;
     for (port, records) in [(server.addr().port(), 4.0), (other, 3.0)] {
         let labels = [&*format!("server=\"dns://:{port}\""), "zone=\"lan.test.\""];
         let found = || {
@@ -365,8 +370,11 @@ fn zones_of_two_blocks_have_separate_metrics() -> anyhow::Result<()> {
 fn check_reports_errors_and_warnings_in_zone_files() -> anyhow::Result<()> {
     let corefile = "lan.test:0 {\n file db\n file later more.test\n}\n";
     let check = |text: &str| -> anyhow::Result<(bool, String)> {
-        let launch = portolan().file("db", text).file("zones", corefile);
-        let mut process = launch.args(["check", "zones"]).start()?;
+        let mut process = portolan()
+            .file("db", text)
+            .file("zones", corefile)
+            .args(["check", "zones"])
+            .start()?;
         let is_valid = process.wait()?.success();
         Ok((is_valid, process.lines().join("\n")))
     };

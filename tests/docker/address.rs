@@ -87,11 +87,9 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
         for name in ["app.example.org", "host.example.org"] {
             let mut found = Vec::new();
             let is_right = || {
-                found = [RecordType::A, RecordType::AAAA]
-                    .map(|qtype| ask(name, qtype))
-                    .into_iter()
-                    .collect::<anyhow::Result<_>>()
-                    .ok()?;
+                let ipv4 = ask(name, RecordType::A);
+                let ipv6 = ask(name, RecordType::AAAA);
+                found = vec![ipv4.ok()?, ipv6.ok()?];
                 (found == expected).then_some(())
             };
             eventually(is_right)

@@ -66,7 +66,8 @@ const QUERY_INTERVAL: Duration = Duration::from_millis(100);
 fn no_answer_is_wrong_during_an_update_with_a_slow_dependency() -> anyhow::Result<()> {
     let house = House::start()?;
     let mut update = house.compose(NAS, 15)?;
-    let (mut is_explained, deadline) = (false, clock() + 2 * TEST_TIMEOUT);
+    let mut is_explained = false;
+    let deadline = clock() + 2 * TEST_TIMEOUT;
     loop {
         ensure!(clock() < deadline, "the hold does not end");
         // The router is asked only once the hold has begun, or its cache would bridge a gap.
@@ -153,7 +154,8 @@ impl House {
     /// Starts both hosts, with the application on the first.
     fn start() -> anyhow::Result<Self> {
         program::require(&["current-compose"])?;
-        let (lan, files) = (SimulatedLan::start(2)?, TempDir::new()?);
+        let lan = SimulatedLan::start(2)?;
+        let files = TempDir::new()?;
         std::fs::write(files.path().join("compose.yml"), COMPOSE_FILE)?;
         let address = SocketAddr::new(lan.client_address().parse()?, 5300);
         let public = lan.enter(|| {

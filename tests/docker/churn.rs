@@ -198,16 +198,14 @@ fn check_order(
     {
         let answer = sample.answer.as_ref().context("a lost query")?;
         let seen: Vec<usize> = answer.addresses.iter().filter_map(generation).collect();
-        let first = seen.iter().min();
-        let last = seen.iter().max();
-        let first = *first.context("no address")?;
-        let last = *last.context("no address")?;
+        let first = *seen.iter().min().context("no address")?;
+        let last = *seen.iter().max().context("no address")?;
         let arrived_at = sample.sent_at + answer.latency;
         // Each container ends with its own inspection, so those that are overdue end in any order.
         let is_overdue = |number: usize| {
             generations
                 .get(number + 1)
-                .is_some_and(|at| *at + LINGER <= arrived_at)
+                .is_some_and(|replaced_at| *replaced_at + LINGER <= arrived_at)
         };
         ensure!(
             (first..last).all(|number| seen.contains(&number) || is_overdue(number)),
@@ -215,6 +213,7 @@ fn check_order(
         );
         answers.push((sample.sent_at, arrived_at, first, last));
     }
+
     let mut arrived = answers.clone();
     arrived.sort_unstable_by_key(|(_, at, _, _)| *at);
     let mut arrived = arrived.into_iter().peekable();
@@ -223,7 +222,8 @@ fn check_order(
     let mut staleness = Duration::ZERO;
     for (sent_at, _, first, last) in answers {
         while let Some((_, _, first, last)) = arrived.next_if(|(_, at, _, _)| *at < sent_at) {
-            (oldest, newest) = (oldest.max(first), newest.max(last));
+            oldest = oldest.max(first);
+            newest = newest.max(last);
         }
         ensure!(
             first >= oldest,
@@ -237,8 +237,11 @@ fn check_order(
         // An answer is stale if it lacks a generation that has started, or contains one whose
         // linger time has passed.
         let missing = generations.get(last + 1).map(since).unwrap_or_default();
-        let outlived = generations.get(first + 1).map(since).unwrap_or_default();
-        let outlived = outlived.saturating_sub(LINGER + CHANGE_INTERVAL);
+        let outlived = generations
+            .get(first + 1)
+            .map(since)
+            .unwrap_or_default()
+            .saturating_sub(LINGER + CHANGE_INTERVAL);
         staleness = staleness.max(missing).max(outlived);
     }
     ensure!(

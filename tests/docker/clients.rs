@@ -77,8 +77,8 @@ fn queries_that_all_come_from_dockers_gateway_are_a_problem() -> anyhow::Result<
     // The binary under test needs the machine's C library.
     let mounts: Vec<String> = ["/lib", "/lib64"]
         .into_iter()
-        .filter(|it| Path::new(it).exists())
-        .map(|it| format!("--volume={it}:{it}:ro"))
+        .filter(|path| Path::new(path).exists())
+        .map(|path| format!("--volume={path}:{path}:ro"))
         .collect();
     let options: Vec<&str> = mounts
         .iter()
@@ -94,8 +94,14 @@ fn queries_that_all_come_from_dockers_gateway_are_a_problem() -> anyhow::Result<
     let problem = || {
         let (_, body) = inside.enter(|| http::get(8080, "/api/v1/status"))?;
         let status: Value = serde_json::from_str(&body)?;
-        let mut problems = status["problems"].as_array().into_iter().flatten();
-        anyhow::Ok(problems.find(|it| it["code"] == "one_client").cloned())
+        anyhow::Ok(
+            status["problems"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .find(|problem| problem["code"] == "one_client")
+                .cloned(),
+        )
     };
     let send = |server: SocketAddr| {
         let client = DnsClient::udp(server);

@@ -126,7 +126,8 @@ impl DockerEngine {
         since: Duration,
     ) -> anyhow::Result<Duration> {
         let seconds = |time: Duration| format!("{:.9}", time.as_secs_f64());
-        let (since, until) = (seconds(since), seconds(wall_clock()));
+        let since = seconds(since);
+        let until = seconds(wall_clock());
         let events = self.docker(&[
             "events",
             "--format",

@@ -29,9 +29,8 @@ const CONTAINERS: usize = 5_000;
 #[test]
 fn engines_share_names_and_keep_their_own() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
-    let [one, two] = ["one.sock", "two.sock"].map(|name| directory.path().join(name));
-    let one = FakeEngine::start_at(&one)?;
-    let two = FakeEngine::start_at(&two)?;
+    let one = FakeEngine::start_at(&directory.path().join("one.sock"))?;
+    let two = FakeEngine::start_at(&directory.path().join("two.sock"))?;
     // Cloned engines can have the same container ID.
     one.control()
         .run(container("c1", "both.example.org one.example.org"));
@@ -101,9 +100,12 @@ fn a_burst_of_events_ends_in_the_correct_state() -> anyhow::Result<()> {
     }
     let containers = || server.metric_with("portolan_docker_containers", &[]);
     let expected = f64::from(u32::try_from(CONTAINERS / 2)?);
-    let is_settled = || containers().is_ok_and(|count| (count - expected).abs() < 0.5);
-    eventually(|| is_settled().then_some(()))
-        .with_context(|| format!("{:?} containers, not {expected}", containers()))?;
+    eventually(|| {
+        containers()
+            .ok()
+            .filter(|count| (count - expected).abs() < 0.5)
+    })
+    .with_context(|| format!("{:?} containers, not {expected}", containers()))?;
     for number in (0..CONTAINERS).step_by(100) {
         server.await_host(&format!("n{number}.example.org"))?;
         let odd = format!("n{}.example.org", number + 1);

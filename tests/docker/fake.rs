@@ -84,8 +84,10 @@ impl FakeEngine {
     /// parameters that are `false`, their default.
     pub(super) fn request_log(&self) -> Vec<String> {
         let question = |request: EngineRequest| {
-            let target = request.target.trim_start_matches("/v1.");
-            let target = target.trim_start_matches(|c: char| c.is_ascii_digit());
+            let target = request
+                .target
+                .trim_start_matches("/v1.")
+                .trim_start_matches(|c: char| c.is_ascii_digit());
             let (path, query) = target.split_once('?').unwrap_or((target, ""));
             let mut words: Vec<&str> = query.split('&').collect();
             words.retain(|word| {

@@ -168,7 +168,8 @@ impl EnginePair {
     fn run(&self, name: &str, options: &str) -> anyhow::Result<FakeContainer> {
         let variable = format!("VIRTUAL_HOST={name}");
         let id = self.docker(&format!(
-            "run -d --name {name} --label {LABEL}={name} --env {variable} {options} {IMAGE} {COMMAND}"
+            "run -d --name {name} --label {LABEL}={name} --env {variable} {options} \
+             {IMAGE} {COMMAND}"
         ))?;
         Ok(FakeContainer {
             name: name.to_owned(),

@@ -169,8 +169,9 @@ fn check(scenario: &ComposeScenario) -> anyhow::Result<()> {
     let output = server.output();
     ensure!(!output.contains("swordfish"), "a password in the log");
     // Ignore warnings about containers of other projects.
-    let is_warning = |line: &&str| line.contains("\"WARN\"") && line.contains(project.name());
-    let warning = output.lines().find(is_warning);
+    let warning = output
+        .lines()
+        .find(|line| line.contains("\"WARN\"") && line.contains(project.name()));
     ensure!(warning.is_none(), "{warning:?}");
     Ok(())
 }

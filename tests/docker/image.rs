@@ -309,8 +309,11 @@ fn tls_upstreams_use_the_ca_bundle_of_the_image() -> anyhow::Result<()> {
     ensure!(count > 50, "{count} authorities");
     // Without the CA bundle the server refuses to start.
     let without = "SSL_CERT_FILE=/nonexistent exec portolan -conf /etc/coredns/Corefile";
-    let refused = project.exec(&["sh", "-c", without]);
-    let refused = refused.err().context("it started")?.to_string();
+    let refused = project
+        .exec(&["sh", "-c", without])
+        .err()
+        .context("it started")?
+        .to_string();
     ensure!(refused.contains("/nonexistent"), "{refused}");
     project.stop()
 }

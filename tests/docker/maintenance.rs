@@ -107,6 +107,8 @@ fn start_first(machine: &SimulatedHost) -> anyhow::Result<TestProcess> {
 }
 
 fn corefile(socket: &str, address: &str, seed: &str) -> String {
-    let text = COREFILE.replace("SOCKET", socket).replace("SEED", seed);
-    text.replace("ADDRESS", address)
+    COREFILE
+        .replace("SOCKET", socket)
+        .replace("SEED", seed)
+        .replace("ADDRESS", address)
 }

@@ -134,12 +134,11 @@ fn secrets_in_memory(pid: u32) -> anyhow::Result<usize> {
             continue;
         }
         let length = SECRET.len() + 4;
-        let secrets = octets.windows(length);
-        found.extend(
-            secrets
-                .filter(|it| it.starts_with(SECRET.as_bytes()))
-                .map(<[u8]>::to_vec),
-        );
+        let secrets = octets
+            .windows(length)
+            .filter(|window| window.starts_with(SECRET.as_bytes()))
+            .map(<[u8]>::to_vec);
+        found.extend(secrets);
     }
     Ok(found.len())
 }

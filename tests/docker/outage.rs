@@ -57,8 +57,8 @@ fn continuous_readiness_fails_while_the_engine_is_down() -> anyhow::Result<()> {
     let monitored = start("continuously")?;
     let other = start("until-ready")?;
     let await_status = |server: &TestServer, expected: u16| {
-        let is_so = || (server.ready().ok()?.0 == expected).then_some(());
-        eventually(is_so).with_context(|| format!("not {expected}: {}", server.output()))
+        eventually(|| (server.ready().ok()?.0 == expected).then_some(()))
+            .with_context(|| format!("not {expected}: {}", server.output()))
     };
     await_status(&monitored, 200)?;
     await_status(&other, 200)?;

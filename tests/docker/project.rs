@@ -43,13 +43,15 @@ impl ComposeProject {
             |name: &str, text: &str| std::fs::write(project.directory.path().join(name), text);
         write("docker-compose.yml", file)?;
         let label = test_label().replace('=', ": '") + "'";
-        let services = project.compose(&["config", "--services"])?;
-        let services: String = services
+        let names = project.compose(&["config", "--services"])?;
+        let services: String = names
             .lines()
             .map(|service| {
-                let of_test = SERVICE.trim_start_matches('\n');
-                let of_test = of_test.replace("SERVICE", service).replace("IMAGE", IMAGE);
-                of_test.replace("TEST_LABEL", &label)
+                SERVICE
+                    .trim_start_matches('\n')
+                    .replace("SERVICE", service)
+                    .replace("IMAGE", IMAGE)
+                    .replace("TEST_LABEL", &label)
             })
             .collect();
         write(

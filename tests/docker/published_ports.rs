@@ -26,8 +26,10 @@ fn other_containers_the_host_and_the_lan_get_answers_over_udp() -> anyhow::Resul
     let variants = udp_ports()?;
     ensure!(!variants.is_empty(), "no compose file publishes port 54");
     for ports in variants {
-        let publish = |port: &String| format!("--publish={}", port.replace("${HOSTIP}", host));
-        let options: Vec<String> = ports.iter().map(publish).collect();
+        let options: Vec<String> = ports
+            .iter()
+            .map(|port| format!("--publish={}", port.replace("${HOSTIP}", host)))
+            .collect();
         let network = run_in_bridge(&engine, "dns", &options)?;
         let server = network.enter(|| portolan().corefile(COREFILE).start())?;
         server.wait_for_line("Portolan-")?;

@@ -22,7 +22,8 @@ const COREFILE: &str = "\
 #[test]
 #[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn docker_variables_configure_a_tls_connection() -> anyhow::Result<()> {
-    let (ours, theirs) = (TempDir::new()?, TempDir::new()?);
+    let ours = TempDir::new()?;
+    let theirs = TempDir::new()?;
     write_certificates(&ours)?;
     write_certificates(&theirs)?;
     let path = |name: &str| ours.path().join(name).display().to_string();

@@ -20,7 +20,7 @@ const RETRY_TIME: Duration = Duration::from_secs(6);
 fn a_stopped_or_recreated_container_gets_its_ports_back() -> anyhow::Result<()> {
     let mut site = SimulatedLan::start(1)?;
     let machine = &site.machines[0];
-    let engine = site.machines[0].engine();
+    let engine = machine.engine();
     create(machine, "controller", "8080:80")?;
     create(machine, "scanner", "8081:80")?;
     engine.docker(&["start", "controller"])?;
@@ -82,9 +82,10 @@ fn a_server_that_boots_before_the_engine_leaves_port_8081_closed() -> anyhow::Re
 #[test]
 #[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables"]
 fn a_server_that_starts_first_leaves_its_port_to_the_container_that_had_it() -> anyhow::Result<()> {
-    let (site, state) = (SimulatedLan::start(1)?, tempfile::tempdir()?);
+    let site = SimulatedLan::start(1)?;
+    let state = tempfile::tempdir()?;
     let machine = &site.machines[0];
-    let engine = site.machines[0].engine();
+    let engine = machine.engine();
     let start = || {
         start(
             machine,

@@ -86,10 +86,10 @@ fn recreated_container_loses_no_query_timing() -> anyhow::Result<()> {
 /// Applies `disturb` to a real container under load, and checks that every query is answered
 /// correctly. Its second argument waits until the server has handled the events so far and has been
 /// queried since.
-fn under_load(
-    linger: &str,
-    disturb: impl FnOnce(&TestContainer, &mut dyn FnMut() -> anyhow::Result<()>) -> anyhow::Result<()>,
-) -> anyhow::Result<()> {
+fn under_load<F>(linger: &str, disturb: F) -> anyhow::Result<()>
+where
+    F: FnOnce(&TestContainer, &mut dyn FnMut() -> anyhow::Result<()>) -> anyhow::Result<()>,
+{
     let engine = DockerEngine::connect()?;
     let upstream = PublicUpstream::start()?;
     let app = engine.run_named(APP)?;

@@ -234,8 +234,9 @@ fn a_changed_check_replaces_the_one_before() -> anyhow::Result<()> {
     let control = engine.control();
     let server = start(&engine, "", "")?;
     let checked = |port: u16| {
-        let app = service("app").with("portolan.target", "127.0.0.1");
-        app.with("portolan.check", &format!("tcp:{port} interval=1s fall=1"))
+        service("app")
+            .with("portolan.target", "127.0.0.1")
+            .with("portolan.check", &format!("tcp:{port} interval=1s fall=1"))
     };
     control.deploy(FakeService::new("spare", LABEL, APP));
     control.deploy(checked(free_port()));

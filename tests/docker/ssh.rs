@@ -132,8 +132,7 @@ fn a_shell_that_prints_text_is_reported() -> anyhow::Result<()> {
 fn a_missing_ssh_program_is_reported() -> anyhow::Result<()> {
     let launch = portolan().env("PATH", "/nonexistent");
     let server = launch_server(launch, &corefile("docker_socket ssh://127.0.0.1:@ready"))?;
-    let problem = await_raised(&server, "docker_away", "cannot run the program ssh")?;
-    let problem = problem.to_string();
+    let problem = await_raised(&server, "docker_away", "cannot run the program ssh")?.to_string();
     ensure!(problem.contains("Install the OpenSSH client"), "{problem}");
     Ok(())
 }

@@ -76,7 +76,8 @@ impl Sshd {
         program::require(&["ssh-keygen", "docker", "unshare", "mount"])?;
         let client = program::find("ssh")?;
         let server = program::find("sshd")?;
-        let (directory, port) = (TempDir::new()?, free_port());
+        let directory = TempDir::new()?;
+        let port = free_port();
         let path = |name: &str| directory.path().join(name);
         let fill = |text: &str| {
             text.replace("PORT", &port.to_string())

@@ -130,7 +130,8 @@ fn follow_a_service(last: ProcessBuilder) -> anyhow::Result<()> {
 /// Copies the test image from the first machine to the others, and returns its ID. Swarm would try
 /// to pull an image that is given by name.
 fn share_image(site: &SimulatedLan) -> anyhow::Result<String> {
-    let (first, directory) = (&site.machines[0], TempDir::new()?);
+    let first = &site.machines[0];
+    let directory = TempDir::new()?;
     let archive = directory.path().join("image.tar");
     docker(first, &format!("save -o {} {IMAGE}", archive.display()))?;
     for machine in &site.machines[1..] {

@@ -96,8 +96,9 @@ struct HostShell<'a> {
 
 impl<'a> HostShell<'a> {
     fn new(name: &'static str, machine: &'a SimulatedHost) -> anyhow::Result<Self> {
-        let add_httpd = |root: &Path| Ok(symlink("busybox", root.join("bin/httpd"))?);
-        machine.engine().import("busybox", add_httpd)?;
+        machine.engine().import("busybox", |root| {
+            Ok(symlink("busybox", root.join("bin/httpd"))?)
+        })?;
         Ok(Self {
             name,
             machine,
@@ -176,10 +177,12 @@ impl Drop for HostShell<'_> {
 
 /// Returns whether every expected line was printed, whatever the width of its columns.
 fn contains_lines(printed: &str, expected: &str) -> bool {
-    let mut wanted = expected.lines().filter(|line| !line.is_empty());
-    wanted.all(|wanted| {
-        printed
-            .lines()
-            .any(|line| line.split_whitespace().eq(wanted.split_whitespace()))
-    })
+    expected
+        .lines()
+        .filter(|line| !line.is_empty())
+        .all(|wanted| {
+            printed
+                .lines()
+                .any(|line| line.split_whitespace().eq(wanted.split_whitespace()))
+        })
 }

@@ -168,12 +168,12 @@ impl QueryCase {
 
     /// Returns the query in wire format and the offset at which its question ends.
     pub(super) fn encode(&self, id: u16) -> (Vec<u8>, usize) {
-        let flags = [
+        let flag_bits = [
             (self.recursion_desired, 0x0100),
             (self.authentic_data, 0x0020),
             (self.checking_disabled, 0x0010),
         ];
-        let flags: u16 = flags
+        let flags: u16 = flag_bits
             .iter()
             .filter(|(is_set, _)| *is_set)
             .map(|(_, bit)| bit)

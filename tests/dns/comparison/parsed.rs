@@ -71,12 +71,10 @@ impl ParsedResponse {
     pub(super) fn parse(message: &[u8]) -> anyhow::Result<Self> {
         let mut reader = WireCursor { message, at: 2 };
         let flags = reader.word()?;
-        let [questions, answers, authorities, additionals] = [
-            reader.word()?,
-            reader.word()?,
-            reader.word()?,
-            reader.word()?,
-        ];
+        let questions = reader.word()?;
+        let answers = reader.word()?;
+        let authorities = reader.word()?;
+        let additionals = reader.word()?;
         for _ in 0..questions {
             reader.name()?;
             reader.octets(4)?;

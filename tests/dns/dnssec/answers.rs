@@ -135,8 +135,7 @@ fn an_alias_of_a_wildcard_keeps_its_proof_on_the_way_to_another_block() -> anyho
     let zone = format!("{ZONE}*.far CNAME mail.example.net.\n");
     let launch = |launch: ProcessBuilder| launch.file("db", &zone);
     let key = DnssecKeyFiles::recommended()?;
-    let blocks = "example.net:@dns {\nfile db\n}\n";
-    let fixture = start_with_blocks(&key, blocks, &launch)?;
+    let fixture = start_with_blocks(&key, "example.net:@dns {\nfile db\n}\n", &launch)?;
     fixture.check_response(
         "x.far A +dnssec",
         &["192.0.2.2", "RRSIG CNAME 13 3", "IN NSEC", "RRSIG NSEC"],
@@ -166,12 +165,11 @@ fn wildcards_validate_even_with_directives_that_change_responses() -> anyhow::Re
 #[ignore = "needs bind, dig, unbound"]
 fn the_addresses_of_a_clients_network_are_signed_by_themselves() -> anyhow::Result<()> {
     let key = DnssecKeyFiles::recommended()?;
-    let docker = "localise_queries 127.0.0.0/8";
     let lines = "hosts {\n127.0.0.9 both.example.org\n192.0.2.9 both.example.org\n}";
     let fixture = SignedZoneFixture::start(
         &[&key],
         SignedZoneOptions {
-            docker,
+            docker: "localise_queries 127.0.0.0/8",
             lines,
             ..SignedZoneOptions::default()
         },

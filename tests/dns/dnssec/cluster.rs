@@ -10,8 +10,7 @@ use super::validators::transfer_and_verify;
 
 #[test]
 #[ignore = "needs bind, dig, ldns"]
-fn timing_members_share_serials_and_send_no_changes_of_each_others_signatures() -> anyhow::Result<()>
-{
+fn timing_members_share_serials_and_send_no_changes_of_foreign_signatures() -> anyhow::Result<()> {
     let key = DnssecKeyFiles::recommended()?;
     let ports = [free_port(), free_port()];
     let member = |number: usize| {

@@ -91,8 +91,11 @@ fn an_unsignable_key_or_zone_is_rejected_with_its_position() -> anyhow::Result<(
 fn check_warns_of_updates_to_a_zone_that_was_signed_elsewhere() -> anyhow::Result<()> {
     let presigned = format!("{ZONE}@ RRSIG SOA 13 2 60 2 1 1 example.org. AAAA\n");
     let corefile = "example.org:1053 {\nfile db\ndynupdate\n}";
-    let check = portolan().args(["check"]).file("db", &presigned);
-    let process = check.corefile(corefile).start()?;
+    let process = portolan()
+        .args(["check"])
+        .file("db", &presigned)
+        .corefile(corefile)
+        .start()?;
     process.wait_for_line("was signed elsewhere, so dynupdate cannot add records")?;
     Ok(())
 }

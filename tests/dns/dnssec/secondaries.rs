@@ -110,7 +110,9 @@ fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Resul
             ["", ".wild", ".x.y", "", ".deep"][number % 5]
         )
     };
-    let (begin, mut rounds, mut own_transfers) = (clock(), 0, 0.0);
+    let begin = clock();
+    let mut rounds = 0;
+    let mut own_transfers = 0.0;
     while rounds < 2 * servers.len() || begin.elapsed() < soak_time(0) {
         let new = name(rounds + 5);
         let old = name(rounds);

@@ -26,7 +26,8 @@ impl Validators {
     /// cached NSEC records to deny names.
     pub(super) fn new(server: SocketAddr, key: &DnssecKeyFiles) -> anyhow::Result<Self> {
         program::require(&["delv", "dig"])?;
-        let (ds, anchor) = (key.ds()?, NamedTempFile::new()?);
+        let ds = key.ds()?;
+        let anchor = NamedTempFile::new()?;
         let (head, digest) = ds.rsplit_once(' ').context("no digest")?;
         let head = head.replace("IN DS", "static-ds");
         fs::write(
@@ -113,10 +114,8 @@ pub(super) fn verify_zone(file: &Path) -> anyhow::Result<()> {
 
 /// Transfers the zone from `server` and returns its text and a temporary file that contains it.
 pub(super) fn transfer_zone(server: SocketAddr) -> anyhow::Result<(String, NamedTempFile)> {
-    let (text, file) = (
-        dig_in_zone(server, "@ AXFR +onesoa +noall +answer")?,
-        NamedTempFile::new()?,
-    );
+    let text = dig_in_zone(server, "@ AXFR +onesoa +noall +answer")?;
+    let file = NamedTempFile::new()?;
     ensure!(
         text.contains(" RRSIG SOA ") && !text.contains("communications error"),
         "{text}"

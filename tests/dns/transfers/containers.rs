@@ -127,8 +127,10 @@ fn timing_serial_after_a_restart_exceeds_those_of_secondaries() -> anyhow::Resul
     let numbers = [copy, 2, 3, 4, 5].map(u32::to_be_bytes);
     let soa = [&[0, 0], numbers.as_flattened()].concat();
     let secondary = ScriptedUpstream::start(move |query| {
-        let reply = ReplyBuilder::to(query).flags(Flags::AUTHORITATIVE);
-        reply.answer(Rtype::SOA, 60, &soa).send()
+        ReplyBuilder::to(query)
+            .flags(Flags::AUTHORITATIVE)
+            .answer(Rtype::SOA, 60, &soa)
+            .send()
     })?;
     let corefile = format!(
         "example.org:@dns a.test:@dns {{\n zone example.org {{\n ns ns.example.org 192.0.2.53\n }}\n \

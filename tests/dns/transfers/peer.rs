@@ -44,15 +44,13 @@ impl PeerKind {
     ) -> anyhow::Result<()> {
         let test = &test;
         thread::scope(|scope| {
-            Self::ALL
-                .map(|kind| (kind, scope.spawn(move || test(kind))))
-                .into_iter()
-                .try_for_each(|(kind, thread)| {
-                    thread
-                        .join()
-                        .unwrap_or_else(|panic| resume_unwind(panic))
-                        .with_context(|| format!("with {kind:?}"))
-                })
+            let threads = Self::ALL.map(|kind| (kind, scope.spawn(move || test(kind))));
+            threads.into_iter().try_for_each(|(kind, thread)| {
+                thread
+                    .join()
+                    .unwrap_or_else(|panic| resume_unwind(panic))
+                    .with_context(|| format!("with {kind:?}"))
+            })
         })
     }
 
@@ -211,15 +209,15 @@ impl TransferPeer {
     pub(crate) fn await_copy(&self, of: SocketAddr) -> anyhow::Result<()> {
         let key = format!("hmac-sha256:xfr:{SECRET}");
         let wanted = || transfer(of, &["-y", &key]);
-        let same = || (transfer(self.addr(), &[]).ok()? == wanted().ok()?).then_some(());
-        eventually(same).with_context(|| {
-            let own = transfer(self.addr(), &[]);
-            let wanted = wanted();
-            format!(
-                "no copy within {TEST_TIMEOUT:?}: {own:?}\nof {wanted:?}\n{}",
-                self.output()
-            )
-        })
+        eventually(|| (transfer(self.addr(), &[]).ok()? == wanted().ok()?).then_some(()))
+            .with_context(|| {
+                let own = transfer(self.addr(), &[]);
+                let wanted = wanted();
+                format!(
+                    "no copy within {TEST_TIMEOUT:?}: {own:?}\nof {wanted:?}\n{}",
+                    self.output()
+                )
+            })
     }
 }
 
@@ -230,12 +228,10 @@ pub(crate) fn transfer(from: SocketAddr, options: &[&str]) -> anyhow::Result<BTr
         &[&["example.org", "axfr", "+onesoa"], options].concat(),
     )?;
     ensure!(text.contains(";; XFR size"), "{text}");
-    let is_record = |line: &&str| !line.is_empty() && !line.starts_with(';');
-    let records = text
+    Ok(text
         .lines()
-        .filter(is_record)
-        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
-    Ok(records
+        .filter(|line| !line.is_empty() && !line.starts_with(';'))
+        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
         .filter(|record| !record.contains(" ANY TSIG "))
         .collect())
 }

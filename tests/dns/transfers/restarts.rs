@@ -127,8 +127,8 @@ impl ServerFleet {
             self.check_serial()?;
         }
         let containers = self.containers.iter().map(|n| format!("c{n}.example.org."));
-        let others = [format!("edit{}.", self.edits), "ns.".into(), String::new()];
-        let others = others.map(|label| label + "example.org.");
+        let labels = [format!("edit{}.", self.edits), "ns.".into(), String::new()];
+        let others = labels.map(|label| label + "example.org.");
         let expected: BTreeSet<String> = containers.chain(others).collect();
         eventually(|| {
             self.refresh()?;
@@ -250,10 +250,14 @@ impl ServerFleet {
     }
 
     fn output(&self) -> String {
-        let outputs = self.running.iter().flatten().map(|server| match server {
-            RunningServer::Portolan(process) => process.lines().join("\n"),
-            RunningServer::Other(peer) => peer.output(),
-        });
-        outputs.collect::<Vec<_>>().join("\n\n")
+        self.running
+            .iter()
+            .flatten()
+            .map(|server| match server {
+                RunningServer::Portolan(process) => process.lines().join("\n"),
+                RunningServer::Other(peer) => peer.output(),
+            })
+            .collect::<Vec<_>>()
+            .join("\n\n")
     }
 }

@@ -52,9 +52,14 @@ fn secondary(primaries: &[SocketAddr], lines: &str) -> anyhow::Result<TestServer
 /// Waits until `www` resolves to 192.0.2.`last`.
 fn await_address(server: &TestServer, last: u8) -> anyhow::Result<()> {
     let wanted = ips(&[&format!("192.0.2.{last}")]);
-    let found = || server.udp().query("www.example.org", RecordType::A).ok();
-    let found = || found().filter(|response| addresses(response) == wanted);
-    eventually(found).with_context(|| format!("no 192.0.2.{last}: {}", server.output()))?;
+    eventually(|| {
+        server
+            .udp()
+            .query("www.example.org", RecordType::A)
+            .ok()
+            .filter(|response| addresses(response) == wanted)
+    })
+    .with_context(|| format!("no 192.0.2.{last}: {}", server.output()))?;
     Ok(())
 }
 
@@ -81,8 +86,8 @@ fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
                 DnsClient::udp(at)
                     .query("www.example.org", RecordType::A)
                     .ok()
+                    .filter(|response| addresses(response) == wanted)
             };
-            let found = || found().filter(|response| addresses(response) == wanted);
             eventually(found).with_context(|| {
                 format!(
                     "no 192.0.2.{last}: {}\n{}",
@@ -145,12 +150,14 @@ fn timing_three_hundred_transfers_are_whole() -> anyhow::Result<()> {
     let copy = portolan().corefile(&corefile).start()?;
     let all = 300.0;
     let count = |label: &str| metric_sum(metrics, TRANSFERS, &["direction=\"in\"", label]);
-    let is_done = || count(OK).is_ok_and(|count| count >= all).then_some(());
-    eventually_within(Duration::from_mins(3), is_done).with_context(|| copy.lines().join("\n"))?;
+    eventually_within(Duration::from_mins(3), || {
+        count(OK).is_ok_and(|count| count >= all).then_some(())
+    })
+    .with_context(|| copy.lines().join("\n"))?;
     assert_eq!((count(OK)?, count("result=\"failed\"")?), (all, 0.0));
     let records = || metric_sum(metrics, "portolan_zone_records", &[]).ok();
-    let are_whole = || records().filter(|records| *records == all * 1004.0);
-    eventually(are_whole).with_context(|| format!("{:?} records", records()))?;
+    eventually(|| records().filter(|records| *records == all * 1004.0))
+        .with_context(|| format!("{:?} records", records()))?;
     Ok(())
 }
 
@@ -231,7 +238,9 @@ fn timing_secondary_zone_can_be_transferred_as_soon_as_it_is_served() -> anyhow:
 
 #[test]
 fn primary_with_the_highest_serial_is_used() -> anyhow::Result<()> {
-    let [stale, silent, new] = [free_address(), free_address(), free_address()];
+    let stale = free_address();
+    let silent = free_address();
+    let new = free_address();
     let _stale = primary(stale, &zone(1, 86400, 1))?;
     let _new = primary(new, &zone(5, 86400, 5))?;
     let copy = secondary(&[stale, silent, new], "")?;
@@ -316,7 +325,9 @@ fn timing_failed_refresh_after_notify_is_retried() -> anyhow::Result<()> {
 
 #[test]
 fn timing_refresh_postpones_expiry_and_retries_a_failed_save() -> anyhow::Result<()> {
-    let (directory, at, metrics) = (tempfile::tempdir()?, free_address(), free_port());
+    let directory = tempfile::tempdir()?;
+    let at = free_address();
+    let metrics = free_port();
     let store = directory.path().join("copies");
     std::fs::write(&store, "in the way")?;
     let _primary = primary(at, &zone(1, 6, 1))?;
@@ -356,9 +367,13 @@ fn stored_zone_is_served_without_the_primary() -> anyhow::Result<()> {
     std::fs::write(&file, old)?;
     let copy = secondary(&[at], &line)?;
     copy.process.wait_for_line("zone has expired")?;
-    let response = || copy.udp().query("www.example.org", RecordType::A).ok();
-    let is_failed = || response().filter(|response| rcode(response) == ResponseCode::ServFail);
-    eventually(is_failed).with_context(|| copy.output())?;
+    eventually(|| {
+        copy.udp()
+            .query("www.example.org", RecordType::A)
+            .ok()
+            .filter(|response| rcode(response) == ResponseCode::ServFail)
+    })
+    .with_context(|| copy.output())?;
     Ok(())
 }
 

@@ -131,10 +131,10 @@ fn without_rd_the_alias_of_a_template_survives_a_refusing_upstream() -> anyhow::
 
 /// Counts the queries for targets, as opposed to health checks.
 fn target_query_count(upstream: &ScriptedUpstream) -> usize {
-    let asked = upstream.received_queries();
-    asked
+    upstream
+        .received_queries()
         .iter()
-        .map(|it| it.qname.to_string())
+        .map(|query| query.qname.to_string())
         .filter(|name| name.starts_with("gone."))
         .count()
 }

@@ -164,9 +164,11 @@ fn too_many_iterations_make_denials_insecure_and_are_a_problem() -> anyhow::Resu
         assert_eq!(verdict(&unbound, name, qtype)?, expected, "{name} {qtype}");
     }
     let text = sign("150")?;
-    let is_kept = |line: &&str| !line.contains("\tIN\tNSEC3\t");
-    let without_chain = text.split_inclusive('\n').filter(is_kept);
-    replace_zone(&site.process, &without_chain.collect::<String>())?;
+    let without_chain: String = text
+        .split_inclusive('\n')
+        .filter(|line| !line.contains("\tIN\tNSEC3\t"))
+        .collect();
+    replace_zone(&site.process, &without_chain)?;
     await_raised(&site, "bad_nsec3", "are missing")?;
     replace_zone(&site.process, &text)?;
     await_cleared(&site, "bad_nsec3")

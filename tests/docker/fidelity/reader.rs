@@ -134,7 +134,7 @@ impl EngineReader {
                 let node = nodes
                     .iter()
                     .find(|node| node.id == task.node_id)
-                    .and_then(|it| it.status.clone())
+                    .and_then(|node| node.status.clone())
                     .context("no node")?;
                 own.push(json!({
                     "state": task.status.as_ref().and_then(|it| it.state),
@@ -220,14 +220,16 @@ fn addresses(
     networks
         .into_iter()
         .flatten()
-        .map(|(name, it)| (name, it.ip_address))
+        .map(|(name, endpoint)| (name, endpoint.ip_address))
         .collect()
 }
 
 fn filters(filters: &[(&str, &[&str])]) -> HashMap<String, Vec<String>> {
-    let owned = |words: &[&str]| words.iter().copied().map(str::to_owned).collect();
     filters
         .iter()
-        .map(|&(name, values)| (name.to_owned(), owned(values)))
+        .map(|&(name, values)| {
+            let values = values.iter().copied().map(str::to_owned).collect();
+            (name.to_owned(), values)
+        })
         .collect()
 }

@@ -124,13 +124,13 @@ fn add_libraries(binary: &Path, context: &Path) -> anyhow::Result<()> {
     let listing = String::from_utf8(program::command("ldd").arg(binary).output()?.stdout)?;
     let libraries: Vec<_> = listing
         .split_whitespace()
-        .filter(|it| it.starts_with('/'))
+        .filter(|word| word.starts_with('/'))
         .collect();
     if libraries.is_empty() {
         return Ok(());
     }
+
     let directory = context.join("libraries");
-    let dockerfile = context.join("Dockerfile");
     fs::create_dir(&directory)?;
     let copied = program::command("cp")
         .arg("--parents")
@@ -138,6 +138,8 @@ fn add_libraries(binary: &Path, context: &Path) -> anyhow::Result<()> {
         .arg(directory)
         .status()?;
     ensure!(copied.success(), "cp: {copied}");
+
+    let dockerfile = context.join("Dockerfile");
     let text = fs::read_to_string(&dockerfile)?
         .replace("AS prebuilt\n", "AS prebuilt\nCOPY libraries /\n");
     Ok(fs::write(dockerfile, text)?)

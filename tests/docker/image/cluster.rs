@@ -293,8 +293,7 @@ fn without_name(text: &str) -> String {
 
 /// Switches a Compose file from published ports to host networking. A Corefile is left unchanged.
 fn in_host_network(text: &str) -> String {
-    let text = without(text, &["/udp\"", "/tcp\""]);
-    text.replace("ports:", "network_mode: host")
+    without(text, &["/udp\"", "/tcp\""]).replace("ports:", "network_mode: host")
 }
 
 /// Removes the lines that contain any of `words`.

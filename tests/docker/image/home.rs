@@ -61,11 +61,12 @@ fn a_house_starts_gains_a_second_host_and_moves_to_a_third() -> anyhow::Result<(
 }
 
 fn start(host: &HomeHost<'_>) -> anyhow::Result<()> {
-    let block = HOME_GUIDE
+    let commands: Vec<_> = HOME_GUIDE
         .lines()
         .skip_while(|line| !line.starts_with("~~~"))
-        .skip(1);
-    let commands: Vec<_> = block.take_while(|line| !line.starts_with("~~~")).collect();
+        .skip(1)
+        .take_while(|line| !line.starts_with("~~~"))
+        .collect();
     ensure!(commands.len() <= 4, "{commands:?}");
     let (start, later): (Vec<_>, Vec<_>) = commands
         .into_iter()

@@ -153,7 +153,7 @@ const COREFILE: &str = "\
 fn the_compose_file_of_one_host_runs_with_another_image() -> anyhow::Result<()> {
     let (site, image) = super::machines(1)?;
     let machine = &site.machines[0];
-    let host = site.machines[0].address();
+    let host = machine.address();
     let files = JoyrideFiles::new(&image, SINGLE)?;
     machine.compose(files.path(), &[("HOSTIP", host)], &["up", "--detach"])?;
     let _new = run_labeled_container(machine, "coredns.host.name", "test-coredns.example.com")?;
@@ -225,8 +225,10 @@ fn timing_host_network_compose_file_forms_a_cluster_with_another_image() -> anyh
         site.await_answer(at, "one.example.com", one)?;
         site.await_answer(at, "two.example.com", two)?;
         site.await_answer(at, "nas-alias", "10.99.99.2")?;
-        let both = || (site.short(at, "both.example.com").ok()?.lines().count() == 2).then_some(());
-        eventually(both).context("a name of both hosts")?;
+        eventually(|| {
+            (site.short(at, "both.example.com").ok()?.lines().count() == 2).then_some(())
+        })
+        .context("a name of both hosts")?;
         ensure_silence(&site.dig(&unknown(at, "nonexistent.example.com", "+notcp"))?)?;
         ensure!(site.fetch(&format!("http://{at}:5454/health"))? == "OK");
         let version = site.fetch(&format!("http://{at}:8081/version"))?;
@@ -341,6 +343,8 @@ fn rule(label: &str) -> String {
 
 /// Returns the last 20 log lines of each container.
 fn logs(machine: &SimulatedHost, containers: &[&str]) -> Vec<String> {
-    let logs = |name: &&str| machine.engine().docker(&["logs", "--tail", "20", name]);
-    containers.iter().flat_map(logs).collect()
+    containers
+        .iter()
+        .flat_map(|name| machine.engine().docker(&["logs", "--tail", "20", name]))
+        .collect()
 }

@@ -74,8 +74,10 @@ fn the_image_is_healthy_with_every_example_of_the_manual() -> anyhow::Result<()>
         })
     };
     thread::scope(|scope| {
-        let shares = examples.chunks(examples.len().div_ceil(PARALLEL_EXAMPLES));
-        let workers = Vec::from_iter(shares.map(|share| scope.spawn(move || run_all(share))));
+        let workers: Vec<_> = examples
+            .chunks(examples.len().div_ceil(PARALLEL_EXAMPLES))
+            .map(|share| scope.spawn(move || run_all(share)))
+            .collect();
         workers
             .into_iter()
             .try_for_each(|worker| worker.join().map_err(|_| anyhow!("panicked"))?)

@@ -173,9 +173,8 @@ impl ImageProject {
         let value = status
             .lines()
             .find_map(|line| line.strip_prefix("VmRSS:"))
-            .context("no VmRSS")?
-            .trim();
-        Ok(value.trim_end_matches(" kB").parse()?)
+            .context("no VmRSS")?;
+        Ok(value.trim().trim_end_matches(" kB").parse()?)
     }
 
     /// Returns the peak memory use of the container's cgroup in KiB, or `None` if the kernel does

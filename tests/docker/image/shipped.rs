@@ -61,7 +61,8 @@ fn each_compose_file_of_one_host_answers_for_its_containers() -> anyhow::Result<
 #[ignore = "needs the static binary: just test-packaged"]
 fn the_compose_file_of_a_cluster_joins_hosts_by_their_own_addresses() -> anyhow::Result<()> {
     let (site, directory) = ready(2)?;
-    let [one, two] = [&site.machines[0], &site.machines[1]];
+    let one = &site.machines[0];
+    let two = &site.machines[1];
     let seeds = format!("{},{}", one.address(), two.address());
     let settings = |machine: &SimulatedHost, name: &str| -> anyhow::Result<Vec<(String, String)>> {
         let cluster = [
@@ -106,7 +107,8 @@ fn the_compose_file_for_blocking_applies_a_rule_on_both_hosts_and_also_runs_alon
 -> anyhow::Result<()> {
     let (site, directory) = ready(2)?;
     let directory = directory.path();
-    let [one, two] = [&site.machines[0], &site.machines[1]];
+    let one = &site.machines[0];
+    let two = &site.machines[1];
     let token = directory.join("console.token");
     fs::write(&token, "0123456789abcdef0123456789abcdef\n")?;
     chown(&token, Some(0), Some(1000))?;

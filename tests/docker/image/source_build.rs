@@ -70,8 +70,11 @@ fn a_rebuild_compiles_only_what_has_changed() -> anyhow::Result<()> {
     let build = SourceBuild::new(engine, "fake-rust")?;
     let calls = || {
         let output = build.run(&["--tag", "portolan"])?;
-        let calls = output.lines().filter_map(|it| it.strip_prefix("called: "));
-        anyhow::Ok(Vec::from_iter(calls).join(" "))
+        let calls: Vec<_> = output
+            .lines()
+            .filter_map(|line| line.strip_prefix("called: "))
+            .collect();
+        anyhow::Ok(calls.join(" "))
     };
     ensure!(calls()? == "build rustc");
 
@@ -175,7 +178,9 @@ impl SourceBuild {
         let group = format!("/portolan-build-{}", std::process::id());
         let limits = ["--memory", MEMORY_LIMIT, "--memory-swap", MEMORY_LIMIT];
         let options = [&limits[..], &["--cgroup-parent", &group]].concat();
-        let (lock, began, mut peak) = (lock_images()?, clock(), 0);
+        let lock = lock_images()?;
+        let began = clock();
+        let mut peak = 0;
         let output = thread::scope(|scope| {
             let build = scope.spawn(|| self.run(&options));
             while !build.is_finished() {
@@ -194,8 +199,11 @@ impl SourceBuild {
         let (_, own) = output.split_once("AS build\n").context("no such stage")?;
         let (own, _) = own.split_once("FROM base\n").context("no last stage")?;
         let result = output.split_whitespace().last();
-        let steps = own.lines().filter_map(|line| line.strip_prefix(" ---> "));
-        for id in steps.filter(|step| !step.contains(' ')).chain(result) {
+        let steps = own
+            .lines()
+            .filter_map(|line| line.strip_prefix(" ---> "))
+            .filter(|step| !step.contains(' '));
+        for id in steps.chain(result) {
             images.insert(0, BuiltImage::adopt(&self.engine, id));
         }
         Ok(output)
@@ -207,13 +215,12 @@ impl SourceBuild {
         let new = "version = \"99.0.0\"";
         self.edit("Cargo.toml", |text| text.replacen(&old, new, 1))?;
         self.edit("Cargo.lock", |text| {
-            let packages = text.split_inclusive("\n\n").map(|package| {
-                match package.contains("\nname = \"portolan") {
+            text.split_inclusive("\n\n")
+                .map(|package| match package.contains("\nname = \"portolan") {
                     true => package.replace(&old, new),
                     false => package.to_owned(),
-                }
-            });
-            packages.collect()
+                })
+                .collect()
         })?;
         let code = "crates/base/proto/src/lib.rs";
         self.edit(code, |text| format!("{text}\n// A comment.\n"))

@@ -99,11 +99,11 @@ fn traefik_proxies_https_and_its_certificate_serves_tls() -> anyhow::Result<()> 
         let options = [protocol, "+tls-ca=root.pem", &hostname];
         await_answer(&site, &project, &options).with_context(all_logs)?;
     }
-    let logged = eventually(|| {
+    eventually(|| {
         ensure!(logs("portolan")?.contains(&format!("proxied for {client},")));
         Ok(())
-    });
-    logged.with_context(all_logs)?;
+    })
+    .with_context(all_logs)?;
     let status = ["exec", "portolan", "busybox", "cat", "/proc/1/status"];
     let status = machine.engine().docker(&status)?;
     ensure!(status.contains("Uid:\t1000"), "{status}");
@@ -139,11 +139,11 @@ fn write_project(project: &Path) -> anyhow::Result<()> {
 /// conda-forge's Traefik needs the loader, although `ldd` calls it statically linked.
 fn library_volumes() -> anyhow::Result<String> {
     let listing = String::from_utf8(program::command("ldd").arg("/bin/sh").output()?.stdout)?;
-    let volumes = listing
+    Ok(listing
         .split_whitespace()
         .filter(|word| word.starts_with('/'))
-        .map(|path| format!("      - {path}:{path}:ro\n"));
-    Ok(Vec::from_iter(volumes).concat())
+        .map(|path| format!("      - {path}:{path}:ro\n"))
+        .collect())
 }
 
 /// Returns the first code block in `language` of the guide's section on Traefik.

@@ -47,10 +47,16 @@ impl FakeInternet {
         );
         let servers = site.enter(|| {
             let pem = identity.certificate + &identity.key;
-            let upstream = portolan().corefile(&corefile).file("web.pem", &pem).start()?;
+            let upstream = portolan()
+                .corefile(&corefile)
+                .file("web.pem", &pem)
+                .start()?;
             upstream.wait_for_line("Portolan-")?;
             let pem = upstream.directory().join("web.pem").display().to_string();
-            let web = format!("listen 443 ssl; ssl_certificate {pem}; ssl_certificate_key {pem}; return 200 '||{LISTED}^\\n';");
+            let web = format!(
+                "listen 443 ssl; ssl_certificate {pem}; ssl_certificate_key {pem}; \
+                 return 200 '||{LISTED}^\\n';"
+            );
             Ok([upstream, servers::nginx().config(&web).start()?.process])
         })?;
         Ok(Self {
