@@ -53,8 +53,10 @@ pub(crate) fn await_raised(site: &TestServer, code: &str, text: &str) -> anyhow:
 
 /// Waits until no problem has this code.
 pub(crate) fn await_cleared(site: &TestServer, code: &str) -> anyhow::Result<()> {
-    let is_clear = |status: &Value| with_code(status, code).next().is_none().then_some(());
-    poll(site, is_clear).with_context(|| format!("the problem {code} does not clear"))
+    poll(site, |status| {
+        with_code(status, code).next().is_none().then_some(())
+    })
+    .with_context(|| format!("the problem {code} does not clear"))
 }
 
 fn with_code<'s>(status: &'s Value, code: &'s str) -> impl Iterator<Item = &'s Value> {

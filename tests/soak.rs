@@ -77,7 +77,8 @@ fn timing_everything_at_once_answers_rightly_and_leaks_nothing() -> anyhow::Resu
 /// Triggers events until the time is up, then checks the resource use of the member that is never
 /// killed.
 fn rounds(site: &mut SoakEnvironment<'_>, clients: &SoakClients) -> anyhow::Result<()> {
-    let (begin, time) = (clock(), soak_time(0));
+    let begin = clock();
+    let time = soak_time(0);
     clients.record("followers", site.await_followers());
     let mut samples = vec![ResourceUsage::sample(site.members[0].process())?];
     while samples.len() == 1 || begin.elapsed() < time {

@@ -102,8 +102,7 @@ fn certificate_is_selected_by_sni_or_else_by_address() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_expired_certificate_of_a_proxy_is_a_warning_only_once_a_client_needs_it() -> anyhow::Result<()>
-{
+fn an_expired_proxy_certificate_is_a_warning_only_once_a_client_needs_it() -> anyhow::Result<()> {
     let authority = TestAuthority::new()?;
     let old = "old.example.com";
     let stored = acme(&[

@@ -111,7 +111,9 @@ fn timing_chromium_finds_a_container() -> anyhow::Result<()> {
             let script =
                 format!("<script>setInterval(() => new Image().src = '{page}', 1000)</script>");
             fs::write(fixture.path("start.html"), script)?;
-            Ok("exec chromium --headless --no-sandbox --disable-gpu --user-data-dir=$PWD --remote-debugging-port=0 file://$PWD/start.html".to_owned())
+            let command = "exec chromium --headless --no-sandbox --disable-gpu \
+                           --user-data-dir=$PWD --remote-debugging-port=0 file://$PWD/start.html";
+            Ok(command.to_owned())
         })?;
     }
     Ok(())

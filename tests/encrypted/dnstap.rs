@@ -46,7 +46,8 @@ fn a_file_has_the_queries_across_reloads_and_restarts() -> anyhow::Result<()> {
 #[ignore = "needs dig, fstrm"]
 fn late_or_restarted_collector_receives_buffered_frames() -> anyhow::Result<()> {
     require(&["dnstap-read", "fstrm_capture"])?;
-    let (directory, port) = (tempfile::tempdir()?, free_port());
+    let directory = tempfile::tempdir()?;
+    let port = free_port();
     let socket = directory.path().join("socket").display().to_string();
     for (endpoint, listen) in [
         (socket.clone(), format!("-u {socket}")),

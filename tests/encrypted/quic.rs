@@ -34,7 +34,10 @@ fn protocol_errors_close_the_connection_with_code_2() -> anyhow::Result<()> {
         ensure!(runtime.block_on(exchange(&connection, octets)).is_err());
         let reason = runtime.block_on(connection.closed());
         ensure!(
-            matches!(&reason, ConnectionError::ApplicationClosed(it) if it.error_code == 2_u8.into()),
+            matches!(
+                &reason,
+                ConnectionError::ApplicationClosed(it) if it.error_code == 2_u8.into()
+            ),
             "{reason}"
         );
     }
@@ -54,7 +57,10 @@ fn max_connections_closes_the_longest_idle() -> anyhow::Result<()> {
     let _second = open()?;
     let reason = runtime.block_on(first.closed());
     ensure!(
-        matches!(&reason, ConnectionError::ApplicationClosed(close) if close.error_code == 4_u8.into()),
+        matches!(
+            &reason,
+            ConnectionError::ApplicationClosed(close) if close.error_code == 4_u8.into()
+        ),
         "{reason}"
     );
     Ok(())

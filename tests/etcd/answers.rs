@@ -158,12 +158,16 @@ fn hosts_come_first_and_only_names_without_keys_fall_through() -> anyhow::Result
 fn queries_at_the_apex_have_limited_answers_and_send_no_request_to_etcd() -> anyhow::Result<()> {
     let queries = std::env::var("ETCD_APEX_QUERIES").map_or(Ok(200), |it| it.parse::<u32>())?;
     let etcd = EtcdCluster::start(1)?;
-    let address = |number: u16| format!("10.0.{}.{}", number / 256, number % 256);
-    etcd.put_many((0..2_500).map(|it| (key(&format!("n{it}")), host(&address(it)))))?;
+    etcd.put_many((0..2_500_u16).map(|number| {
+        let address = format!("10.0.{}.{}", number / 256, number % 256);
+        (key(&format!("n{number}")), host(&address))
+    }))?;
     let site = Site::serve(etcd, "", "")?;
     site.await_ready()?;
     site.await_text("example.org A +tcp", "ANSWER: 1000,")?;
-    let (start, before, client) = (clock(), site.calls("Range")?, site.server.udp());
+    let start = clock();
+    let before = site.calls("Range")?;
+    let client = site.server.udp();
     for _ in 0..queries {
         client.query("example.org.", RecordType::A)?;
     }

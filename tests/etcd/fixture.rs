@@ -88,10 +88,11 @@ impl Site {
     /// spaces.
     pub(super) fn dig(&self, query: &str) -> anyhow::Result<String> {
         let output = dig(self.server.addr(), &query.split(' ').collect::<Vec<_>>())?;
-        let lines = output
+        let lines: Vec<_> = output
             .lines()
-            .map(|it| it.split_whitespace().collect::<Vec<_>>().join(" "));
-        Ok(Vec::from_iter(lines).join("\n"))
+            .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
+            .collect();
+        Ok(lines.join("\n"))
     }
 
     /// Checks the response code and the answer section, in which each record is `TYPE VALUE` and
@@ -101,8 +102,9 @@ impl Site {
         expected.sort_unstable();
         for transport in ["+nocookie", "+tcp"] {
             let output = self.dig(&format!("{query} {transport} +noall +comments +answer"))?;
-            let lines = output.lines().filter(|line| !line.starts_with(';'));
-            let mut found: Vec<_> = lines
+            let mut found: Vec<_> = output
+                .lines()
+                .filter(|line| !line.starts_with(';'))
                 .filter_map(|line| line.splitn(4, ' ').nth(3))
                 .collect();
             found.sort_unstable();
@@ -138,12 +140,11 @@ impl Site {
     pub(super) fn calls(&self, method: &str) -> anyhow::Result<u64> {
         let metrics = self.etcd.metrics()?;
         let label = format!("grpc_method=\"{method}\"");
-        let line = metrics
+        let count = metrics
             .lines()
-            .find(|it| it.starts_with("grpc_server_started_total") && it.contains(&label));
-        let count = line.and_then(|line| line.rsplit(' ').next());
-        Ok(count
-            .with_context(|| format!("no count of {method}"))?
-            .parse()?)
+            .find(|line| line.starts_with("grpc_server_started_total") && line.contains(&label))
+            .and_then(|line| line.rsplit(' ').next())
+            .with_context(|| format!("no count of {method}"))?;
+        Ok(count.parse()?)
     }
 }

@@ -194,8 +194,9 @@ fn stored_text(host: &Host) -> anyhow::Result<String> {
 /// Returns the codes of the current problems.
 pub(super) fn problems(server: &TestServer) -> anyhow::Result<Vec<String>> {
     let status = api_get(server, "status")?;
-    let problems = status["problems"].as_array().context("no problems")?.iter();
+    let problems = status["problems"].as_array().context("no problems")?;
     Ok(problems
+        .iter()
         .filter_map(|problem| Some(problem["code"].as_str()?.to_owned()))
         .collect())
 }

@@ -19,11 +19,9 @@ use crate::support::portolan;
 #[test]
 #[ignore = "needs root, nginx"]
 fn a_refused_version_of_a_list_stays_refused_after_a_restart() -> anyhow::Result<()> {
-    let (lists, state, upstream) = (
-        ListServer::start()?,
-        TempDir::new()?,
-        ScriptedUpstream::answering(600)?,
-    );
+    let lists = ListServer::start()?;
+    let state = TempDir::new()?;
+    let upstream = ScriptedUpstream::answering(600)?;
     let directives = format!("cache\nblocklist {}", lists.url("ads.txt"));
     lists.put("ads.txt", "ads.example.net\n")?;
     let server = start(&state, &upstream, &directives)?;
@@ -48,11 +46,9 @@ fn a_refused_version_of_a_list_stays_refused_after_a_restart() -> anyhow::Result
 #[test]
 #[ignore = "needs root, nginx"]
 fn a_holiday_does_not_use_up_the_time_for_which_a_shrunken_list_is_refused() -> anyhow::Result<()> {
-    let (lists, state, upstream) = (
-        ListServer::start()?,
-        TempDir::new()?,
-        ScriptedUpstream::answering(600)?,
-    );
+    let lists = ListServer::start()?;
+    let state = TempDir::new()?;
+    let upstream = ScriptedUpstream::answering(600)?;
     let directive = format!("blocklist {}", lists.url("ads.txt"));
     lists.put("ads.txt", sites(500))?;
     start(&state, &upstream, &directive)?.await_output("status", &["500 rules"])?;
@@ -85,8 +81,7 @@ fn a_standby_does_not_condemn_an_upstream_that_ignores_the_root() -> anyhow::Res
 fn sites(count: usize) -> String {
     (0..count)
         .map(|number| format!("www.site{number}.com\n"))
-        .collect::<Vec<_>>()
-        .concat()
+        .collect()
 }
 
 fn start(

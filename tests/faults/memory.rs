@@ -93,7 +93,8 @@ impl LimitedServer {
     }
 
     fn start_with(limit: usize, directives: &str, files: &[(&str, &str)]) -> anyhow::Result<Self> {
-        let (group, state) = (MemoryGroup::new(limit)?, TempDir::new()?);
+        let group = MemoryGroup::new(limit)?;
+        let state = TempDir::new()?;
         let command = group
             .portolan()?
             .file("large", "")
@@ -165,8 +166,10 @@ impl LimitedServer {
 fn hosts_files_that_do_not_fit_are_refused() -> anyhow::Result<()> {
     let deep = "a.".repeat(100);
     for prefix in ["", &deep] {
-        let lines = (0..).map(|number| format!("0.0.0.0 {prefix}h{number}.org\n"));
-        let text: String = lines.take((64 << 20) / (prefix.len() + 22)).collect();
+        let line_count = (64 << 20) / (prefix.len() + 22);
+        let text: String = (0..line_count)
+            .map(|number| format!("0.0.0.0 {prefix}h{number}.org\n"))
+            .collect();
         let site = LimitedServer::start("", &[("large", &text)])?;
         await_raised(&site.server, "file_too_large", REFUSAL)?;
         site.ensure_answers()?;
@@ -184,7 +187,11 @@ fn oversized_zone_files_and_keys_are_refused() -> anyhow::Result<()> {
         .open(&long)?
         .set_len(256 << 20)?;
     site.ensure_reload_refused(&format!("file {long} example.org"), REFUSAL)?;
-    site.ensure_reload_refused(&format!("zone example.org {{;ns ns.example.net;}};dnssec example.org {{;pem_key {long} ECDSAP256SHA256;}}"), "the limit is 1 MiB")
+    let signed = format!(
+        "zone example.org {{;ns ns.example.net;}};\
+         dnssec example.org {{;pem_key {long} ECDSAP256SHA256;}}"
+    );
+    site.ensure_reload_refused(&signed, "the limit is 1 MiB")
 }
 
 #[test]
@@ -350,7 +357,8 @@ fn oversized_kubeconfigs_and_imports_are_refused() -> anyhow::Result<()> {
         }
     }
     let sql = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 50000)
-        INSERT INTO domainlist (id, type, domain, enabled, comment) SELECT i, 1, 'n' || i || '.example.net', 1, hex(zeroblob(100)) FROM n;";
+        INSERT INTO domainlist (id, type, domain, enabled, comment) \
+        SELECT i, 1, 'n' || i || '.example.net', 1, hex(zeroblob(100)) FROM n;";
     let path = site.write("teleporter.zip", archive("[dns]\n", sql)?)?;
     site.ensure_refused(&format!("restore @server {path}"), REFUSAL)
 }

@@ -183,8 +183,7 @@ fn a_restore_does_not_empty_a_zone_that_shares_its_damaged_database() -> anyhow:
 
 #[test]
 #[ignore = "needs mounts, faketime"]
-fn a_restore_sets_damaged_settings_aside_but_a_dry_run_or_a_bad_file_does_not() -> anyhow::Result<()>
-{
+fn a_restore_sets_damaged_settings_aside_unless_it_is_a_dry_run_or_invalid() -> anyhow::Result<()> {
     let mut host = Host::start("blocklist")?;
     host.server.end()?;
     let path = host.disk.path().join("settings.redb");
@@ -224,8 +223,7 @@ fn databases_that_are_damaged_under_a_running_server_are_written_again_from_memo
 
 #[test]
 #[ignore = "needs mounts, etcd, faketime"]
-fn a_restore_that_is_cut_off_is_reported_by_the_command_and_at_the_next_start() -> anyhow::Result<()>
-{
+fn an_interrupted_restore_is_reported_by_the_command_and_at_the_next_start() -> anyhow::Result<()> {
     let mut etcd = EtcdCluster::start(1)?;
     let mut host = Host::start(&format!(
         "blocklist;dynupdate example.org {{;store etcd;{};}}",

@@ -329,8 +329,8 @@ fn joyride_cluster_configuration_forms_a_cluster() -> anyhow::Result<()> {
     // Queries for unknown names are dropped, as in Joyride.
     container.remove()?;
     for number in [1, 2] {
-        let is_gone = || reply_of(number, QUERY_TIMEOUT).is_none().then_some(());
-        eventually(is_gone).with_context(|| cluster.logs())?;
+        eventually(|| reply_of(number, QUERY_TIMEOUT).is_none().then_some(()))
+            .with_context(|| cluster.logs())?;
     }
     Ok(())
 }

@@ -48,6 +48,7 @@ impl FailoverSite {
         let upstream = cluster.node(UPSTREAM).host().enter(|| upstream.start())?;
         upstream.wait_for_line("Portolan-")?;
         let mut processes = vec![upstream];
+
         let upstream = cluster.network()?.address(UPSTREAM);
         let seeds = vec![cluster.node(0).seed(), cluster.node(1).seed()];
         // An encrypted upstream fails as one over TCP does.

@@ -60,10 +60,8 @@ pub(super) fn await_stored_host(state: &Path, node: &TestNode, other: &str) -> a
 }
 
 pub(super) fn advertised_address(node: &TestNode) -> anyhow::Result<String> {
-    node.members()?
-        .into_iter()
-        .next()
-        .and_then(|member| member.address)
+    let own = node.members()?.into_iter().next();
+    own.and_then(|member| member.address)
         .context("the member has no address")
 }
 

@@ -189,8 +189,8 @@ fn members_are_listed() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     cluster.start()?;
     for node in cluster.nodes() {
-        let lists_all = || lists_all(&cluster, &node.members().ok()?).then_some(());
-        eventually(lists_all).with_context(|| node.show_members())?;
+        eventually(|| lists_all(&cluster, &node.members().ok()?).then_some(()))
+            .with_context(|| node.show_members())?;
     }
     Ok(())
 }

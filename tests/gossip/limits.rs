@@ -26,8 +26,7 @@ fn answered(node: &TestNode, names: &[String]) -> anyhow::Result<usize> {
 
 /// Waits until a node resolves exactly `count` of `names`.
 fn await_answered(node: &TestNode, names: &[String], count: usize) -> anyhow::Result<()> {
-    let is_so = || (answered(node, names).ok()? == count).then_some(());
-    eventually(is_so)
+    eventually(|| (answered(node, names).ok()? == count).then_some(()))
         .with_context(|| format!("{:?}\n{}", answered(node, names), node.show_members()))
 }
 
@@ -39,8 +38,8 @@ fn reload(node: &TestNode) -> anyhow::Result<()> {
 
 /// Waits until `metric` is above zero at a node and `line` appears in its log.
 fn ensure_counted_and_logged(node: &TestNode, metric: &str, line: &str) -> anyhow::Result<()> {
-    let counted = || (node.metric(metric, &[]).ok()? > 0.0).then_some(());
-    eventually(counted).with_context(|| format!("{metric}\n{}", node.output()))?;
+    eventually(|| (node.metric(metric, &[]).ok()? > 0.0).then_some(()))
+        .with_context(|| format!("{metric}\n{}", node.output()))?;
     node.await_line(&[line]).map(drop)
 }
 
@@ -158,8 +157,8 @@ fn updates_of_a_member_over_the_record_limit_are_ignored() -> anyhow::Result<()>
         cluster.node(1).show_members()
     );
     // The warning is not repeated endlessly.
-    let logged = cluster.node(1).lines();
-    let logged = logged.iter().filter(|line| line.contains("member ignored"));
+    let lines = cluster.node(1).lines();
+    let logged = lines.iter().filter(|line| line.contains("member ignored"));
     ensure!(logged.count() < 20, "{}", cluster.node(1).output());
     cluster.node_mut(1).settings = unlimited;
     reload(cluster.node(1))?;
@@ -173,11 +172,11 @@ fn loopback_addresses_are_served_only_by_their_own_node() -> anyhow::Result<()> 
     for number in cluster.all() {
         cluster.node_mut(number).start()?;
     }
-    let local = FakeContainer::new("local", LABEL, "local.cluster.test");
-    let local = local.with("portolan.target", "127.0.0.1");
+    let local = FakeContainer::new("local", LABEL, "local.cluster.test")
+        .with("portolan.target", "127.0.0.1");
     cluster.node(0).control().run(local);
-    let mixed = FakeContainer::new("mixed", LABEL, "mixed.cluster.test");
-    let mixed = mixed.with("portolan.target", "127.0.0.1 192.0.2.77");
+    let mixed = FakeContainer::new("mixed", LABEL, "mixed.cluster.test")
+        .with("portolan.target", "127.0.0.1 192.0.2.77");
     cluster.node(0).control().run(mixed);
     let home = Ipv4Addr::LOCALHOST;
     let known = Ipv4Addr::new(192, 0, 2, 77);

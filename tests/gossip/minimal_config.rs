@@ -44,11 +44,11 @@ fn cluster() -> anyhow::Result<TestCluster> {
             .into_iter()
             .map(|other| cluster.node(other).seed())
             .collect();
-        let upstreams = [
+        let addresses = [
             cluster.network()?.address(198),
             cluster.network()?.address(199),
         ];
-        let upstreams = upstreams.map(|ip: Ipv4Addr| ip.to_string()).join(" ");
+        let upstreams = addresses.map(|ip: Ipv4Addr| ip.to_string()).join(" ");
         let corefile = COREFILE
             .replace("SEEDS", &seeds.join(","))
             .replace("NAME", &format!("coredns-node-{}", number + 1))

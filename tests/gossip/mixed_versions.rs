@@ -175,9 +175,7 @@ pub(super) fn with_old(
         let program = programs.path().join(number.to_string());
         symlink(&release.binary, &program)?;
         let node = cluster.node(number);
-        let node_host = node.host().clone();
-        let settings = node.settings.clone();
-        let mut node = TestNode::new(&program, node_host, settings)?;
+        let mut node = TestNode::new(&program, node.host().clone(), node.settings.clone())?;
         node.put("self", &[&TestCluster::own_name(number)]);
         *cluster.node_mut(number) = node;
     }

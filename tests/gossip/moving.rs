@@ -78,8 +78,7 @@ fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
     cluster.node(1).await_ready()?;
     let name = TestCluster::own_name(1);
     let is_known = |asked: usize, expected: &[IpAddr]| {
-        let found = resolve(&cluster, asked, &name);
-        found.is_ok_and(|found| found == expected)
+        resolve(&cluster, asked, &name).is_ok_and(|found| found == expected)
     };
     let mut gaps = Vec::new();
     for (v4, v6) in [

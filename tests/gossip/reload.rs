@@ -153,8 +153,8 @@ fn a_reload_keeps_the_member_and_shares_what_it_changes() -> anyhow::Result<()> 
 
     cluster.node_mut(0).settings.property("ttl 7");
     reload(&cluster, 0)?;
-    let is_shared = || (ttl(&cluster, 1, &name).ok()? == 7).then_some(());
-    eventually(is_shared).with_context(|| cluster.node(1).show_members())?;
+    eventually(|| (ttl(&cluster, 1, &name).ok()? == 7).then_some(()))
+        .with_context(|| cluster.node(1).show_members())?;
     finish_load(load)?;
 
     // Changing the label changes which names are shared.

@@ -38,7 +38,9 @@ fn secondary_that_alternates_between_members_misses_no_change() -> anyhow::Resul
         .map(|number| cluster.node(number).host().dns)
         .into_iter()
         .cycle();
-    let (mut secondary, begin, mut rounds) = (IxfrSecondary::default(), clock(), 0_u64);
+    let mut secondary = IxfrSecondary::default();
+    let begin = clock();
+    let mut rounds = 0_u64;
     // Whether a member can send an increment depends on when the two agree on a serial.
     while rounds < 6 || secondary.incremental == 0 || begin.elapsed() < soak_time(0) {
         ensure!(

@@ -42,8 +42,11 @@ fn shows_all(cluster: &TestCluster, asked: usize, table: &str) -> bool {
         let state = if is_own { "self" } else { "alive" };
         let seed = node.seed();
         let start = [node.settings.name.as_str(), &seed, state];
-        let is_it = |row: &&Vec<&str>| row.starts_with(&start) && row.get(4) == Some(&"yes");
-        rows.iter().filter(is_it).count() == 1
+        let count = rows
+            .iter()
+            .filter(|row| row.starts_with(&start) && row.get(4) == Some(&"yes"))
+            .count();
+        count == 1
     };
     rows.first().is_some_and(|row| *row == head)
         && rows.get(1).and_then(|row| row.get(2)) == Some(&"self")
@@ -137,6 +140,6 @@ fn every_metric_of_the_page_is_there_and_no_other() -> anyhow::Result<()> {
             .metric("portolan_cluster_version", &[member])
             .ok()
     };
-    let is_same = || (version(0)? == version(1)?).then_some(());
-    eventually(is_same).with_context(|| format!("{:?} {:?}", version(0), version(1)))
+    eventually(|| (version(0)? == version(1)?).then_some(()))
+        .with_context(|| format!("{:?} {:?}", version(0), version(1)))
 }

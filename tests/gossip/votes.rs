@@ -23,7 +23,12 @@ fn one_member_of_three_cannot_mark_a_target_down() -> anyhow::Result<()> {
             .collect()
     })?;
     for node in cluster.nodes_mut() {
-        let pools = (81..=85).map(|port| format!("pool p{port}.test {{\ntarget {address}\ncheck tcp {port}\ninterval 500ms\nall_down nodata\n}}"));
+        let pools = (81..=85).map(|port| {
+            format!(
+                "pool p{port}.test {{\ntarget {address}\ncheck tcp {port}\n\
+                 interval 500ms\nall_down nodata\n}}"
+            )
+        });
         node.settings.directives.extend(pools);
     }
     cluster.start()?;

@@ -94,7 +94,7 @@ fn a_domain_of_a_publisher_that_is_not_read_gives_a_warning() -> anyhow::Result<
         let warnings: Vec<_> = ended
             .stderr
             .lines()
-            .filter(|it| it.contains("no name in"))
+            .filter(|line| line.contains("no name in"))
             .collect();
         ensure!(
             warnings.len() == usize::from(is_warned),

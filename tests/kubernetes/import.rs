@@ -122,13 +122,13 @@ fn the_corefile_publishes_the_names_that_the_flags_select_in_all_domains() -> an
         .lines()
         .filter(|line| !line.contains(" TXT "))
         .map(|line| line.split(' ').take(3).collect::<Vec<_>>().join(" "));
-    let wanted = [
+    let names = [
         "both.a.example.org",
         "mail.a.example.org",
         "shop.b.example.org",
         "shop.a.example.org",
     ];
-    let wanted = wanted.map(|name| format!("{name} A {A1}"));
+    let wanted = names.map(|name| format!("{name} A {A1}"));
     ensure!(
         records.collect::<BTreeSet<_>>() == wanted.into(),
         "{zone}\n{imported:?}"

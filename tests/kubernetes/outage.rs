@@ -14,7 +14,8 @@ use crate::publish::fixture::soak_time;
 fn timing_no_name_is_missing_or_wrong_while_the_api_is_unreachable() -> anyhow::Result<()> {
     let count = if soak_time(0).is_zero() { 100 } else { 1_000 };
     let web = |n: usize, address| service(&format!("s{n}"), address);
-    let (api, server) = start("", &(0..count).map(|n| web(n, A1)).collect::<Vec<_>>())?;
+    let services: Vec<_> = (0..count).map(|n| web(n, A1)).collect();
+    let (api, server) = start("", &services)?;
     server.await_metric("connected", "", 6)?;
     api.fail("*", ApiFault::Disconnect);
     server.await_metric("connected", "", 0)?;
@@ -32,7 +33,9 @@ fn timing_no_name_is_missing_or_wrong_while_the_api_is_unreachable() -> anyhow::
     }
     api.compact();
     server.await_output("status", &["Kubernetes (test) cannot be queried"])?;
-    let (began, mut asked) = (clock(), 0);
+
+    let began = clock();
+    let mut asked = 0;
     let mut ask = |is_back: bool| {
         asked += 1;
         pause((began + Duration::from_millis(20 * asked as u64)) - clock());

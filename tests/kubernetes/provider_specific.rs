@@ -65,8 +65,8 @@ fn properties_are_set_changed_and_removed_and_those_of_others_stay() -> anyhow::
 #[ignore = "needs python"]
 fn properties_beyond_the_limits_are_reported_and_the_name_is_published() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
-    let long = ingress("long", "long.example.org", A1);
-    let long = long.annotated("webhook-comment", &"x".repeat(1_025));
+    let long =
+        ingress("long", "long.example.org", A1).annotated("webhook-comment", &"x".repeat(1_025));
     let many = (0..17).fold(ingress("many", "many.example.org", A1), |object, n| {
         object.annotated(&format!("webhook-p{n}"), "x")
     });

@@ -42,8 +42,9 @@ fn an_unusable_proxy_in_the_environment_is_ignored() -> anyhow::Result<()> {
     let secure = SecureApi::start(&[])?;
     let corefile = format!("example.org:@dns {{; bind 127.0.0.1; {} }}", directive(""));
     let server = TestServer::start_with(&corefile.replace(';', "\n"), |launch, _| {
-        let launch = launch.env("HTTPS_PROXY", "not a URL");
-        launch.file("kubeconfig", &secure.kubeconfig("token: first"))
+        launch
+            .env("HTTPS_PROXY", "not a URL")
+            .file("kubeconfig", &secure.kubeconfig("token: first"))
     })?;
     server
         .ports

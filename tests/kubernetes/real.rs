@@ -44,9 +44,16 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
     };
     let allowed = account("portolan")?;
     let stranger = account("stranger")?;
-    let rules: Vec<_> = rules().iter().map(
-        |rule| json!({"apiGroups": rule.groups, "resources": rule.resources, "verbs": rule.verbs}),
-    ).collect();
+    let rules: Vec<_> = rules()
+        .iter()
+        .map(|rule| {
+            json!({
+                "apiGroups": rule.groups,
+                "resources": rule.resources,
+                "verbs": rule.verbs,
+            })
+        })
+        .collect();
     plane.create(&[object("ClusterRole", "/portolan")
         .with("apiVersion", "rbac.authorization.k8s.io/v1")
         .with("rules", rules)])?;
@@ -54,11 +61,10 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
         "create clusterrolebinding portolan --clusterrole=portolan --serviceaccount=prod:portolan",
     )?;
     // Create more objects than fit in one page.
-    plane.create(
-        &(0..510)
-            .map(|n| ingress(&format!("i{n}"), &format!("i{n}.example.org"), ""))
-            .collect::<Vec<_>>(),
-    )?;
+    let ingresses: Vec<_> = (0..510)
+        .map(|n| ingress(&format!("i{n}"), &format!("i{n}.example.org"), ""))
+        .collect();
+    plane.create(&ingresses)?;
     plane.create(&[
         service("web", ""),
         headless("db").annotated("hostname", "db"),
@@ -142,6 +148,8 @@ fn definition(example: &Value) -> Value {
 fn list(rule: &'static str, opening: &str) -> Vec<&'static str> {
     let (_, rest) = rule.split_once(opening).unwrap_or_default();
     let (words, _) = rest.split_once(']').unwrap_or_default();
-    let words = words.split_terminator(',');
-    words.map(|word| word.trim().trim_matches('"')).collect()
+    words
+        .split_terminator(',')
+        .map(|word| word.trim().trim_matches('"'))
+        .collect()
 }

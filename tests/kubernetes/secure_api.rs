@@ -26,10 +26,12 @@ impl SecureApi {
         api.require_token("first");
         let own = authority.issue(&["127.0.0.1", "api.test"], CertificateValidity::Current)?;
         let trusted: String = clients.iter().map(|it| &*it.certificate).collect();
+        let authorization = "http-request set-header Authorization 'Bearer %[ssl_c_s_dn(cn)]' \
+                             if { ssl_c_used }";
         let front = servers::haproxy()
             .options("ssl crt own.pem ca-file trusted.pem verify optional")
             .config("mode http")
-            .config("http-request set-header Authorization 'Bearer %[ssl_c_s_dn(cn)]' if { ssl_c_used }")
+            .config(authorization)
             .config(&format!("server fake {}", api.addr()))
             .file("own.pem", &(own.certificate + &own.key))
             .file("trusted.pem", &(trusted + authority.pem()))

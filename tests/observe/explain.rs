@@ -128,8 +128,9 @@ fn mask_seconds(text: &str) -> String {
 /// Starts a server with the hosts file.
 fn start(corefile: &str) -> anyhow::Result<TestServer> {
     TestServer::start_with(corefile, |launch, _| {
-        let launch = launch.file("hosts.txt", HOSTS);
-        launch.args(["-log-format", "text"])
+        launch
+            .file("hosts.txt", HOSTS)
+            .args(["-log-format", "text"])
     })
 }
 

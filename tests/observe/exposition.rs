@@ -95,8 +95,12 @@ impl Exposition {
             .get(family)
             .with_context(|| format!("no {family}"))?;
         let sample = family.samples.first().context("no series")?;
-        let names = sample.labels.iter().map(|(name, _)| name.as_str());
-        Ok(names.filter(|name| *name != "le").collect())
+        Ok(sample
+            .labels
+            .iter()
+            .map(|(name, _)| name.as_str())
+            .filter(|name| *name != "le")
+            .collect())
     }
 
     /// Returns the bucket bounds of a family's first histogram.

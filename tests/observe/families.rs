@@ -270,7 +270,7 @@ fn series_exist_before_the_first_query() -> anyhow::Result<()> {
     let version = found
         .families
         .get("coredns_build_info")
-        .and_then(|f| f.samples.first())
+        .and_then(|family| family.samples.first())
         .and_then(|sample| sample.label("version"))
         .unwrap_or_default();
     // Dashboards select metric names by this version.

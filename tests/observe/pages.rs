@@ -30,13 +30,14 @@ fn start() -> anyhow::Result<TestServer> {
 
 /// Returns the `href` and `src` values of a page, except for fragment links.
 fn links(page: &str) -> impl Iterator<Item = String> {
-    let links = page.split([' ', '>']).filter_map(|part| {
-        let link = part
-            .strip_prefix("href=\"")
-            .or_else(|| part.strip_prefix("src=\""))?;
-        Some(link.strip_suffix('"')?.replace("&#38;", "&"))
-    });
-    links.filter(|link| !link.starts_with('#'))
+    page.split([' ', '>'])
+        .filter_map(|part| {
+            let link = part
+                .strip_prefix("href=\"")
+                .or_else(|| part.strip_prefix("src=\""))?;
+            Some(link.strip_suffix('"')?.replace("&#38;", "&"))
+        })
+        .filter(|link| !link.starts_with('#'))
 }
 
 #[test]

@@ -160,8 +160,11 @@ fn a_name_cannot_forge_a_line() -> anyhow::Result<()> {
         let (port, _) = send(site.ports.server(), &message)?;
         let lines = eventually(|| {
             let lines = site.process.lines();
-            let about = |line: &&String| line.contains("forged");
-            let found: Vec<String> = lines.iter().filter(about).cloned().collect();
+            let found: Vec<String> = lines
+                .iter()
+                .filter(|line| line.contains("forged"))
+                .cloned()
+                .collect();
             (!found.is_empty()).then_some(found)
         })
         .with_context(|| site.output())?;

@@ -104,10 +104,12 @@ async fn classes_choose_the_responses_that_are_logged() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_rule_with_the_name_decides() -> anyhow::Result<()> {
     let upstream = upstream().await?;
+    let format = "first {name} {type} {rcode} {>opcode} {local} {/forward/upstream} \
+                  {/log/class} {/log/type} {/none} {unknown}";
     let site = TestServer::start(&format!(
         r#".:@dns {{
     bind 127.0.0.1
-    log OK.example nodata.example "first {{name}} {{type}} {{rcode}} {{>opcode}} {{local}} {{/forward/upstream}} {{/log/class}} {{/log/type}} {{/none}} {{unknown}}" {{
+    log OK.example nodata.example "{format}" {{
         class success
     }}
     log nx.example {{combined}}

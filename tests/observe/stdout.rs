@@ -113,8 +113,8 @@ fn an_output_that_is_full_is_counted() -> anyhow::Result<()> {
     let full = std::fs::OpenOptions::new().write(true).open("/dev/full")?;
     let mut server = UncapturedServer::start(Stdio::from(full))?;
     server.run_load(200, 1)?;
-    let all = || server.dropped().ok().filter(|count| *count >= 200);
-    eventually(all).context("lost lines are not counted")?;
+    eventually(|| server.dropped().ok().filter(|count| *count >= 200))
+        .context("lost lines are not counted")?;
     server.end()
 }
 
@@ -123,7 +123,7 @@ fn an_output_that_is_closed_is_counted() -> anyhow::Result<()> {
     let mut server = UncapturedServer::start(Stdio::piped())?;
     drop(server.child.stdout.take());
     server.run_load(200, 1)?;
-    let most = || server.dropped().ok().filter(|count| *count >= 190);
-    eventually(most).context("lost lines are not counted")?;
+    eventually(|| server.dropped().ok().filter(|count| *count >= 190))
+        .context("lost lines are not counted")?;
     server.end()
 }

@@ -37,17 +37,19 @@ fn a_list_is_downloaded_even_if_the_only_resolver_blocks_its_host() -> anyhow::R
 #[ignore = "needs namespaces, mounts, ip, nginx"]
 fn a_list_of_the_catalog_comes_from_a_mirror_while_its_account_is_locked() -> anyhow::Result<()> {
     isolated("", || {
-        let (authority, directory) = (TestAuthority::new()?, TempDir::new()?);
+        let authority = TestAuthority::new()?;
+        let directory = TempDir::new()?;
         let hosts = ["raw.githubusercontent.com", "gitlab.com", "codeberg.org"];
         let identity = authority.issue(&hosts, CertificateValidity::Current)?;
         let pem = directory.path().join("web.pem").display().to_string();
         std::fs::write(&pem, identity.certificate + &identity.key)?;
-        let _web = servers::nginx()
-            .config(&format!(
-                "listen 443 ssl; ssl_certificate {pem}; ssl_certificate_key {pem}; location / {{ return 404; }}
-                 location = /hagezi/mirror2/raw/branch/main/dns-blocklists/adblock/pro.txt {{ return 200 '||ads.example.org^\\n'; }}"
-            ))
-            .start()?;
+        let config = format!(
+            "listen 443 ssl; ssl_certificate {pem}; ssl_certificate_key {pem}; \
+             location / {{ return 404; }}
+                 location = /hagezi/mirror2/raw/branch/main/dns-blocklists/adblock/pro.txt \
+                 {{ return 200 '||ads.example.org^\\n'; }}"
+        );
+        let _web = servers::nginx().config(&config).start()?;
         let _upstream = name_server([127, 0, 0, 2], [127, 0, 0, 1])?;
         let origin = "https://raw.githubusercontent.com/hagezi/dns-blocklists/main/adblock";
         let site = start(

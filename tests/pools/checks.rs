@@ -101,8 +101,17 @@ fn dns_check_evaluates_the_response_code() -> anyhow::Result<()> {
 /// Runs each check against 127.0.0.1 and waits until it fails with the given cause, or passes if
 /// the cause is empty.
 fn await_check_results(authority: &str, checks: &[(String, &str)]) -> anyhow::Result<()> {
-    let pools = checks.iter().enumerate().map(|(number, (check, _))| format!("pool p{number}.example.org {{; target 127.0.0.1; check {check}; interval 1s; timeout 950ms; rise 1; fall 1; }};"));
-    let site = TestServer::start_with(&corefile(&pools.collect::<String>()), |launch, _| {
+    let pools: String = checks
+        .iter()
+        .enumerate()
+        .map(|(number, (check, _))| {
+            format!(
+                "pool p{number}.example.org {{; target 127.0.0.1; check {check}; \
+                 interval 1s; timeout 950ms; rise 1; fall 1; }};"
+            )
+        })
+        .collect();
+    let site = TestServer::start_with(&corefile(&pools), |launch, _| {
         launch
             .file("ca.pem", authority)
             .env("SSL_CERT_FILE", "ca.pem")

@@ -161,7 +161,8 @@ fn timing_address_change_is_served_and_counted_and_an_outlier_is_ignored() -> an
         ("200 OK", r#"{"ip":"192.0.2.1"}"#),
         ("200 OK", "192.0.2.66"),
     ])?;
-    let (endpoint, started) = (free_port(), clock());
+    let endpoint = free_port();
+    let started = clock();
     let (site, _engine) = start(&format!(
         "http {urls}; allow_private; endpoint 127.0.0.1:{endpoint}"
     ))?;
@@ -231,8 +232,7 @@ fn the_name_of_the_host_exists_before_its_public_address_is_known() -> anyhow::R
 }
 
 #[test]
-fn raw_prefers_a_pool_of_the_public_address_to_a_name_that_has_it_written_out() -> anyhow::Result<()>
-{
+fn raw_prefers_a_pool_of_the_public_address_to_a_name_with_it_as_a_literal() -> anyhow::Result<()> {
     let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
     let (site, engine) = start(&format!("http {url}; allow_private"))?;
     await_addresses(&site, "home", "192.0.2.1")?;

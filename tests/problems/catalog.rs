@@ -39,11 +39,13 @@ fn the_manual_lists_every_problem_with_its_severity() -> anyhow::Result<()> {
         env!("CARGO_MANIFEST_DIR"),
         "/docs/reference/problems.md"
     ))?;
-    let rows = page.lines().filter_map(|line| {
-        let (code, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
-        Some((code.to_owned(), rest.split(' ').next()?.to_owned()))
-    });
-    let documented: BTreeSet<_> = rows.collect();
+    let documented: BTreeSet<_> = page
+        .lines()
+        .filter_map(|line| {
+            let (code, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
+            Some((code.to_owned(), rest.split(' ').next()?.to_owned()))
+        })
+        .collect();
     let declared = declared()?;
     let differences: Vec<_> = documented.symmetric_difference(&declared).collect();
     ensure!(differences.is_empty(), "{differences:?}");

@@ -38,8 +38,9 @@ impl TestMember {
     fn with(fixed: String, properties: &str) -> anyhow::Result<Self> {
         let engine = EngineFixture::start()?;
         let site = TestServer::start_with(&corefile(&engine, &fixed, properties), |launch, _| {
-            let launch = launch.file("one", "1111111111111111");
-            launch.file("two", "2222222222222222")
+            launch
+                .file("one", "1111111111111111")
+                .file("two", "2222222222222222")
         })?;
         Ok(Self {
             site,

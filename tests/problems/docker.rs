@@ -37,8 +37,8 @@ fn the_remedy_for_a_missing_socket_names_that_of_podman_if_the_host_has_it() -> 
         ("other", "mount the socket"),
     ] {
         let script = format!("mount -t tmpfs none /run && mkdir /run/{directory} && exec \"$0\"");
-        let unshare = ProcessBuilder::program("unshare")?;
-        let command = unshare.args(["--mount", "sh", "-c", &script, BINARY]);
+        let command =
+            ProcessBuilder::program("unshare")?.args(["--mount", "sh", "-c", &script, BINARY]);
         let corefile = corefile("unix:///run/docker.sock", "host_ip 192.0.2.10");
         await_raised(
             &TestServer::launch(command, &corefile)?,

@@ -59,8 +59,9 @@ fn a_server_that_starts_as_root_opens_the_database_as_its_final_user() -> anyhow
     fs::set_permissions(&directory, Permissions::from_mode(0o777))?;
     let path = directory.path().join("records.redb");
     let corefile = corefile(&format!("{ALLOW_ADMIN}\ndatabase {}", path.display()), "");
-    let command = portolan().file("keys.conf", &key_file());
-    let command = command.args(["--user", "1234:1234"]);
+    let command = portolan()
+        .file("keys.conf", &key_file())
+        .args(["--user", "1234:1234"]);
     let server = TestServer::launch(command.clone(), &corefile)?;
     let update = Update::new(ZONE).add("one", 60, "A", "192.0.2.9");
     update.apply(server.udp())?;
@@ -79,7 +80,6 @@ fn a_server_that_starts_as_root_opens_the_database_as_its_final_user() -> anyhow
 fn a_deleted_database_is_noticed_before_a_change_is_confirmed() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let path = directory.path().join("records.redb");
-    let seed = directory.path().join("seed");
     let properties = format!("{ALLOW_ADMIN}\ndatabase {}", path.display());
     let start = |properties: &str| {
         TestServer::launch(
@@ -94,6 +94,7 @@ fn a_deleted_database_is_noticed_before_a_change_is_confirmed() -> anyhow::Resul
     add("two").expect(server.udp(), ResponseCode::ServFail)?;
     await_raised(&server, "dynupdate_store_failed", "portolan record export")?;
 
+    let seed = directory.path().join("seed");
     let socket = format!("portolan/{}", server.ports.dns);
     fs::write(
         &seed,

@@ -47,8 +47,8 @@ pub(super) fn write(site: &TestServer, name: &str, text: &str) -> anyhow::Result
 
 /// Waits until `status` reports the server as healthy.
 pub(super) fn await_healthy(site: &TestServer) -> anyhow::Result<()> {
-    let is_healthy = || (api_get(site, "status").ok()?["state"] == "healthy").then_some(());
-    eventually(is_healthy).with_context(|| format!("{:#?}", api_get(site, "status")))
+    eventually(|| (api_get(site, "status").ok()?["state"] == "healthy").then_some(()))
+        .with_context(|| format!("{:#?}", api_get(site, "status")))
 }
 
 fn router(rule: &str) -> String {

@@ -204,12 +204,14 @@ fn an_upstream_that_rejects_many_names_but_resolves_new_ones_is_healthy() -> any
 #[test]
 fn one_failing_domain_does_not_mark_an_upstream_down_but_many_do() -> anyhow::Result<()> {
     // Like a resolver without a network, this one answers only from its cache.
-    let is_uncached = |name: String| name.contains("broken") || name.ends_with("example.com.");
-    let upstream =
-        ScriptedUpstream::start(move |query| match is_uncached(query.qname.to_string()) {
+    let upstream = ScriptedUpstream::start(|query| {
+        let name = query.qname.to_string();
+        let is_uncached = name.contains("broken") || name.ends_with("example.com.");
+        match is_uncached {
             true => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
             false => answer(query),
-        })?;
+        }
+    })?;
     let site = start(&format!("forward . {}", upstream.addr()))?;
     let controls = || upstream.queries().iter().filter(|it| it.is_probe()).count();
     // The second control query shows that the result of the first has been processed.
@@ -441,8 +443,9 @@ fn an_upstream_that_refuses_half_of_the_queries_is_mentioned_until_it_stops() ->
 #[test]
 fn a_slow_upstream_is_mentioned() -> anyhow::Result<()> {
     let delay = Duration::from_millis(1_100);
-    let late = move |query: &_| UpstreamAction::After(delay, Box::new(answer(query)));
-    let upstream = ScriptedUpstream::start(late)?;
+    let upstream = ScriptedUpstream::start(move |query| {
+        UpstreamAction::After(delay, Box::new(answer(query)))
+    })?;
     let site = start(&format!("forward . {}", upstream.addr()))?;
     site.ports.await_address("www.example.org", ANSWER)?;
     await_raised(&site, "upstream_degraded", "Its responses take").map(drop)

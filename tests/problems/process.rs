@@ -295,8 +295,10 @@ impl IsolatedServer {
     fn start(wrapper: &[&str], corefile: &str) -> anyhow::Result<Self> {
         require_root()?;
         require(&["nsenter", "ip", "ss", "setpriv"])?;
-        let launch = ProcessBuilder::program("unshare")?.args(["--net"]);
-        let launch = launch.args(wrapper.iter().copied()).args([BINARY]);
+        let launch = ProcessBuilder::program("unshare")?
+            .args(["--net"])
+            .args(wrapper.iter().copied())
+            .args([BINARY]);
         let process = launch.corefile(corefile).start()?;
         process.wait_for_line("Portolan-")?;
         Ok(Self(process))

@@ -14,8 +14,7 @@ use crate::server::TestServer;
 const HEAD: &str = ".:@dns {\nbind 127.0.0.1\nhealth 127.0.0.1:@health\n";
 
 #[test]
-fn a_directive_that_no_query_reaches_is_a_problem_until_the_remedy_is_applied() -> anyhow::Result<()>
-{
+fn an_unreachable_directive_is_a_problem_until_the_remedy_is_applied() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let fill = |lines: &str| {
         format!("{HEAD}{lines}\n}}\n").replace("UPSTREAM", &upstream.addr().to_string())
@@ -79,13 +78,12 @@ fn docker_block(zones: &str, engine: &EngineFixture, lines: &str) -> String {
 
 fn subjects(site: &TestServer, code: &str) -> anyhow::Result<Vec<String>> {
     let status = api_get(site, "status")?;
-    let problems = status["problems"]
+    Ok(status["problems"]
         .as_array()
         .into_iter()
         .flatten()
-        .filter(|it| it["code"] == code);
-    Ok(problems
-        .filter_map(|it| it["subject"].as_str())
+        .filter(|problem| problem["code"] == code)
+        .filter_map(|problem| problem["subject"].as_str())
         .map(str::to_owned)
         .collect())
 }
@@ -208,8 +206,9 @@ fn a_configured_address_that_the_host_has_lost_is_a_problem() -> anyhow::Result<
 fn a_hosts_file_that_is_read_as_a_zone_causes_a_warning() -> anyhow::Result<()> {
     let corefile = |second: &str| format!("{HEAD}hosts lan.hosts {second}\n}}\n");
     let site = TestServer::start_with(&corefile("iot.hosts"), |launch, _| {
-        let launch = launch.file("lan.hosts", "192.0.2.20 nas.lan\n");
-        launch.file("iot.hosts", "192.0.2.21 tv.lan\n")
+        launch
+            .file("lan.hosts", "192.0.2.20 nas.lan\n")
+            .file("iot.hosts", "192.0.2.21 tv.lan\n")
     })?;
     await_raised(&site, "directive_ignored", "hosts")?;
     let output = site.output();

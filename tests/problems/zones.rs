@@ -336,18 +336,19 @@ fn secondary_that_refuses_notify_is_a_problem_until_it_accepts_one() -> anyhow::
         let mut message = [0; 512];
         let (length, from) = secondary.recv_from(&mut message)?;
         // Set QR and the response code.
-        (message[2], message[3]) = (message[2] | 0x80, rcode);
+        message[2] |= 0x80;
+        message[3] = rcode;
         secondary.send_to(&message[..length], from)
     };
     let address = secondary.local_addr()?.to_string();
     let site = serve(&transfer_to(&address), &[("db", &zone(1, 60))])?;
     let title = format!("{address} does not accept NOTIFY for example.org.");
-    let shown = || Some(api_get(&site, "status").ok()?["title"] == *title);
     // A NOTIFY may have been retransmitted, and only the response to the last one is used.
     let answer_until = |rcode, is_shown| {
         eventually(|| {
             while answer(rcode).is_ok() {}
-            shown().filter(|it| *it == is_shown)
+            let has_title = api_get(&site, "status").ok()?["title"] == *title;
+            (has_title == is_shown).then_some(())
         })
     };
     answer_until(5, true).context("REFUSED is not shown")?;
@@ -427,10 +428,13 @@ fn signatures_that_expire_are_a_problem_for_a_file_and_its_copy() -> anyhow::Res
     let soon = now + 3;
     let later = now + 3600;
     let signed = |serial, signatures: &[(&str, u64)]| {
-        let lines = signatures.iter().map(|(rtype, expiration)| {
-            format!("@ RRSIG {rtype} 13 2 60 {expiration} 20200101000000 1 @ AAAA\n")
-        });
-        zone(serial, 4) + "@ DNSKEY 257 3 13 AAAA\n" + &lines.collect::<Vec<_>>().concat()
+        let lines: String = signatures
+            .iter()
+            .map(|(rtype, expiration)| {
+                format!("@ RRSIG {rtype} 13 2 60 {expiration} 20200101000000 1 @ AAAA\n")
+            })
+            .collect();
+        zone(serial, 4) + "@ DNSKEY 257 3 13 AAAA\n" + &lines
     };
     let text = signed(1, &[("SOA", soon), ("DNSKEY", later)]);
     let primary = serve(&transfer_to("*"), &[("db", &text)])?;

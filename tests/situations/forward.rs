@@ -66,8 +66,10 @@ fn allow_from_applies_to_a_forward_that_next_reaches() -> anyhow::Result<()> {
 #[test]
 fn explain_names_the_forward_that_answers_after_next() -> anyhow::Result<()> {
     let first = ScriptedUpstream::start(|query| {
-        let reply = ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN);
-        reply.soa(60, 60).send()
+        ReplyBuilder::to(query)
+            .rcode(Rcode::NXDOMAIN)
+            .soa(60, 60)
+            .send()
     })?;
     let second = ScriptedUpstream::answering(60)?;
     let first = first.addr();

@@ -245,7 +245,10 @@ fn an_update_or_an_edit_is_sent_although_a_source_stays_away() -> anyhow::Result
             &block(&directives),
         )
     };
-    let [untouched, zone_file, hosts, updated] = [start()?, start()?, start()?, start()?];
+    let untouched = start()?;
+    let zone_file = start()?;
+    let hosts = start()?;
+    let updated = start()?;
     await_raised(&updated, "transfer_waits", "Kubernetes")?;
     fs::write(
         zone_file.process.directory().join("db"),
@@ -302,7 +305,8 @@ fn engine_that_is_awaited_for(column: Column, wait: Duration) -> anyhow::Result<
 }
 
 fn kubernetes(column: Column) -> anyhow::Result<()> {
-    let (api, directory) = (FakeKubernetes::start()?, TempDir::new()?);
+    let api = FakeKubernetes::start()?;
+    let directory = TempDir::new()?;
     let kubeconfig = directory.path().join("kubeconfig");
     fs::write(&kubeconfig, api.kubeconfig())?;
     let expected = Expected {
@@ -486,10 +490,14 @@ fn check_broken(
 impl Peers {
     fn start(&self, directives: &str) -> anyhow::Result<TestServer> {
         let corefile = block(&format!(
-            "{directives}; zone {{; ns ns.example.net; }}; pool stays.example.org {{; target 192.0.2.9; }}
+            "{directives}; zone {{; ns ns.example.net; }}; \
+             pool stays.example.org {{; target 192.0.2.9; }}
              transfer {{; to {}; }}
-             publish rfc2136 {} {{; owner home; zone example.org; key_file portolan.key; names all; linger 0s; }}",
-            self.secondary.addr(), self.provider.addr() ));
+             publish rfc2136 {} {{; owner home; zone example.org; key_file portolan.key; \
+             names all; linger 0s; }}",
+            self.secondary.addr(),
+            self.provider.addr()
+        ));
         let mut launch = with_key(portolan());
         if let Some(state) = &self.state {
             launch = launch.env("STATE_DIRECTORY", &state.path().to_string_lossy());

@@ -56,7 +56,8 @@ impl ExternalServices {
         let echo = FakeHttpService::start("127.0.0.1", 8000)?;
         echo.respond("200 OK", "192.0.2.7");
         let copied = ["copied.example".to_owned()];
-        let (kubernetes, kubeconfig) = (FakeKubernetes::start()?, NamedTempFile::new()?);
+        let kubernetes = FakeKubernetes::start()?;
+        let kubeconfig = NamedTempFile::new()?;
         std::fs::write(&kubeconfig, kubernetes.kubeconfig())?;
         let etcd = EtcdCluster::start(1)?;
         etcd.put("/skydns/example/etcd/www", r#"{"host":"192.0.2.8"}"#)?;

@@ -36,8 +36,7 @@ fn await_status(site: &BlockingCluster, number: usize, expected: &[&str]) -> any
 }
 
 #[test]
-fn all_members_take_the_later_change_and_show_the_other_until_it_is_dismissed() -> anyhow::Result<()>
-{
+fn all_members_take_the_later_change_and_show_the_other_until_dismissed() -> anyhow::Result<()> {
     let mut site = BlockingCluster::new(on_loopback(2)?)?;
     site.cluster.start()?;
     site.command(0, "group set kids")?;

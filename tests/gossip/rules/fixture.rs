@@ -38,7 +38,8 @@ impl BlockingCluster {
         mut cluster: TestCluster,
         numbers: &[usize],
     ) -> anyhow::Result<Self> {
-        let (state, mut upstreams) = (TempDir::new()?, Vec::new());
+        let state = TempDir::new()?;
+        let mut upstreams = Vec::new();
         for node in cluster.nodes_mut() {
             node.settings.set("CLUSTER_SECRET", SECRET);
         }

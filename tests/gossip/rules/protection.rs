@@ -390,13 +390,13 @@ impl Home {
     }
 
     fn ip(&self, host: usize, commands: &str) -> anyhow::Result<()> {
-        self.site
-            .cluster
-            .node(host)
+        let node = self.site.cluster.node(host);
+        let namespace = node
             .host()
             .namespace
             .as_ref()
-            .context("the host has no namespace")?
+            .context("the host has no namespace")?;
+        namespace
             .run(&["ip", "-batch", "-"], &format!("{commands}\n"))
             .map(drop)
     }

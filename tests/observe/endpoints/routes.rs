@@ -36,8 +36,9 @@ fn every_path_accepts_its_methods_and_lists_them_in_allow() -> anyhow::Result<()
     let version = free_port();
     let address = format!("127.0.0.1:{version}");
     let site = TestServer::start_with(COREFILE, |launch, _| {
-        let launch = launch.args(["-log-format", "text"]);
-        launch.env("COREDNS_VERSION_PORT", &address)
+        launch
+            .args(["-log-format", "text"])
+            .env("COREDNS_VERSION_PORT", &address)
     })?;
     let health = site.ports.health;
     for (port, path, allowed, refusal) in [
