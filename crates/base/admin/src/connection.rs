@@ -107,16 +107,14 @@ impl AcceptLoop {
         tls: AdminTlsConfig,
         stop: CancellationToken,
     ) -> Self {
-        let connections = JoinSet::new();
-        let by_age = VecDeque::new();
         Self {
             streams: EventStreamLimiter::new(stop.clone()),
             listener,
             router,
             tls,
             stop,
-            connections,
-            by_age,
+            connections: JoinSet::new(),
+            by_age: VecDeque::new(),
         }
     }
 

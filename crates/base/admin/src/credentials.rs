@@ -184,7 +184,10 @@ impl AdminCredentials {
         now: Instant,
     ) -> Result<(), TokenRejection> {
         let mut state = self.0.lock();
-        let is_right = (state.setup_code.as_ref()).is_some_and(|code| code.matches(given));
+        let is_right = state
+            .setup_code
+            .as_ref()
+            .is_some_and(|code| code.matches(given));
         state.attempt(is_right, client, now)
     }
 
@@ -247,7 +250,8 @@ impl AdminCredentials {
         client: AdminConnectionInfo,
         now: Instant,
     ) -> Result<(AcceptedSecret, AccessPeriod), TokenRejection> {
-        let (digest, mut state) = (named_token::digest(given), self.0.lock());
+        let digest = named_token::digest(given);
+        let mut state = self.0.lock();
         let found = if state.is_token(given) {
             Some((AcceptedSecret::TokenFile, state.token_period()))
         } else if accepts_password && state.is_known_password(given) {
@@ -326,7 +330,9 @@ impl AdminCredentials {
 impl CredentialState {
     fn is_token(&self, given: &[u8]) -> bool {
         // Compare in constant time, so that timing does not leak the token.
-        (self.token.as_ref()).is_some_and(|token| given.ct_eq(token).into())
+        self.token
+            .as_ref()
+            .is_some_and(|token| given.ct_eq(token).into())
     }
 
     fn token_period(&self) -> AccessPeriod {

@@ -141,9 +141,13 @@ impl RequestIdentity {
     ///
     /// Fails if it is neither, or the client has failed too often.
     pub fn authenticate(&mut self, given: &str) -> Result<(), TokenRejection> {
-        let given = given.as_bytes();
-        let now = Instant::now();
-        self.accept((self.credentials).check_secret(given, true, self.connection, now)?);
+        let accepted = self.credentials.check_secret(
+            given.as_bytes(),
+            true,
+            self.connection,
+            Instant::now(),
+        )?;
+        self.accept(accepted);
         Ok(())
     }
 
@@ -206,9 +210,9 @@ impl RequestIdentity {
     ///
     /// Fails if it differs, or the client has failed too often.
     pub fn check_token(&self, given: &str) -> Result<(), TokenRejection> {
-        let credentials = &self.credentials;
-        let now = Instant::now();
-        (credentials.check_token(given.as_bytes(), self.connection, now)).map(drop)
+        self.credentials
+            .check_token(given.as_bytes(), self.connection, Instant::now())
+            .map(drop)
     }
 
     /// Compares `given` with the code for the first password, and counts a failure likewise.
@@ -217,7 +221,8 @@ impl RequestIdentity {
     ///
     /// Fails if it differs or there is no code, or if the client has failed too often.
     pub fn check_setup_code(&self, given: &str) -> Result<(), TokenRejection> {
-        (self.credentials).check_setup_code(given, self.connection, Instant::now())
+        self.credentials
+            .check_setup_code(given, self.connection, Instant::now())
     }
 
     /// Starts a login, and returns the value for the `Set-Cookie` header.

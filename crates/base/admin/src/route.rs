@@ -302,10 +302,10 @@ impl AdminRequest {
             upload: None,
             identity: RequestIdentity::default(),
             client,
-            is_proxied: (PROXY_HEADERS
+            is_proxied: PROXY_HEADERS
                 .iter()
-                .chain(&["x-forwarded-host", "x-real-ip"]))
-            .any(|name| fields.contains_key(*name)),
+                .chain(&["x-forwarded-host", "x-real-ip"])
+                .any(|name| fields.contains_key(*name)),
             last_event: field(LAST_EVENT_ID),
             is_cross_origin: super::origin::is_cross_origin(fields),
             if_match: condition(IF_MATCH),

@@ -13,9 +13,7 @@ use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, delete, get, patch, post, put};
 use portolan_runtime::readiness::{Readiness, ReadinessStatus};
-use portolan_telemetry::metrics::{
-    MetricsRegistry, {self},
-};
+use portolan_telemetry::metrics::{self, MetricsRegistry};
 use tower_http::compression::CompressionLayer;
 use tracing::error;
 
@@ -32,35 +30,40 @@ use crate::{
 /// Builds the HTTP router for an admin listener that offers the endpoint kinds in `serves`. Other
 /// paths get 404, and other methods 405.
 pub(crate) fn router(serves: &BTreeSet<EndpointKind>, services: &AdminServices) -> Router {
-    let own = serves
-        .iter()
-        .filter_map(|&serves| builtin_route(serves, services));
-    let others = services
-        .routes
-        .iter()
-        .filter(|route| serves.contains(&route.serves));
-    let has_console = serves.contains(&EndpointKind::Console);
-    let others =
-        others.filter(|route| !(has_console && route.serves == EndpointKind::PublicAddressPage));
-    let fallback = others
-        .clone()
-        .find(|route| route.path == FALLBACK_PATH)
-        .cloned();
-    let policy = services.access_policy.clone();
-    let others = others.filter(|route| route.path != FALLBACK_PATH);
+    let mut router = Router::new();
+    for &kind in serves {
+        if let Some((path, methods)) = builtin_route(kind, services) {
+            router = router.route(path, methods);
+        }
+    }
+
+    let mut fallback = None;
     let mut paths = BTreeSet::new();
-    let others = others.map(|route| {
+    for route in &services.routes {
+        if !is_offered(route, serves) {
+            continue;
+        }
+        if route.path == FALLBACK_PATH {
+            fallback.get_or_insert_with(|| route.clone());
+            continue;
+        }
         let is_first = paths.insert(route.path);
         let methods = supplied_route(route, &services.access_policy, is_first);
-        (route.path, methods)
-    });
-    own.chain(others)
-        .fold(Router::new(), |router, (path, methods)| {
-            router.route(path, methods)
-        })
-        .fallback(async move |request: Request| {
-            not_found(fallback.as_ref(), &policy, request).await
-        })
+        router = router.route(route.path, methods);
+    }
+
+    let policy = services.access_policy.clone();
+    router.fallback(async move |request: Request| {
+        not_found(fallback.as_ref(), &policy, request).await
+    })
+}
+
+/// Returns whether a listener for the endpoint kinds in `serves` offers a supplied route.
+fn is_offered(route: &AdminRoute, serves: &BTreeSet<EndpointKind>) -> bool {
+    match route.serves {
+        EndpointKind::PublicAddressPage if serves.contains(&EndpointKind::Console) => false,
+        kind => serves.contains(&kind),
+    }
 }
 
 /// Returns the built-in path and handler for an endpoint kind, if it has one.

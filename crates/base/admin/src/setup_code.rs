@@ -52,8 +52,11 @@ impl SetupCode {
 
     /// Returns whether `typed` is the code, apart from letter case, spaces and punctuation.
     pub(crate) fn matches(&self, typed: &str) -> bool {
-        let letters = typed.bytes().filter(u8::is_ascii_alphanumeric);
-        let letters = Vec::from_iter(letters.map(|letter| letter.to_ascii_lowercase()));
+        let letters: Vec<_> = typed
+            .bytes()
+            .filter(u8::is_ascii_alphanumeric)
+            .map(|letter| letter.to_ascii_lowercase())
+            .collect();
         letters.ct_eq(&self.letters).into()
     }
 }

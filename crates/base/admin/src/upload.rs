@@ -41,8 +41,8 @@ pub(crate) async fn read(
 ) -> Result<Vec<u8>, UploadError> {
     let boundary = fields
         .get(CONTENT_TYPE)
-        .and_then(|it| it.to_str().ok())
-        .and_then(|it| multer::parse_boundary(it).ok());
+        .and_then(|value| value.to_str().ok())
+        .and_then(|media_type| multer::parse_boundary(media_type).ok());
     let is_too_large = body.size_hint().lower() > (limit + FORM_OVERHEAD) as u64;
     let mut chunks = body.into_data_stream();
     let file = timeout(UPLOAD_TIMEOUT, async {
@@ -51,8 +51,9 @@ pub(crate) async fn read(
             Some(boundary) => first_file(&mut chunks, boundary, limit).await,
             None => collect((&mut chunks).map_err(|_| UploadError::Incomplete), limit).await,
         }
-    });
-    let file = file.await.unwrap_or(Err(UploadError::Incomplete));
+    })
+    .await
+    .unwrap_or(Err(UploadError::Incomplete));
     if boundary.is_some() || matches!(file, Err(UploadError::Memory(_))) {
         // A client shows the response only if it could send the whole request.
         let drained = async { while let Some(Ok(_)) = chunks.next().await {} };

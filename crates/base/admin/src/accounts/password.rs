@@ -181,7 +181,10 @@ impl Accounts {
         let author = ChangeAuthor::Login.to_string();
         // On a failing disk, a login is needed to download a backup.
         let update = settings.update_even_if_unstored(&author, move |current, edits| {
-            let mut logins = Vec::from_iter(current.below(LOGIN_PREFIX, now()).map(|(_, it)| it));
+            let mut logins: Vec<_> = current
+                .below(LOGIN_PREFIX, now())
+                .map(|(_, login)| login)
+                .collect();
             logins.sort_by_key(|login| std::cmp::Reverse(login.expires));
             for oldest in logins.iter().skip(MAX_LOGINS - 1) {
                 edits.delete(oldest.key.to_owned());
@@ -230,11 +233,15 @@ fn hash(password: &str) -> Option<String> {
 }
 
 fn verify(password: &str, hash: &str) -> bool {
-    PasswordHash::new(hash).is_ok_and(|hash| {
-        let is_affordable = |it: Params| it.m_cost() <= MAX_COST.0 && it.t_cost() <= MAX_COST.1;
-        Params::try_from(&hash).is_ok_and(is_affordable)
-            && (Argon2::default().verify_password(password.as_bytes(), &hash)).is_ok()
-    })
+    let Ok(hash) = PasswordHash::new(hash) else {
+        return false;
+    };
+    let is_affordable = Params::try_from(&hash)
+        .is_ok_and(|params| params.m_cost() <= MAX_COST.0 && params.t_cost() <= MAX_COST.1);
+    is_affordable
+        && Argon2::default()
+            .verify_password(password.as_bytes(), &hash)
+            .is_ok()
 }
 
 #[cfg(test)]

@@ -23,16 +23,20 @@ pub fn fields_of<T: JsonSchema>() -> Vec<FieldSchema> {
         SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
     let schema = T::json_schema(&mut settings.into_generator()).to_value();
     let required = schema["required"].as_array();
-    let properties = schema["properties"].as_object().into_iter().flatten();
-    let mut fields = Vec::from_iter(properties.map(|(name, property)| {
-        let comment = property["description"].as_str().unwrap_or_default();
-        FieldSchema {
-            name: name.clone(),
-            is_required: required.is_some_and(|names| names.iter().any(|other| other == name)),
-            description: comment.trim_end_matches('.').replace('\n', " "),
-            value: value_schema(property.clone()),
-        }
-    }));
+    let mut fields: Vec<_> = schema["properties"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .map(|(name, property)| {
+            let comment = property["description"].as_str().unwrap_or_default();
+            FieldSchema {
+                name: name.clone(),
+                is_required: required.is_some_and(|names| names.iter().any(|other| other == name)),
+                description: comment.trim_end_matches('.').replace('\n', " "),
+                value: value_schema(property.clone()),
+            }
+        })
+        .collect();
     fields.sort_by_key(|field| !field.is_required);
     fields
 }
