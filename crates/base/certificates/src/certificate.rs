@@ -67,15 +67,17 @@ impl ServerCertificate {
                 _ => {}
             }
         }
+
         // Clients need the issuer too. They can often do without the certificates above it.
-        let issuer = key
+        let next = key
             .cert
             .get(1)
-            .map(|it| CertificateInner::<Raw>::from_der(it))
-            .and_then(Result::ok);
-        let issuer = issuer.as_ref().map(CertificateInner::tbs_certificate);
-        let issuer = issuer.filter(|issuer| issuer.subject() == fields.issuer());
-        let issuer_end = issuer.map(|issuer| issuer.validity().not_after.to_system_time());
+            .and_then(|der| CertificateInner::<Raw>::from_der(der).ok());
+        let issuer_end = next
+            .as_ref()
+            .map(CertificateInner::tbs_certificate)
+            .filter(|issuer| issuer.subject() == fields.issuer())
+            .map(|issuer| issuer.validity().not_after.to_system_time());
         let validity = fields.validity();
         let own_end = validity.not_after.to_system_time();
         let end = issuer_end.map_or(own_end, |end| end.min(own_end));
@@ -92,11 +94,10 @@ impl ServerCertificate {
 
     /// Returns the label for logs and metrics: the first DNS name, or else the first IP address.
     pub fn label(&self) -> String {
-        let address = || self.addresses.first().map(IpAddr::to_string);
         self.names
             .first()
             .cloned()
-            .or_else(address)
+            .or_else(|| self.addresses.first().map(IpAddr::to_string))
             .unwrap_or_else(|| "unnamed".to_owned())
     }
 

@@ -84,7 +84,8 @@ impl CertificateStore {
         for kind in [problems::NO_CERTIFICATE, problems::BAD_CERTIFICATE_FILE] {
             let problem = problem.clone().filter(|problem| problem.kind == kind);
             self.reporter.replace_with(kind, problem, |problem| {
-                let (problem, hint) = (problem.kind.code, &problem.remedy);
+                let hint = &problem.remedy;
+                let problem = problem.kind.code;
                 if is_empty {
                     tracing::warn!(
                         plugin = "tls",

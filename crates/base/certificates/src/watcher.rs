@@ -145,24 +145,20 @@ impl CertificateWatcher {
             }
             certificates.extend(store.certificates());
             leftovers.extend(leftover_labels(&store, now));
-            let paths = store
-                .origin()
-                .paths()
-                .into_iter()
-                .filter(|path| is_stale_mount(path));
-            stale.extend(paths.map(|path| stale_mount(&path.to_string_lossy()).with_plugin("tls")));
+            for path in store.origin().paths() {
+                if is_stale_mount(path) {
+                    stale.push(stale_mount(&path.to_string_lossy()).with_plugin("tls"));
+                }
+            }
         }
         self.reporter.replace(STALE_MOUNT, stale);
         // Among certificates with the same label, the one that expires last wins.
         certificates.sort_by_key(|certificate| certificate.validity.end);
-        self.report(
-            &certificates
-                .into_iter()
-                .map(|it| (it.label(), it))
-                .collect(),
-            &leftovers,
-            now,
-        );
+        let by_label = certificates
+            .into_iter()
+            .map(|certificate| (certificate.label(), certificate))
+            .collect();
+        self.report(&by_label, &leftovers, now);
     }
 
     /// Updates the expiry metric, and raises problems for invalid, expiring and untrusted
@@ -193,11 +189,19 @@ impl CertificateWatcher {
             let problem = problems::validity_problem(name, reason);
             raised.push((problem.kind, name.as_str()));
             self.reporter.raise_with(problem, |problem| {
-                let (problem, hint) = (problem.kind.code, &problem.remedy);
+                let hint = &problem.remedy;
+                let problem = problem.kind.code;
                 if matches!(reason, CertificateWarning::Expiring(_)) {
                     warn!(plugin = "tls", name, %reason, problem, hint, "certificate expires soon");
                 } else {
-                    error!(plugin = "tls", name, %reason, problem, hint, "certificate is not valid");
+                    error!(
+                        plugin = "tls",
+                        name,
+                        %reason,
+                        problem,
+                        hint,
+                        "certificate is not valid"
+                    );
                 }
             });
         }
@@ -231,9 +235,12 @@ impl CertificateWatcher {
 fn leftover_labels(store: &CertificateStore, now: SystemTime) -> Vec<String> {
     let all = store.certificates();
     let has_valid = store.origin().is_proxy() && all.iter().any(|it| it.validity.contains(&now));
+    if !has_valid {
+        return Vec::new();
+    }
     all.iter()
-        .filter(|it| has_valid && !it.is_used.load(Ordering::Relaxed))
-        .map(|it| it.label())
+        .filter(|certificate| !certificate.is_used.load(Ordering::Relaxed))
+        .map(|certificate| certificate.label())
         .collect()
 }
 
