@@ -104,9 +104,10 @@ impl HostPort {
     }
 
     async fn connect(&self) -> io::Result<TcpStream> {
-        let found = look_up(&self.host, self.port).await;
-        let unresolved = |error| io::Error::other(format!("cannot resolve {}: {error}", self.host));
-        connect_tcp(found.map_err(unresolved)?.addresses, CONNECT_TIMEOUT).await
+        let found = look_up(&self.host, self.port)
+            .await
+            .map_err(|error| io::Error::other(format!("cannot resolve {}: {error}", self.host)))?;
+        connect_tcp(found.addresses, CONNECT_TIMEOUT).await
     }
 }
 

@@ -135,8 +135,10 @@ mod tests {
 
     /// Builds a body that arrives in frames of `size` bytes.
     fn body(text: &[u8], size: usize) -> impl Body<Data = Bytes, Error = HttpError> + Unpin {
-        let frame = |piece: &[u8]| Ok(Frame::data(Bytes::copy_from_slice(piece)));
-        let frames: Vec<_> = text.chunks(size).map(frame).collect();
+        let frames: Vec<_> = text
+            .chunks(size)
+            .map(|piece| Ok(Frame::data(Bytes::copy_from_slice(piece))))
+            .collect();
         StreamBody::new(stream::iter(frames))
     }
 }

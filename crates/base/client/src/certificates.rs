@@ -218,9 +218,15 @@ pub fn parse_authorities(path: &Path, text: &[u8]) -> Result<RootCertStore, Cert
 ///
 /// Fails if the bundle cannot be read or contains no certificate.
 pub fn system_authorities() -> Result<Option<RootCertStore>, CertificateError> {
-    let named = std::env::var_os(AUTHORITIES_VARIABLE).map(PathBuf::from);
-    let usual = || SYSTEM_AUTHORITIES.iter().map(PathBuf::from);
-    let Some(path) = named.or_else(|| usual().find(|path| path.is_file())) else {
+    let path = std::env::var_os(AUTHORITIES_VARIABLE)
+        .map(PathBuf::from)
+        .or_else(|| {
+            SYSTEM_AUTHORITIES
+                .iter()
+                .map(PathBuf::from)
+                .find(|path| path.is_file())
+        });
+    let Some(path) = path else {
         return Ok(None);
     };
     let mut authorities = RootCertStore::empty();

@@ -159,8 +159,9 @@ impl HostAddresses {
 }
 
 fn parse_name(host: &str) -> Result<Name, LookupError> {
-    let name = Name::from_str_relaxed(host).ok();
-    name.filter(|name| name.num_labels() > 0)
+    Name::from_str_relaxed(host)
+        .ok()
+        .filter(|name| name.num_labels() > 0)
         .ok_or(LookupError::InvalidName)
 }
 

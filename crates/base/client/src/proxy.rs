@@ -50,8 +50,9 @@ impl HttpProxy {
     ///
     /// Fails if the variable that applies is not the URL of an HTTP proxy.
     pub fn from_environment(server: &HostPort) -> Result<Option<Self>, ProxyError> {
-        let variable = |name: &str| Some(std::env::var_os(name)?.to_string_lossy().into_owned());
-        Self::choose(server, variable)
+        Self::choose(server, |name| {
+            std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
+        })
     }
 
     fn choose(
@@ -61,7 +62,7 @@ impl HttpProxy {
         let first_set = |names: [&'static str; 2]| {
             names
                 .into_iter()
-                .filter_map(|it| Some((it, variable(it)?)))
+                .filter_map(|name| Some((name, variable(name)?)))
                 .find(|(_, value)| !value.is_empty())
         };
         let Some((name, url)) = first_set(["HTTPS_PROXY", "https_proxy"]) else {
@@ -210,8 +211,12 @@ mod tests {
 
     /// Returns the address of the proxy for `host`, `direct`, or the error.
     fn choose(host: &str, variables: &[(&str, &str)]) -> String {
-        let variable = |name: &str| Some(variables.iter().find(|it| it.0 == name)?.1.to_owned());
-        match HttpProxy::choose(&HostPort::parse(host, 443).unwrap(), variable) {
+        let server = HostPort::parse(host, 443).unwrap();
+        let chosen = HttpProxy::choose(&server, |wanted| {
+            let (_, value) = variables.iter().find(|(name, _)| *name == wanted)?;
+            Some((*value).to_owned())
+        });
+        match chosen {
             Ok(Some(proxy)) => proxy.address.to_string(),
             Ok(None) => "direct".to_owned(),
             Err(error) => error.to_string(),

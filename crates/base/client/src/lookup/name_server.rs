@@ -124,16 +124,19 @@ async fn query(
     settings.use_hosts_file = ResolveHosts::Never;
 
     let lookup = builder.build()?.lookup(name.clone(), rtype).await?;
-    let records = lookup.answers().iter();
+    let records = lookup.answers();
     let addresses: Vec<_> = records
-        .clone()
-        .filter_map(|it| it.data.ip_addr())
+        .iter()
+        .filter_map(|record| record.data.ip_addr())
         .map(|ip| SocketAddr::new(ip, 0))
         .collect();
     if addresses.is_empty() {
         return Err(QueryFailure::NoAddress(ResponseCode::NoError));
     }
-    let ttl = records.map(|it| Duration::from_secs(it.ttl.into())).min();
+    let ttl = records
+        .iter()
+        .map(|record| Duration::from_secs(record.ttl.into()))
+        .min();
     Ok(HostAddresses { addresses, ttl })
 }
 

@@ -117,7 +117,9 @@ fn search_domains_and_ndots_decide_the_order_of_names() {
 async fn both_families_are_returned_with_the_lowest_ttl() {
     let server = start(|query| match query.qtype {
         Rtype::A => ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send(),
-        _ => (ReplyBuilder::to(query).answer(Rtype::AAAA, 30, &V6.octets())).send(),
+        _ => ReplyBuilder::to(query)
+            .answer(Rtype::AAAA, 30, &V6.octets())
+            .send(),
     })
     .await;
     let found = look_up_at(server.addr(), "web.test", 80, TEST_TIMEOUT)
@@ -198,10 +200,12 @@ async fn a_closed_port_is_reported_as_such() {
 async fn the_search_continues_after_a_denial_but_not_after_a_failure() {
     let server = start(|query| {
         let is_within = |zone: &str| query.qname.is_within(&zone.parse().unwrap());
-        match () {
-            () if is_within("wildcard.test") => answer(query),
-            () if is_within("down.test") => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
-            () => ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send(),
+        if is_within("wildcard.test") {
+            answer(query)
+        } else if is_within("down.test") {
+            ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send()
+        } else {
+            ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send()
         }
     })
     .await;
