@@ -82,8 +82,8 @@ pub fn count_written_zones(blocks: &[RawServerBlock], sink: &mut Diagnostics) {
         let addresses = block
             .directives
             .iter()
-            .filter(|it| it.name.text == "bind")
-            .map(|it| it.arguments.len())
+            .filter(|directive| directive.name.text == "bind")
+            .map(|bind| bind.arguments.len())
             .sum::<usize>()
             .max(1);
         for key in &block.keys {
@@ -93,11 +93,12 @@ pub fn count_written_zones(blocks: &[RawServerBlock], sink: &mut Diagnostics) {
             }
         }
         for directive in &block.directives {
-            let properties = directive.block.iter().flatten().filter(|property| {
-                let is_named = |name: &&str| property.name.text.eq_ignore_ascii_case(name);
-                !ADDRESS_LISTS.iter().any(is_named)
-            });
-            let words = properties.flat_map(|property| &property.arguments);
+            let words = directive
+                .block
+                .iter()
+                .flatten()
+                .filter(|property| !is_address_list(&property.name.text))
+                .flat_map(|property| &property.arguments);
             for word in directive.arguments.iter().chain(words) {
                 if zones_of_range(word).is_some_and(|it| !sink.count_zones(it, &word.position)) {
                     return;
@@ -105,6 +106,12 @@ pub fn count_written_zones(blocks: &[RawServerBlock], sink: &mut Diagnostics) {
             }
         }
     }
+}
+
+fn is_address_list(property: &str) -> bool {
+    ADDRESS_LISTS
+        .iter()
+        .any(|name| property.eq_ignore_ascii_case(name))
 }
 
 fn zones_of_range(word: &Token) -> Option<usize> {

@@ -253,8 +253,9 @@ impl Diagnostics {
         message: impl Into<String>,
     ) {
         self.warn(position, message);
-        let is_new = || self.ignored.iter().all(|it| it.position != *position);
-        if self.ignored.len() < MAX_DIAGNOSTICS && is_new() {
+        if self.ignored.len() < MAX_DIAGNOSTICS
+            && self.ignored.iter().all(|known| known.position != *position)
+        {
             self.ignored.push(IgnoredDirective {
                 directive,
                 extent,
@@ -332,10 +333,9 @@ impl Diagnostics {
 
     /// Iterates over the positions of all errors and then all warnings.
     fn positions(&self) -> impl Iterator<Item = &SourcePosition> {
-        self.errors
-            .iter()
-            .map(|error| &error.position)
-            .chain(self.warnings.iter().map(|warning| &warning.position))
+        let errors = self.errors.iter().map(|error| &error.position);
+        let warnings = self.warnings.iter().map(|warning| &warning.position);
+        errors.chain(warnings)
     }
 }
 

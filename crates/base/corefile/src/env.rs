@@ -146,19 +146,18 @@ fn replace(
 
 /// Returns the value of a variable. If it is unset, warns and returns an empty string.
 fn look_up(name: &str, token: &Token, env: Env<'_>, sink: &mut Diagnostics) -> String {
-    let value = env.value(name);
-    value
-        .inspect(|value| sink.secrets.add_variable(name, value))
-        .unwrap_or_else(|| {
-            sink.warn(
-            &token.position,
-            format!(
-                "environment variable '{name}' is not set: read as empty (to set a default, write \
-                 {{${name}:value}})"
-            ),
-        );
-            String::new()
-        })
+    if let Some(value) = env.value(name) {
+        sink.secrets.add_variable(name, &value);
+        return value;
+    }
+    sink.warn(
+        &token.position,
+        format!(
+            "environment variable '{name}' is not set: read as empty (to set a default, write \
+             {{${name}:value}})"
+        ),
+    );
+    String::new()
 }
 
 /// The limit on substitutions in one token, which stops reference loops.

@@ -160,10 +160,9 @@ impl DirectiveSyntax {
 
     /// Returns the names of the directive's properties.
     pub fn property_names(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let named = |property: &&PropertySyntax| !matches!(property.value, TomlValueKind::Lines);
         self.properties
             .iter()
-            .filter(named)
+            .filter(|property| !matches!(property.value, TomlValueKind::Lines))
             .map(PropertySyntax::name)
     }
 

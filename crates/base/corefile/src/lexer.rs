@@ -124,14 +124,18 @@ impl Lexer<'_> {
     /// Returns the hint for a `#` directly after `text`, where it starts a comment.
     fn remedy(&self, text: &str) -> String {
         let names_upstreams = self.line_has("forward") || self.line_has("resolver");
-        let end = |next: char| next.is_whitespace() || next == ',';
-        let rest = self.chars.as_str().split(end).next().unwrap_or_default();
-        foreign_syntax::translate_upstream(&format!("{text}{rest}"))
-            .filter(|_| names_upstreams)
-            .map_or_else(
-                || "; quote the word if the '#' is part of it".to_owned(),
-                |upstream| format!(", to the end of the line; write {upstream}"),
-            )
+        let rest = self
+            .chars
+            .as_str()
+            .split(|next: char| next.is_whitespace() || next == ',')
+            .next()
+            .unwrap_or_default();
+        match foreign_syntax::translate_upstream(&format!("{text}{rest}")) {
+            Some(upstream) if names_upstreams => {
+                format!(", to the end of the line; write {upstream}")
+            }
+            _ => "; quote the word if the '#' is part of it".to_owned(),
+        }
     }
 
     /// Reads to the closing quote. Only `\"` is an escape.

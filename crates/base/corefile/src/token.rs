@@ -92,7 +92,7 @@ impl RawDirective {
             .iter()
             .flatten()
             .flat_map(|line| std::iter::once(&line.name).chain(&line.arguments));
-        self.arguments.iter().chain(lines).map(|it| &*it.text)
+        self.arguments.iter().chain(lines).map(|token| &*token.text)
     }
 }
 

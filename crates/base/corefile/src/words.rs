@@ -190,13 +190,16 @@ impl<'a> ArgumentCursor<'a> {
     /// Builds the error for a wrong number of arguments, with an optional reason and the expected
     /// syntax.
     fn argument_error_because(&self, why: Option<&str>) -> ConfigError {
-        let syntax = self.plugin.form.syntax_of(&self.name.text);
-        let syntax = syntax.map(|syntax| format!("write '{syntax}'"));
-        let remedy = why.into_iter().chain(syntax.as_deref());
-        let remedy = match remedy.collect::<Vec<_>>().join(": ") {
-            remedy if remedy.is_empty() => remedy,
-            remedy => format!(" ({remedy})"),
-        };
+        let syntax = self
+            .plugin
+            .form
+            .syntax_of(&self.name.text)
+            .map(|syntax| format!("write '{syntax}'"));
+        let hints: Vec<_> = why.into_iter().chain(syntax.as_deref()).collect();
+        let mut remedy = hints.join(": ");
+        if !remedy.is_empty() {
+            remedy = format!(" ({remedy})");
+        }
         self.error(format!(
             "Wrong argument count or unexpected line ending after '{}'{remedy}",
             self.current.text
