@@ -197,7 +197,8 @@ mod tests {
             local: Some(local(text, 0)),
             segment: 0,
         };
-        let (plain, mapped) = (of("192.0.2.1").write(), of("::ffff:192.0.2.1").write());
+        let plain = of("192.0.2.1").write();
+        let mapped = of("::ffff:192.0.2.1").write();
         assert_eq!(plain.as_slice(), mapped.as_slice());
     }
 

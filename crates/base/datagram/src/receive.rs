@@ -84,24 +84,24 @@ impl<P: SockaddrLike> DatagramBatchReceiver<P> {
                 ]
             })
             .collect();
-        let headers =
-            peers
-                .iter_mut()
-                .zip(&mut controls)
-                .zip(&mut parts)
-                .map(|((peer, control), parts)| {
-                    let mut header = empty_header();
-                    header.msg_name = ptr::from_mut(peer).cast();
-                    header.msg_iov = parts.as_mut_ptr();
-                    header.msg_iovlen = 2;
-                    header.msg_control = control.as_mut_ptr().cast();
-                    libc::mmsghdr {
-                        msg_hdr: header,
-                        msg_len: 0,
-                    }
-                });
+        let headers = peers
+            .iter_mut()
+            .zip(&mut controls)
+            .zip(&mut parts)
+            .map(|((peer, control), parts)| {
+                let mut header = empty_header();
+                header.msg_name = ptr::from_mut(peer).cast();
+                header.msg_iov = parts.as_mut_ptr();
+                header.msg_iovlen = 2;
+                header.msg_control = control.as_mut_ptr().cast();
+                libc::mmsghdr {
+                    msg_hdr: header,
+                    msg_len: 0,
+                }
+            })
+            .collect();
         Self {
-            headers: headers.collect(),
+            headers,
             octets,
             max_len,
             peers,
