@@ -136,8 +136,10 @@ impl EtcdClient {
     pub async fn granted_seconds(&self, id: i64) -> Result<Option<u64>, EtcdError> {
         let path = "/etcdserverpb.Lease/LeaseTimeToLive";
         let response: LeaseTimeToLiveResponse = self.call(path, LeaseRequest { id }).await?;
-        let granted = u64::try_from(response.granted_ttl).ok();
-        Ok(granted.filter(|_| response.ttl >= 0))
+        if response.ttl < 0 {
+            return Ok(None);
+        }
+        Ok(u64::try_from(response.granted_ttl).ok())
     }
 
     /// Returns the open connection, or tries each endpoint once to open one.

@@ -100,7 +100,7 @@ pub(crate) fn root_cause(mut error: &(dyn Error + 'static)) -> String {
 pub(crate) fn printable(message: &str) -> String {
     message
         .chars()
-        .filter(|it| !it.is_control())
+        .filter(|character| !character.is_control())
         .take(MAX_MESSAGE_LENGTH)
         .collect()
 }

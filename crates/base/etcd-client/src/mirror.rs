@@ -237,7 +237,8 @@ impl Mirror {
         }
         consumer.finish_load(revision).await;
         let mut status = self.handle.lock();
-        (status.revision, status.keys) = (Some(revision), sizes.keys());
+        status.revision = Some(revision);
+        status.keys = sizes.keys();
         self.position = Some(CopyPosition { revision, sizes });
         Ok(probe)
     }
@@ -270,7 +271,10 @@ impl Mirror {
         events: Vec<Event>,
         consumer: &mut impl MirrorConsumer,
     ) -> Result<(), EtcdError> {
-        let Some(position) = self.position.as_mut().filter(|_| !events.is_empty()) else {
+        if events.is_empty() {
+            return Ok(());
+        }
+        let Some(position) = &mut self.position else {
             return Ok(());
         };
         let mut changes = Vec::with_capacity(events.len());
@@ -288,7 +292,8 @@ impl Mirror {
         position.sizes.check(self.limits)?;
         consumer.apply(position.revision, changes).await;
         let mut status = self.handle.lock();
-        (status.revision, status.keys) = (Some(position.revision), position.sizes.keys());
+        status.revision = Some(position.revision);
+        status.keys = position.sizes.keys();
         Ok(())
     }
 }

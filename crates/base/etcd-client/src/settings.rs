@@ -84,15 +84,19 @@ impl ConnectionSettings {
         let name = words.current();
         match name.text.as_str() {
             "endpoint" => {
-                let endpoints = words.expect_rest()?.iter().map(|token| {
-                    // Otherwise, the password after it would be looked up as a host name.
-                    if matches!(&*token.text, "credentials" | "tls") {
-                        let message = format!("put '{}' on a line of its own", token.text);
-                        return Err(words.error_at(token, message));
-                    }
-                    parse_endpoint(&token.text).map_err(|message| words.error_at(token, message))
-                });
-                self.endpoints = endpoints.collect::<Result<_, _>>()?;
+                self.endpoints = words
+                    .expect_rest()?
+                    .iter()
+                    .map(|token| {
+                        // Otherwise, the password after it would be looked up as a host name.
+                        if matches!(&*token.text, "credentials" | "tls") {
+                            let message = format!("put '{}' on a line of its own", token.text);
+                            return Err(words.error_at(token, message));
+                        }
+                        parse_endpoint(&token.text)
+                            .map_err(|message| words.error_at(token, message))
+                    })
+                    .collect::<Result<_, _>>()?;
             }
             "credentials" => {
                 // The usual error for wrong arguments quotes one, which may be the password.

@@ -38,10 +38,12 @@ impl Transaction {
 
     /// Writes a key that etcd deletes when `lease` ends.
     pub fn put_leased(&mut self, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>, lease: i64) {
-        let key = key.into();
-        let value = value.into();
         self.0.success.push(RequestOp {
-            put: Some(PutRequest { key, value, lease }),
+            put: Some(PutRequest {
+                key: key.into(),
+                value: value.into(),
+                lease,
+            }),
             ..RequestOp::default()
         });
     }
