@@ -117,11 +117,10 @@ impl ComparisonBuilder {
 
 /// Reads an address, which may be in brackets.
 fn address(text: &str) -> Option<IpAddr> {
-    let address: IpAddr = text
+    let bare = text
         .strip_prefix('[')
-        .and_then(|it| it.strip_suffix(']'))
-        .unwrap_or(text)
-        .parse()
-        .ok()?;
+        .and_then(|rest| rest.strip_suffix(']'))
+        .unwrap_or(text);
+    let address: IpAddr = bare.parse().ok()?;
     Some(address.to_canonical())
 }

@@ -95,7 +95,7 @@ impl QueryCondition {
                 .iter()
                 .map(Self::client_networks)
                 .collect::<Option<Vec<_>>>()
-                .map(|it| it.concat()),
+                .map(|networks| networks.concat()),
             _ => None,
         }
     }

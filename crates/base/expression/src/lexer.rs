@@ -109,14 +109,17 @@ impl Lexer<'_> {
         let mut digits = String::from(first);
         let is_part = |next: char| next == '.' || is_part_of_name(next);
         digits.extend(std::iter::from_fn(|| self.next_char_if(is_part)));
-        let number = digits.replace('_', "").parse();
-        number.map(TokenKind::Number).map_err(|_| {
-            let remedy = "numbers must be integers, and a string needs quotes";
-            error(
-                at,
-                format!("'{digits}' is not a valid number: {remedy}: '...'"),
-            )
-        })
+        digits
+            .replace('_', "")
+            .parse()
+            .map(TokenKind::Number)
+            .map_err(|_| {
+                let remedy = "numbers must be integers, and a string needs quotes";
+                error(
+                    at,
+                    format!("'{digits}' is not a valid number: {remedy}: '...'"),
+                )
+            })
     }
 
     /// Lexes a symbol of one or two characters.

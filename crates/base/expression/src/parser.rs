@@ -78,12 +78,8 @@ pub(crate) fn parse(
 impl ExpressionParser {
     /// Parses a subexpression at the lowest precedence level: `||`, then `&&`.
     fn term(&mut self) -> Result<Subexpression, ExpressionError> {
-        let join = QueryCondition::Any as fn(_) -> _;
-        let operators = ["||", "or"];
-        self.joined(join, operators, |parser| {
-            let join = QueryCondition::All as fn(_) -> _;
-            let operators = ["&&", "and"];
-            parser.joined(join, operators, Self::comparison)
+        self.joined(QueryCondition::Any, ["||", "or"], |parser| {
+            parser.joined(QueryCondition::All, ["&&", "and"], Self::comparison)
         })
     }
 
@@ -330,15 +326,17 @@ impl BinaryOperator {
                 let SubexpressionValue::List(list) = right.value else {
                     return Err(error(right.at, "a list is expected here: ['A', 'AAAA']"));
                 };
-                let found = list.into_iter().map(|item| {
-                    let left = Subexpression {
-                        at: left.at,
-                        value: left.value.copied(),
-                    };
-                    let item_at = item.at;
-                    build_comparison(left, ComparisonOp::Equal, item, item_at, comparer)
-                });
-                found.collect::<Result<_, _>>().map(QueryCondition::Any)
+                list.into_iter()
+                    .map(|item| {
+                        let left = Subexpression {
+                            at: left.at,
+                            value: left.value.copied(),
+                        };
+                        let item_at = item.at;
+                        build_comparison(left, ComparisonOp::Equal, item, item_at, comparer)
+                    })
+                    .collect::<Result<_, _>>()
+                    .map(QueryCondition::Any)
             }
             Self::Matches => {
                 let position = right.at;

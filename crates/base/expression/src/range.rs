@@ -12,8 +12,8 @@ pub fn parse_range(text: &str) -> Option<IpNet> {
     let range = text
         .parse::<IpNet>()
         .ok()
-        .or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))?;
-    let range = range.trunc();
+        .or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))?
+        .trunc();
     if let IpNet::V6(range) = range
         && let Some(address) = range.addr().to_ipv4_mapped()
     {

@@ -212,8 +212,10 @@ fn client_networks_are_found_only_where_they_are_required() {
         (format!("!{one}"), None),
         ("incidr(server_ip(), '10.1.0.0/16')".to_owned(), None),
     ] {
-        let networks = Expression::parse(&text).unwrap().client_networks();
-        let networks = networks.map(|networks| format!("{networks:?}"));
+        let networks = Expression::parse(&text)
+            .unwrap()
+            .client_networks()
+            .map(|networks| format!("{networks:?}"));
         assert_eq!(networks.as_deref(), expected, "{text}");
     }
 }
