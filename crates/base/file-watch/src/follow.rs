@@ -269,13 +269,16 @@ impl FileMonitor {
     }
 
     fn unreadable_paths(&self) -> BTreeSet<Arc<str>> {
-        let unreadable = self.errors().into_iter().filter(|it| {
-            matches!(
-                it.kind,
-                PathErrorKind::TooLarge | PathErrorKind::Unreadable(..)
-            )
-        });
-        unreadable.map(|it| it.path).collect()
+        self.errors()
+            .into_iter()
+            .filter(|error| {
+                matches!(
+                    error.kind,
+                    PathErrorKind::TooLarge | PathErrorKind::Unreadable(..)
+                )
+            })
+            .map(|error| error.path)
+            .collect()
     }
 }
 
@@ -283,13 +286,14 @@ impl FileMonitor {
 /// which are not configured. Blocks.
 fn has_unread_siblings(target: &FileMonitorConfig) -> bool {
     let is_optional = |path: &&str| target.optional.contains(path);
-    target
+    let missing_files = target
         .paths
         .iter()
         .map(String::as_str)
         .filter(is_optional)
         .map(Path::new)
-        .filter(|path| !path.exists())
+        .filter(|path| !path.exists());
+    missing_files
         .filter_map(|path| path.parent()?.to_str())
         .filter(is_optional)
         .any(|directory| {
@@ -303,11 +307,12 @@ fn has_unread_siblings(target: &FileMonitorConfig) -> bool {
 
 /// Returns the listed files that are bind mounts whose source has been replaced. Blocks the thread.
 fn stale_mounts(listings: &[PathListing]) -> Vec<Arc<str>> {
-    let files = listings.iter().flat_map(|listing| match listing {
-        PathListing::Files { found, .. } => found.as_slice(),
-        PathListing::Missing | PathListing::Unreadable(_) => &[],
-    });
-    files
+    listings
+        .iter()
+        .flat_map(|listing| match listing {
+            PathListing::Files { found, .. } => found.as_slice(),
+            PathListing::Missing | PathListing::Unreadable(_) => &[],
+        })
         .filter(|file| is_stale_mount(Path::new(&*file.path)))
         .map(|file| Arc::clone(&file.path))
         .collect()

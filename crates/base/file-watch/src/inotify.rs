@@ -110,7 +110,7 @@ impl InotifySubscription {
         let own = self.watches.get(&path).map(|watch| (*watch, None));
         let entry = path
             .parent()
-            .and_then(|it| self.watches.get(it))
+            .and_then(|directory| self.watches.get(directory))
             .map(|watch| (*watch, path.file_name().map(OsStr::to_owned)));
         let mut table = self.instance.table.lock();
         // The thread may not have read the event of a write that the caller has already seen.

@@ -47,10 +47,8 @@ pub(crate) fn report_paths(
     let described: Vec<_> = path_errors
         .iter()
         .filter_map(|path_error| {
-            Some((
-                path_error,
-                path_problem(target, path_error, has_unread_siblings)?,
-            ))
+            let problem = path_problem(target, path_error, has_unread_siblings)?;
+            Some((path_error, problem))
         })
         .collect();
     for kind in [FILE_MISSING, FILE_UNREADABLE, FILE_TOO_LARGE, NO_FILES] {
@@ -86,7 +84,8 @@ pub fn log_path(target: &FileMonitorConfig, path_error: &PathError, problem: &Pr
     let plugin = target.plugin;
     let kind = target.kind;
     let path = &path_error.path;
-    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+    let hint = &*problem.remedy;
+    let problem = problem.kind.code;
     let error = match &path_error.kind {
         PathErrorKind::Missing => {
             return warn!(plugin, problem, hint, "{}: {path}", target.missing);
@@ -94,12 +93,25 @@ pub fn log_path(target: &FileMonitorConfig, path_error: &PathError, problem: &Pr
         PathErrorKind::Empty => return info!(plugin, %path, problem, hint, "no files to read"),
         PathErrorKind::TooMany => {
             let limit = target.selection.max_files;
-            return warn!(plugin, %path, problem, hint, "more than {limit} files, the first by name are read");
+            return warn!(
+                plugin,
+                %path,
+                problem,
+                hint,
+                "more than {limit} files, the first by name are read"
+            );
         }
         PathErrorKind::TooLarge => &format!("larger than {} MiB", target.max_size >> 20),
         PathErrorKind::Unreadable(_, error) => error,
     };
-    warn!(plugin, file = %path, error, problem, hint, "{kind} cannot be read, what was read before stays in effect");
+    warn!(
+        plugin,
+        file = %path,
+        error,
+        problem,
+        hint,
+        "{kind} cannot be read, what was read before stays in effect"
+    );
 }
 
 /// Returns a sentence that says what is wrong with a path.
@@ -207,7 +219,8 @@ pub(crate) fn raise_watch_fails(
         })
         .with_plugin(plugin);
     reporter.raise_with(problem, |problem| {
-        let (problem, hint) = (problem.kind.code, &*problem.remedy);
+        let hint = &*problem.remedy;
+        let problem = problem.kind.code;
         warn!(plugin, %error, problem, hint, "changes are found by looking every reload interval");
     });
 }
@@ -293,19 +306,26 @@ fn path_problem(
             .with_plugin(target.plugin)
     };
     Some(match path_error.kind {
-        PathErrorKind::Missing if is_optional && has_unread_siblings => {
-            problem(FILE_MISSING, "The other files in its directory are not read.").with_remedy(
-                "To read them all, name the directory in the configuration or in HOSTS_DIRECTORY.",
-            )
-        }
+        PathErrorKind::Missing if is_optional && has_unread_siblings => problem(
+            FILE_MISSING,
+            "The other files in its directory are not read.",
+        )
+        .with_remedy(
+            "To read them all, name the directory in the configuration or in HOSTS_DIRECTORY.",
+        ),
         PathErrorKind::Missing if is_optional && !path_error.has_old_content => {
-            problem(NO_FILES, "This default path is optional.")
-                .with_remedy("Nothing needs to be done unless you expect names from there. In that case, create or mount it.")
+            problem(NO_FILES, "This default path is optional.").with_remedy(
+                "Nothing needs to be done unless you expect names from there. In that case, \
+                 create or mount it.",
+            )
         }
         PathErrorKind::Missing => problem(FILE_MISSING, consequence),
         PathErrorKind::Empty if is_optional => return None,
         PathErrorKind::Empty => problem(NO_FILES, ""),
-        PathErrorKind::TooMany => problem(FILE_TOO_LARGE, "Files are read in name order, up to the limit."),
+        PathErrorKind::TooMany => problem(
+            FILE_TOO_LARGE,
+            "Files are read in name order, up to the limit.",
+        ),
         PathErrorKind::TooLarge => problem(FILE_TOO_LARGE, consequence),
         PathErrorKind::Unreadable(..) => problem(FILE_UNREADABLE, consequence),
     })

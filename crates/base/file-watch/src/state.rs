@@ -227,7 +227,7 @@ impl FileTracker {
     pub(crate) fn is_being_written(&self, path: &str) -> bool {
         self.entries
             .get(path)
-            .is_some_and(|it| it.emptied.is_some() || (it.is_open && it.due.is_some()))
+            .is_some_and(|entry| entry.emptied.is_some() || (entry.is_open && entry.due.is_some()))
     }
 
     /// Records the outcome of a read request.
@@ -389,12 +389,15 @@ impl TrackedFile {
             self.emptied = None;
         }
         let due = self.due.is_some_and(|due| due <= now);
+        if due || self.forgotten {
+            return true;
+        }
         // Only a successful read clears an error, and a change of permissions does not change the
         // stamp.
         let differs = self.error.is_some() || self.loaded.is_none_or(|seen| seen.stamp != stamp);
         // A file with a scheduled retry is not read before then, unless it changes.
-        let waited_for = self.due.is_some() && !due && known == Some(stamp);
-        (differs && !waited_for) || due || self.forgotten
+        let waited_for = self.due.is_some() && known == Some(stamp);
+        differs && !waited_for
     }
 
     /// Builds the request to read the file, and clears its timers.
@@ -404,12 +407,13 @@ impl TrackedFile {
             .size_changed
             .is_none_or(|since| now.saturating_duration_since(since) >= SETTLED_AFTER);
         let had_content = self.loaded.is_some_and(|seen| seen.has_content);
+        let digest = match self.loaded {
+            Some(seen) if !self.forgotten => Some(seen.digest),
+            _ => None,
+        };
         FileReadRequest {
             path,
-            digest: self
-                .loaded
-                .map(|seen| seen.digest)
-                .filter(|_| !self.forgotten),
+            digest,
             settled,
             may_be_empty: !had_content || self.emptied.take().is_some(),
         }

@@ -151,8 +151,9 @@ fn subscribe(
     let (subscription, mut errors) = InotifySubscription::new(&watch_paths, wake)?;
     let failed = errors.len();
     let all = watch_paths.paths().count();
-    let last = errors.pop();
-    let shortfall = last.map(|cause| WatchError::Partial { failed, all, cause });
+    let shortfall = errors
+        .pop()
+        .map(|cause| WatchError::Partial { failed, all, cause });
     Ok((subscription, watch_paths, shortfall))
 }
 

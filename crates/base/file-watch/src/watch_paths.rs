@@ -63,7 +63,7 @@ impl WatchPaths {
         self.0
             .get(directory)
             .into_iter()
-            .flat_map(|it| &it.names)
+            .flat_map(|watched| &watched.names)
             .map(OsString::as_os_str)
     }
 

@@ -62,8 +62,9 @@ impl FileWriteWatch {
         let writers = self.watcher.writers();
         let path = Arc::clone(&self.path);
         let now = Instant::now().into_std();
-        let is_writing = blocking(move || writers.is_writing(&path, now));
-        is_writing.await.unwrap_or(false)
+        blocking(move || writers.is_writing(&path, now))
+            .await
+            .unwrap_or(false)
     }
 }
 

@@ -88,11 +88,10 @@ impl InotifySubscriberTable {
     pub(super) fn handle(&mut self, key: InotifyWatchKey, event: ReadFlags, now: Instant) {
         if event.contains(ReadFlags::QUEUE_OVERFLOW) {
             self.written.clear();
-            return self
-                .subscribers
-                .values()
-                .flat_map(BTreeMap::values)
-                .for_each(|wake| wake.notify_one());
+            for wake in self.subscribers.values().flat_map(BTreeMap::values) {
+                wake.notify_one();
+            }
+            return;
         }
         self.wake(&key);
         if key.1.is_some() {
