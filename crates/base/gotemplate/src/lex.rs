@@ -82,7 +82,7 @@ pub(crate) fn segments(text: &str) -> Result<Vec<TemplateSegment<'_>>, TemplateE
             let kind = TemplateSegmentKind::Text(before);
             pieces.push(TemplateSegment { line: begin, kind });
         }
-        let ending = match skip_comment(body) {
+        let scanned = match skip_comment(body) {
             Some(ending) => ending,
             None => tokens(body).map(|(words, ending)| {
                 let kind = TemplateSegmentKind::Action(words);
@@ -90,10 +90,7 @@ pub(crate) fn segments(text: &str) -> Result<Vec<TemplateSegment<'_>>, TemplateE
                 ending
             }),
         };
-        let ending = ending.map_err(|error_kind| TemplateError {
-            line,
-            fault: error_kind,
-        })?;
+        let ending = scanned.map_err(|fault| TemplateError { line, fault })?;
         let action = after.get(..after.len() - ending.rest.len());
         line += count_lines(action.unwrap_or_default());
         rest = ending.rest;

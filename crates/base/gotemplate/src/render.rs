@@ -412,14 +412,14 @@ impl<'t> TemplateRenderer<'t> {
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('$') {
             expanded.push_str(before);
-            let (name, after) = after
+            let braced = after
                 .strip_prefix('{')
-                .and_then(|name| name.split_once('}'))
-                .unwrap_or_else(|| {
-                    let is_name = |c: char| c == '_' || c.is_ascii_alphanumeric();
-                    let end = after.find(|c| !is_name(c)).unwrap_or(after.len());
-                    after.split_at_checked(end).unwrap_or_default()
-                });
+                .and_then(|name| name.split_once('}'));
+            let (name, after) = braced.unwrap_or_else(|| {
+                let is_name = |c: char| c == '_' || c.is_ascii_alphanumeric();
+                let end = after.find(|c| !is_name(c)).unwrap_or(after.len());
+                after.split_at_checked(end).unwrap_or_default()
+            });
             if name.is_empty() {
                 expanded.push('$');
             } else {
