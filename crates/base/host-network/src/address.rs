@@ -43,24 +43,27 @@ const UNSTABLE_FLAGS: u8 = 0x01 | 0x08 | 0x20 | 0x40;
 pub fn interfaces() -> io::Result<Vec<HostInterfaceAddress>> {
     // Without IPv6 there is no table.
     let unstable = parse_unstable_addresses(&fs::read_to_string(IF_INET6).unwrap_or_default());
-    let addresses = getifaddrs()?.filter_map(|entry| {
-        let address = ip(entry.address?)?;
-        let flags = entry.flags;
-        let network = entry
-            .netmask
-            .and_then(|mask| IpNet::with_netmask(address, ip(mask)?).ok());
-        Some(HostInterfaceAddress {
-            interface: entry.interface_name,
-            address,
-            network: network.unwrap_or_else(|| address.into()),
-            is_tunnel: flags.contains(InterfaceFlags::IFF_POINTOPOINT),
-            can_broadcast: flags.contains(InterfaceFlags::IFF_UP | InterfaceFlags::IFF_BROADCAST),
-            has_neighbors: !flags
-                .intersects(InterfaceFlags::IFF_LOOPBACK | InterfaceFlags::IFF_NOARP),
-            is_stable: !unstable.contains(&address),
+    let addresses = getifaddrs()?
+        .filter_map(|entry| {
+            let address = ip(entry.address?)?;
+            let flags = entry.flags;
+            let network = entry
+                .netmask
+                .and_then(|mask| IpNet::with_netmask(address, ip(mask)?).ok());
+            Some(HostInterfaceAddress {
+                interface: entry.interface_name,
+                address,
+                network: network.unwrap_or_else(|| address.into()),
+                is_tunnel: flags.contains(InterfaceFlags::IFF_POINTOPOINT),
+                can_broadcast: flags
+                    .contains(InterfaceFlags::IFF_UP | InterfaceFlags::IFF_BROADCAST),
+                has_neighbors: !flags
+                    .intersects(InterfaceFlags::IFF_LOOPBACK | InterfaceFlags::IFF_NOARP),
+                is_stable: !unstable.contains(&address),
+            })
         })
-    });
-    Ok(addresses.collect())
+        .collect();
+    Ok(addresses)
 }
 
 impl HostInterfaceAddress {
@@ -88,10 +91,9 @@ impl HostInterfaceAddress {
             id.len() >= length && id.bytes().all(|digit| digit.is_ascii_hexdigit())
         };
         let stem = name.trim_end_matches(|last: char| last.is_ascii_digit());
-        matches!(name, "docker0" | "docker_gwbridge")
-            || has_id("br-", 12)
-            || has_id("veth", 7)
-            || stem != name && matches!(stem, "podman" | "cni-podman")
+        let is_docker = matches!(name, "docker0" | "docker_gwbridge") || has_id("br-", 12);
+        let is_podman = stem != name && matches!(stem, "podman" | "cni-podman");
+        is_docker || is_podman || has_id("veth", 7)
     }
 
     /// Returns the broadcast address if the interface is on a LAN, rather than a tunnel or

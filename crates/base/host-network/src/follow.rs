@@ -169,21 +169,29 @@ impl HostAddressConsumer {
             loop {
                 let is_used = *users.borrow_and_update() > 0;
                 let addresses = &configured & &*lost.borrow_and_update();
-                let others = foreign.difference(&addresses).filter(|_| is_used);
-                reporter.replace(
-                    FOREIGN_HOST_ADDRESS,
-                    others.map(|it| problems::foreign_address(self.plugin, *it)),
-                );
-                let found = addresses
-                    .into_iter()
-                    .filter(|_| is_used)
-                    .map(|it| problems::lost_address(self.plugin, it));
-                reporter.replace(LOST_HOST_ADDRESS, found);
+                if is_used {
+                    let foreign_problems = foreign
+                        .difference(&addresses)
+                        .map(|address| problems::foreign_address(self.plugin, *address));
+                    reporter.replace(FOREIGN_HOST_ADDRESS, foreign_problems);
+                    let lost_problems = addresses
+                        .into_iter()
+                        .map(|address| problems::lost_address(self.plugin, address));
+                    reporter.replace(LOST_HOST_ADDRESS, lost_problems);
+                } else {
+                    reporter.replace(FOREIGN_HOST_ADDRESS, None);
+                    reporter.replace(LOST_HOST_ADDRESS, None);
+                }
+
                 tokio::select! {
                     Ok(()) = lost.changed() => {}
                     Ok(()) = users.changed() => {}
                     _ = checks.tick() => {
-                        foreign = configured.iter().copied().filter(|it| is_foreign(*it)).collect();
+                        foreign = configured
+                            .iter()
+                            .copied()
+                            .filter(|address| is_foreign(*address))
+                            .collect();
                     }
                 }
             }

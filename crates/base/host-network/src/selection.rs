@@ -103,25 +103,30 @@ impl HostIps {
                 .is_some_and(|held| held.missing_since.is_none())
         };
         let is_over = |held: &SelectedAddress| {
-            let gone = held
-                .missing_since
-                .map(|gone| now.saturating_duration_since(gone));
-            gone.is_some_and(|gone| gone >= MISSING_ADDRESS_GRACE)
+            held.missing_since
+                .is_some_and(|gone| now.saturating_duration_since(gone) >= MISSING_ADDRESS_GRACE)
         };
         let has_v4 = is_present(&v4);
         let has_v6 = is_present(&v6);
         self.v4 = v4.filter(|held| !(has_v6 && is_over(held)));
         self.v6 = v6.filter(|held| !(has_v4 && is_over(held)));
+
         let selected = self.addresses();
-        let second = host.addresses.iter().filter(|it| {
-            let is_unique_local = matches!(it.address, IpAddr::V6(v6) if v6.is_unique_local());
-            (is_reachable(it.address) || is_unique_local)
-                && it.is_stable
-                && !it.is_container_bridge()
-                && !selected.contains(&it.address)
-        });
-        self.second = second.map(|it| it.address).collect();
+        self.second = host
+            .addresses
+            .iter()
+            .filter(|own| may_be_second(own))
+            .map(|own| own.address)
+            .filter(|address| !selected.contains(address))
+            .collect();
     }
+}
+
+fn may_be_second(own: &HostInterfaceAddress) -> bool {
+    if !own.is_stable || own.is_container_bridge() {
+        return false;
+    }
+    is_reachable(own.address) || matches!(own.address, IpAddr::V6(v6) if v6.is_unique_local())
 }
 
 /// Selects the address of one family, given the previous selection `held`.

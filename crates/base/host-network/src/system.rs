@@ -65,8 +65,12 @@ impl HostAddressSnapshot {
         };
         let sources: Vec<IpAddr> = ROUTE_PROBES.iter().filter_map(source).collect();
         // In a sandbox without netlink, only the source addresses are known.
-        let unattached = |source: &IpAddr| HostInterfaceAddress::new("", (*source).into());
-        let addresses = interfaces().unwrap_or_else(|_| sources.iter().map(unattached).collect());
+        let addresses = interfaces().unwrap_or_else(|_| {
+            sources
+                .iter()
+                .map(|&source| HostInterfaceAddress::new("", source.into()))
+                .collect()
+        });
         let mut host = Self {
             addresses,
             routed: Vec::new(),
@@ -91,23 +95,24 @@ impl HostAddressSnapshot {
     /// Returns the addresses that names should point to: the routed ones, each replaced by that of
     /// the LAN if it belongs to a tunnel.
     pub(crate) fn preferred(&self) -> impl Iterator<Item = &HostInterfaceAddress> + Clone {
-        let routed = self.routed.iter().filter_map(|address| self.find(*address));
-        routed.map(|routed| {
-            let on_uplink = |uplink: &String| {
-                self.addresses.iter().find(|it| {
-                    it.interface == *uplink
-                        && it.address.is_ipv4() == routed.address.is_ipv4()
-                        && !it.is_tunnel
-                        && it.is_stable
-                        && is_reachable(it.address)
-                })
-            };
-            self.uplinks
-                .iter()
-                .filter(|_| routed.is_tunnel)
-                .find_map(on_uplink)
-                .unwrap_or(routed)
-        })
+        self.routed
+            .iter()
+            .filter_map(|address| self.find(*address))
+            .map(|routed| {
+                if !routed.is_tunnel {
+                    return routed;
+                }
+                let on_uplink = |uplink: &String| {
+                    self.addresses.iter().find(|it| {
+                        it.interface == *uplink
+                            && it.address.is_ipv4() == routed.address.is_ipv4()
+                            && !it.is_tunnel
+                            && it.is_stable
+                            && is_reachable(it.address)
+                    })
+                };
+                self.uplinks.iter().find_map(on_uplink).unwrap_or(routed)
+            })
     }
 
     /// Returns the entry for `address`, if the host has that address.
@@ -147,11 +152,14 @@ pub fn is_veth(address: IpAddr) -> bool {
 /// Parses the kernel's table of routes and returns the interfaces of the default routes. Each line
 /// contains the interface and the destination, and has the metric and the mask in fields 7 and 8.
 pub(crate) fn parse_uplinks(routes: &str) -> Vec<String> {
-    let parse_line = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        [interface, "00000000", _, _, _, _, metric, "00000000", ..] => {
-            Some((metric.parse::<u32>().ok()?, interface.to_owned()))
+    let parse_line = |line: &str| {
+        let fields: Vec<_> = line.split_whitespace().collect();
+        match fields[..] {
+            [interface, "00000000", _, _, _, _, metric, "00000000", ..] => {
+                Some((metric.parse::<u32>().ok()?, interface.to_owned()))
+            }
+            _ => None,
         }
-        _ => None,
     };
     let uplinks: BTreeSet<_> = routes.lines().filter_map(parse_line).collect();
     uplinks
