@@ -170,7 +170,8 @@ mod tests {
 
     #[test]
     fn problems_are_listed_by_severity_and_then_by_age() {
-        let (mut registry, at) = (ProblemRegistry::new(), clock());
+        let mut registry = ProblemRegistry::new();
+        let at = clock();
         registry.raise(1, &Problem::new(IGNORED, "label", "t"), at(0));
         registry.raise(2, &Problem::new(BROKEN, "z", "t"), at(1));
         registry.raise(1, &Problem::new(BROKEN, "a", "t"), at(2));
@@ -179,7 +180,8 @@ mod tests {
 
     #[test]
     fn raising_again_updates_the_text_and_keeps_the_start() {
-        let (mut registry, at) = (ProblemRegistry::new(), clock());
+        let mut registry = ProblemRegistry::new();
+        let at = clock();
         let problem = Problem::new(BROKEN, "a", "t");
         assert!(registry.raise(1, &problem, at(0)));
         assert!(!registry.raise(1, &problem.clone().with_detail("3 times"), at(1)));
@@ -194,7 +196,8 @@ mod tests {
 
     #[test]
     fn a_shared_problem_is_listed_once_until_all_reporters_clear_it() {
-        let (mut registry, at) = (ProblemRegistry::new(), clock());
+        let mut registry = ProblemRegistry::new();
+        let at = clock();
         for owner in [1, 2] {
             registry.raise(owner, &Problem::new(BROKEN, "a", "t"), at(0));
         }
@@ -207,7 +210,8 @@ mod tests {
 
     #[test]
     fn a_problem_with_a_lifetime_expires_unless_it_is_raised_again() {
-        let (mut registry, at) = (ProblemRegistry::new(), clock());
+        let mut registry = ProblemRegistry::new();
+        let at = clock();
         let problem = Problem::new(BROKEN, "a", "t").with_lifetime(Duration::from_secs(60));
         registry.raise(1, &problem, at(0));
         assert!(!registry.raise(1, &problem, at(50)));
@@ -218,7 +222,8 @@ mod tests {
 
     #[test]
     fn a_full_kind_does_not_displace_others_and_reuses_expired_entries() {
-        let (mut registry, at) = (ProblemRegistry::new(), clock());
+        let mut registry = ProblemRegistry::new();
+        let at = clock();
         for number in 0..2 * MAX_PER_KIND {
             let problem = Problem::new(IGNORED, number.to_string(), "t");
             registry.raise(1, &problem.with_lifetime(Duration::from_secs(1)), at(0));

@@ -35,12 +35,13 @@ impl RepeatedFailures {
     /// Counts a failure of the problem's subject, and raises the problem once there are enough.
     pub fn on_failure(&self, problem: Problem, now: Instant) {
         let mut failures = self.failures.lock();
-        let subject = failures.entry(problem.subject.clone());
-        let subject = subject.or_insert(SubjectFailures {
-            kind: problem.kind,
-            count: 0,
-            last: now,
-        });
+        let subject = failures
+            .entry(problem.subject.clone())
+            .or_insert(SubjectFailures {
+                kind: problem.kind,
+                count: 0,
+                last: now,
+            });
         subject.count = subject.count.saturating_add(1);
         subject.last = now;
         if subject.count == MIN_FAILURES {
@@ -51,7 +52,7 @@ impl RepeatedFailures {
         }
         let oldest = failures
             .iter()
-            .min_by_key(|(_, it)| it.last)
+            .min_by_key(|(_, counted)| counted.last)
             .map(|(subject, _)| subject.clone());
         if failures.len() > MAX_SUBJECTS
             && let Some((subject, it)) = oldest.and_then(|it| failures.remove_entry(&it))

@@ -164,9 +164,12 @@ fn log_with_severity(problem: &Problem, severity: Severity) {
 
 fn log_cleared(problem: &Problem) {
     let subject = Some(&*problem.subject).filter(|subject| !subject.is_empty());
-    let plugin = problem.plugin;
-    let problem = problem.kind.code;
-    tracing::info!(plugin, problem, subject, "problem cleared");
+    tracing::info!(
+        plugin = problem.plugin,
+        problem = problem.kind.code,
+        subject,
+        "problem cleared"
+    );
 }
 
 #[cfg(test)]
@@ -197,8 +200,9 @@ mod tests {
         let reporter = ProblemReporter::new();
         let mut logged = Vec::new();
         for subjects in [["a", "b"], ["b", "c"]] {
-            let log = |problem: &Problem| logged.push(problem.subject.clone());
-            reporter.replace_with(BROKEN, subjects.map(broken), log);
+            reporter.replace_with(BROKEN, subjects.map(broken), |problem| {
+                logged.push(problem.subject.clone());
+            });
         }
         assert_eq!(logged, ["a", "b", "c"]);
         assert_eq!(["a", "b", "c"].map(is_listed), [false, true, true]);
