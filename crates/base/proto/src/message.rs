@@ -426,7 +426,9 @@ fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<ScannedRecords> {
                 walk.edns = true;
                 // The extended RCODE applies even if the options are malformed.
                 walk.extended_rcode = record.ttl.to_be_bytes()[0];
-                (walk.ede, walk.tcp_keepalive) = read_options(&record);
+                let (ede, tcp_keepalive) = read_options(&record);
+                walk.ede = ede;
+                walk.tcp_keepalive = tcp_keepalive;
             } else if !walk.edns {
                 walk.spans.push(RecordSpan {
                     start: u16::try_from(at).ok()?,
@@ -454,10 +456,12 @@ fn read_options(opt: &RawRecord<'_>) -> (Option<ExtendedDnsError>, Option<u16>) 
         .filter(|(code, _)| *code == OPTION_EDE)
         .filter_map(|(_, data)| Some(ExtendedDnsError(number(data.first_chunk()?))))
         .min_by_key(|error| !error.is_validation_failure());
-    let idle = options.find(OPTION_TCP_KEEPALIVE);
     // RFC 7828 §3.1: in a response the option holds two octets.
-    let idle = idle.and_then(|data| <&[u8; 2]>::try_from(data).ok());
-    (ede, idle.map(number))
+    let idle = options
+        .find(OPTION_TCP_KEEPALIVE)
+        .and_then(|data| <&[u8; 2]>::try_from(data).ok())
+        .map(number);
+    (ede, idle)
 }
 
 /// Reads a name that may be compressed.
@@ -485,7 +489,8 @@ fn expand_name_into<'b>(message: &[u8], at: usize, buffer: &'b mut [u8]) -> Opti
                 buffer
                     .get_mut(end..end + label.len())?
                     .copy_from_slice(label);
-                (next, end) = (next + label.len(), end + label.len());
+                next += label.len();
+                end += label.len();
                 if length == 0 {
                     return buffer.get_mut(..end);
                 }

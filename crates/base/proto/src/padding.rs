@@ -44,7 +44,10 @@ fn last_opt(message: &[u8]) -> Option<usize> {
         last = (Rtype(u16::from_be_bytes([t0, t1])) == Rtype::OPT).then_some(fixed + 8);
         at = fixed + 10 + usize::from(u16::from_be_bytes([l0, l1]));
     }
-    last.filter(|_| at == message.len())
+    if at != message.len() {
+        return None;
+    }
+    last
 }
 
 #[cfg(test)]

@@ -183,11 +183,14 @@ mod tests {
 
     use super::*;
 
+    fn label() -> impl Strategy<Value = Vec<u8>> {
+        let octet = prop_oneof![40 => b'a'..=b'z', 1 => Just(b'.'), 1 => any::<u8>()];
+        vec(octet, 1..40)
+    }
+
     proptest! {
         #[test]
-        fn both_texts_of_a_name_are_equal(
-            labels in vec(vec(prop_oneof![40 => b'a'..=b'z', 1 => Just(b'.'), 1 => any::<u8>()], 1..40), 0..6),
-        ) {
+        fn both_texts_of_a_name_are_equal(labels in vec(label(), 0..6)) {
             let mut wire = Vec::new();
             for label in labels {
                 wire.push(u8::try_from(label.len()).unwrap());

@@ -163,7 +163,8 @@ impl<'a> RrsetRef<'a> {
     pub fn rotated(self, rotation: usize) -> impl Iterator<Item = &'a [u8]> {
         let first = rotation.checked_rem(self.len()).unwrap_or(0);
         let head = RecordIter(self.0).take(first);
-        RecordIter(self.0).skip(first).chain(head)
+        let tail = RecordIter(self.0).skip(first);
+        tail.chain(head)
     }
 
     /// Returns the length of each record in octets, or `None` for types with variable-length RDATA.

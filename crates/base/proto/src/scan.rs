@@ -36,10 +36,11 @@ pub fn scan_records(message: &[u8]) -> impl Iterator<Item = ScannedRecord<'_>> {
 
 /// Returns the section of each record that the header of a message announces.
 pub(crate) fn record_sections(message: &[u8]) -> impl Iterator<Item = Section> + use<> {
-    let [.., a0, a1, n0, n1, d0, d1] = message
+    let header = message
         .first_chunk::<HEADER_LEN>()
         .copied()
         .unwrap_or_default();
+    let [.., a0, a1, n0, n1, d0, d1] = header;
     let section = |section, count| repeat_n(section, u16::from_be_bytes(count).into());
     section(Section::Answer, [a0, a1])
         .chain(section(Section::Authority, [n0, n1]))

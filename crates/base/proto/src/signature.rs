@@ -42,11 +42,11 @@ impl<'a> TsigRecord<'a> {
         for _ in 0..u16::from_be_bytes(*questions) {
             at = skip_name(message, at)? + 4;
         }
-        let records = sections
-            .iter()
-            .map(|count| usize::from(u16::from_be_bytes(*count)));
         let last = sections.last()?;
-        let count = records.sum::<usize>();
+        let count: usize = sections
+            .iter()
+            .map(|count| usize::from(u16::from_be_bytes(*count)))
+            .sum();
         for index in 1..=count {
             let record = RawRecord::read(message, at)?;
             if record.rtype == Rtype::TSIG {

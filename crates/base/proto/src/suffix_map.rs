@@ -40,7 +40,11 @@ impl<T> SuffixMap<T> {
     /// root. `name` must be in lower-case wire form.
     #[inline]
     pub fn enclosing<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = &'a T> {
-        let first = Some(name).filter(|_| !self.zones.is_empty());
+        let first = if self.zones.is_empty() {
+            None
+        } else {
+            Some(name)
+        };
         let suffixes = successors(first, |suffix| match suffix.split_first()? {
             (0, _) => None,
             (length, rest) => rest.get(usize::from(*length)..),
@@ -58,8 +62,9 @@ impl<T> SuffixMap<T> {
 
     #[inline]
     fn has_length(&self, length: usize) -> bool {
-        let word = self.lengths.get(length / 64);
-        word.is_some_and(|word| word >> (length % 64) & 1 == 1)
+        self.lengths
+            .get(length / 64)
+            .is_some_and(|word| word >> (length % 64) & 1 == 1)
     }
 }
 

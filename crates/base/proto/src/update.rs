@@ -130,10 +130,12 @@ impl<'a> Query<'a> {
         if flags.has(Flags::RESPONSE) || flags.opcode() != Opcode::UPDATE {
             return Err(UpdateFormatError::Header);
         }
-        let mut qname = Qname::default();
         // RFC 2136 §3.1.1: the zone section contains exactly one zone.
-        let length = qname.refill(body).filter(|_| [z0, z1] == [0, 1]);
-        let question = length.and_then(|length| body.get(..length + 4));
+        if [z0, z1] != [0, 1] {
+            return Err(UpdateFormatError::Zone);
+        }
+        let mut qname = Qname::default();
+        let question = qname.refill(body).and_then(|length| body.get(..length + 4));
         let Some(question @ &[.., t0, t1, c0, c1]) = question else {
             return Err(UpdateFormatError::Zone);
         };

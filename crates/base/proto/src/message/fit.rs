@@ -39,18 +39,21 @@ impl Message {
         let begin = out.len();
         let is_signed = self.records().any(|record| record.rtype == Rtype::RRSIG);
         let fitted = write_records(self.records(), out, limit, ttl, is_signed);
-        let address = self.records().position(|record| is_address(&record));
-        let Some(address) = address.filter(|_| !is_signed && !fitted.has_address) else {
+        if is_signed || fitted.has_address {
+            return fitted;
+        }
+        let Some(address) = self.records().position(|record| is_address(&record)) else {
             return fitted;
         };
+
         out.truncate(begin);
         let first = self.records().skip(address).take(1);
         let others = self
             .records()
             .enumerate()
-            .filter(|(index, _)| *index != address);
-        let records = first.chain(others.map(|(_, record)| record));
-        write_records(records, out, limit, ttl, false)
+            .filter(|(index, _)| *index != address)
+            .map(|(_, record)| record);
+        write_records(first.chain(others), out, limit, ttl, false)
     }
 }
 
@@ -86,8 +89,12 @@ fn write_records<'m>(
                 out.truncate(start);
             }
             let is_referral = fitted.counts[Section::Answer as usize] == 0;
-            let is_glue = || delegation.is_some_and(|servers| is_glue(&record, &servers));
-            fitted.truncated = record.section != Section::Additional || is_referral && is_glue();
+            fitted.truncated = match record.section {
+                Section::Additional => {
+                    is_referral && delegation.is_some_and(|servers| is_glue(&record, &servers))
+                }
+                _ => true,
+            };
             return fitted;
         }
         fitted.counts[record.section as usize] += 1;
@@ -166,8 +173,7 @@ mod tests {
     #[test]
     fn records_that_fit_are_written_in_order() {
         // 16 octets each.
-        let address = |last: u8| [192, 0, 2, last];
-        let [one, two, three] = [1, 2, 3].map(address);
+        let [one, two, three] = [1, 2, 3].map(|last| [192, 0, 2, last]);
         let records: &[RecordSpec<'_>] = &[
             (b"\x01a\0", Rtype::A, &one, Section::Answer),
             (b"\x01A\0", Rtype::A, &two, Section::Answer),

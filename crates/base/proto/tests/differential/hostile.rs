@@ -183,5 +183,6 @@ fn response_differs(octets: &[u8], theirs: &op::Message) -> bool {
     let opt_of_the_root = octets.windows(3).any(|three| three == [0, 0, 41]);
     let wire = theirs.queries.first().map(|q| strategy::wire(&q.name));
     let compressed = wire.is_some_and(|wire| !octets[HEADER_LEN..].starts_with(&wire));
-    !one_question || into_header || compressed || (theirs.edns.is_some() && !opt_of_the_root)
+    let opt_of_another_name = theirs.edns.is_some() && !opt_of_the_root;
+    !one_question || into_header || compressed || opt_of_another_name
 }

@@ -48,7 +48,14 @@ proptest! {
         let mut meanwhile = Vec::new();
         let reply = EdnsReply::default();
         ResponseWriter::relay(&mut before, &query, head, &cached, limit, &reply);
-        ResponseWriter::relay_cached(&mut meanwhile, &query, head, (&upstream, aged), limit, &reply);
+        ResponseWriter::relay_cached(
+            &mut meanwhile,
+            &query,
+            head,
+            (&upstream, aged),
+            limit,
+            &reply,
+        );
         assert_eq!(before, meanwhile);
 
         assert!(out.len() <= limit);

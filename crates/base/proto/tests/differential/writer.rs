@@ -43,7 +43,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn hickory_parses_a_response_to_the_intended_contents(message in strategy::query(), plan in plan()) {
+    fn hickory_parses_a_response_to_the_intended_contents(
+        message in strategy::query(),
+        plan in plan(),
+    ) {
         let octets = message.to_vec().unwrap();
         let query = Query::read(&octets).unwrap();
         let mut out = Vec::new();
