@@ -29,7 +29,8 @@ impl<K: PartialEq, V> UsagePool<K, V> {
 
     /// Adds a value, after any others that are in use for the same key.
     pub fn insert(&self, key: K, value: V) -> Arc<V> {
-        let (mut entries, value) = (self.0.lock(), Arc::new(value));
+        let value = Arc::new(value);
+        let mut entries = self.0.lock();
         entries.retain(|(_, value)| value.strong_count() > 0);
         entries.push((key, Arc::downgrade(&value)));
         value
