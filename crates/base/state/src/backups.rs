@@ -23,13 +23,11 @@ const MAX_BACKUPS: usize = 3;
 
 /// Returns the backups in the state directory `root`, newest first. This blocks.
 pub(crate) fn list(root: &Path) -> Vec<SettingsBackup> {
-    let entries = root
-        .join(RECOVERY_DIRECTORY)
-        .read_dir()
-        .into_iter()
-        .flatten()
-        .flatten();
+    let Ok(entries) = root.join(RECOVERY_DIRECTORY).read_dir() else {
+        return Vec::new();
+    };
     let mut backups: Vec<_> = entries
+        .flatten()
         .filter_map(|entry| SettingsBackup::at(entry.path()))
         .collect();
     backups.sort_unstable_by(|one, other| other.cmp(one));
@@ -50,8 +48,10 @@ pub(crate) fn save<'a>(
     create_private(&directory)?;
     let replacement = SettingsDatabase::write_new(directory.join("settings.new"), settings)?;
     replacement.commit(&directory.join(format!("settings-{number}-{digest:016x}.redb")))?;
-    let mut oldest = earlier.iter().skip(MAX_BACKUPS - 1);
-    Ok(oldest.try_for_each(|backup| fs::remove_file(&backup.path))?)
+    for backup in earlier.iter().skip(MAX_BACKUPS - 1) {
+        fs::remove_file(&backup.path)?;
+    }
+    Ok(())
 }
 
 impl SettingsBackup {

@@ -263,9 +263,9 @@ fn read_into_memory(path: &Path) -> Result<InMemoryBackend, Box<dyn std::error::
     let mut file = BufReader::with_capacity(1 << 20, File::open(path)?);
     let memory = InMemoryBackend::new();
     let length = file.get_ref().metadata()?.len();
-    let mut offset = 0;
     ensure_room(usize::try_from(length)?)?;
     memory.set_len(length)?;
+    let mut offset = 0;
     while let piece @ [_, ..] = file.fill_buf()? {
         memory.write(offset, piece)?;
         let count = piece.len();

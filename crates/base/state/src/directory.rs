@@ -92,8 +92,10 @@ impl StateDirectory {
         self.wait_for_final_user().await;
         let directory = self.clone();
         let name = name.to_owned();
-        let prepared = tokio::task::spawn_blocking(move || directory.prepare(Some(&name)));
-        prepared.await.ok().flatten()
+        tokio::task::spawn_blocking(move || directory.prepare(Some(&name)))
+            .await
+            .ok()
+            .flatten()
     }
 
     /// Waits until the process runs as the user that it will keep. No file may be created before
@@ -155,10 +157,9 @@ impl StateDirectory {
         if let Some(file) = name.and_then(|_| ownership::denied_entry(&path)) {
             let title = format!("The server's user may not write to {}.", file.display());
             let problem = Problem::new(STATE_DIRECTORY_UNUSABLE, subject, title)
-                .with_detail("The file may have been copied with another owner.");
-            self.0
-                .problems
-                .raise(problem.with_remedy(ownership::remedy(root)));
+                .with_detail("The file may have been copied with another owner.")
+                .with_remedy(ownership::remedy(root));
+            self.0.problems.raise(problem);
         } else {
             self.0.problems.clear(STATE_DIRECTORY_UNUSABLE, &subject);
         }

@@ -249,12 +249,16 @@ impl SettingEntry {
     /// Gives `record`, which replaces this entry, its history. That starts again if it is too long
     /// or unknown.
     pub(crate) fn pass_history_to(&self, record: &mut SettingRecord) {
-        let history = self.history_of_successor();
-        (record.history, record.history_start) = match history.filter(|it| it.len() <= MAX_HISTORY)
-        {
-            Some(history) => (Some(history), self.details().history_start),
-            None => (Some(Vec::new()), Some(self.version)),
-        };
+        match self.history_of_successor() {
+            Some(history) if history.len() <= MAX_HISTORY => {
+                record.history = Some(history);
+                record.history_start = self.details().history_start;
+            }
+            _ => {
+                record.history = Some(Vec::new());
+                record.history_start = Some(self.version);
+            }
+        }
     }
 
     /// Makes `record`, which amends this entry, only just later than it.

@@ -133,15 +133,15 @@ impl StoredLifetime {
     }
 
     fn end(&self, time: TimeOfDay, now: Instant) -> Instant {
-        let elapsed = time
+        let since_write = time
             .presumed()
             .checked_sub(Duration::from_millis(self.written_at_ms));
-        let elapsed = match elapsed {
+        let by_clock = match since_write {
             Some(elapsed) if time.remembered.is_none() => elapsed,
-            _ if self.stays_in_doubt => elapsed.unwrap_or_default(),
+            _ if self.stays_in_doubt => since_write.unwrap_or_default(),
             _ => return now,
         };
-        let elapsed = elapsed.max(now.saturating_duration_since(self.read_at));
+        let elapsed = by_clock.max(now.saturating_duration_since(self.read_at));
         now + Duration::from_millis(self.remaining_ms).saturating_sub(elapsed)
     }
 }

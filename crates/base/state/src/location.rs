@@ -35,17 +35,19 @@ pub(crate) fn choose(
 /// Returns the default directories of other ports that have settings, the latest first. There are none
 /// if the operator has chosen the directory `own`. This blocks.
 pub fn directories_of_other_ports(own: &Path) -> impl Iterator<Item = (u16, PathBuf)> {
-    let parent = own
-        .parent()
-        .filter(|_| env::var_os("STATE_DIRECTORY").is_none());
-    let entries = parent
-        .and_then(|parent| parent.read_dir().ok())
-        .into_iter()
-        .flatten()
-        .flatten();
-    let mut found: Vec<_> = entries
-        .filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path())))
-        .collect();
+    let mut found = Vec::new();
+    if env::var_os("STATE_DIRECTORY").is_none()
+        && let Some(parent) = own.parent()
+        && let Ok(entries) = parent.read_dir()
+    {
+        for entry in entries.flatten() {
+            if let Some(name) = entry.file_name().to_str()
+                && let Ok(port) = name.parse()
+            {
+                found.push((port, entry.path()));
+            }
+        }
+    }
     found.sort_by_cached_key(|(_, path)| {
         Reverse(path.metadata().ok().map(|metadata| metadata.mtime()))
     });

@@ -68,10 +68,10 @@ impl<T: Serialize + DeserializeOwned> RecoveryFile<T> {
     /// Fails if there is no state directory, or if that [is held](StateDirectory::is_held) or not writable.
     /// Also fails for a value that would be too large to read.
     pub fn write(&self, value: &T) -> io::Result<()> {
-        let path = self
-            .path()
-            .filter(|_| !self.directory.is_held())
-            .ok_or(ErrorKind::NotFound)?;
+        if self.directory.is_held() {
+            return Err(ErrorKind::NotFound.into());
+        }
+        let path = self.path().ok_or(ErrorKind::NotFound)?;
         let content = encode(&serde_json::to_vec(value)?);
         if content.len() as u64 > MAX_FILE_BYTES {
             return Err(ErrorKind::FileTooLarge.into());

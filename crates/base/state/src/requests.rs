@@ -214,8 +214,9 @@ impl MemberRequests {
         if request.body.len() > MAX_REQUEST_BYTES {
             return Err(MemberFailureReason::TooLarge);
         }
-        let handler = self.0.lock().handlers.get(topic).map(Arc::clone);
-        let handler = handler.ok_or(MemberFailureReason::NoHandler)?;
+        let Some(handler) = self.0.lock().handlers.get(topic).map(Arc::clone) else {
+            return Err(MemberFailureReason::NoHandler);
+        };
         match handler(request).await {
             Ok(body) if body.len() > MAX_REPLY_BYTES => Err(MemberFailureReason::TooLarge),
             Ok(body) => Ok(body),

@@ -289,7 +289,7 @@ impl SharedSettings {
         let settings = self.clone();
         let mut edits = SettingEdits::new(self.tombstone("", author));
         let mut store = Arc::clone(&self.0.store).lock_owned().await;
-        let updated = tokio::task::spawn_blocking(move || {
+        tokio::task::spawn_blocking(move || {
             match store.as_mut() {
                 // A file that was restored may add entries, which the decision must see.
                 Some(store) => {
@@ -307,8 +307,9 @@ impl SharedSettings {
                 store.change(edits, durability)?;
             }
             Ok(result)
-        });
-        updated.await.map_err(|_| SettingsError::NotOpen)?
+        })
+        .await
+        .map_err(|_| SettingsError::NotOpen)?
     }
 
     /// Deletes a value, and returns whether there was one. On success, the change is on the disk
@@ -342,9 +343,10 @@ impl SharedSettings {
         self.with_store(move |store| {
             let entries = records
                 .into_iter()
-                .filter(|it| it.validate().is_ok())
-                .map(|record| SettingEntry::new(record, false, received_at));
-            store.merge(entries.collect(), edits)
+                .filter(|record| record.validate().is_ok())
+                .map(|record| SettingEntry::new(record, false, received_at))
+                .collect();
+            store.merge(entries, edits)
         })
         .await
     }
@@ -406,11 +408,12 @@ impl SharedSettingsInner {
     /// Loads the stored settings, and announces that they are open. This blocks.
     fn open_store(&self) -> SettingsStore {
         // The settings in a directory that cannot be written are still read.
-        let stored = || self.directory.path().filter(|root| has_settings(root));
-        let directory = self
-            .directory
-            .prepare(None)
-            .or_else(|| stored().map(Path::to_owned));
+        let directory = self.directory.prepare(None).or_else(|| {
+            self.directory
+                .path()
+                .filter(|root| has_settings(root))
+                .map(Path::to_owned)
+        });
         let store = SettingsStore::open(directory.as_deref(), self.shared.clone());
         // Open first, so that `accept_changes` is never false in between.
         self.is_open.send_replace(true);

@@ -98,7 +98,7 @@ impl SettingsSnapshot {
         &'a self,
         prefix: &'a str,
     ) -> impl Iterator<Item = (&'a str, &'a SettingEntry)> {
-        (self.entries)
+        self.entries
             .range::<str, _>((Bound::Included(prefix), Bound::Unbounded))
             .map_while(move |(key, entry)| Some((key.strip_prefix(prefix)?, &**entry)))
     }
@@ -188,8 +188,8 @@ impl SettingsSnapshot {
     fn records(&self, now: Instant, select: impl Fn(&SettingEntry) -> bool) -> Vec<SettingRecord> {
         self.entries
             .values()
-            .filter(|it| select(it))
-            .map(|it| it.to_record(now))
+            .filter(|entry| select(entry))
+            .map(|entry| entry.to_record(now))
             .collect()
     }
 
@@ -260,7 +260,7 @@ impl SettingsSnapshot {
     ) -> Vec<Arc<str>> {
         let mut changed: Vec<_> = entries
             .into_iter()
-            .filter_map(|it| self.insert(it, now))
+            .filter_map(|entry| self.insert(entry, now))
             .collect();
         changed.extend(self.evict());
         changed

@@ -115,8 +115,9 @@ impl SettingsStore {
         }
         changed.extend(next.evict());
         if has_new_key && next.active(now).count() > MAX_SETTINGS {
-            let limit = MAX_SETTINGS;
-            return Err(SettingsError::TooMany { limit });
+            return Err(SettingsError::TooMany {
+                limit: MAX_SETTINGS,
+            });
         }
         if !changed.is_empty() {
             durability.check(self.write(&next, &changed))?;
@@ -143,10 +144,12 @@ impl SettingsStore {
         if entries.is_empty() {
             return 0;
         }
+
         let mut next = SettingsSnapshot::clone(&before);
-        let conflict =
-            |entry: &SettingEntry| LostChange::candidates(before.entry(&entry.key)?, entry, now());
-        let conflicts: Vec<_> = entries.iter().filter_map(conflict).collect();
+        let conflicts: Vec<_> = entries
+            .iter()
+            .filter_map(|entry| LostChange::candidates(before.entry(&entry.key)?, entry, now()))
+            .collect();
         let mut changed = next.merge(entries, now());
         let lost: Vec<_> = conflicts
             .into_iter()
@@ -156,14 +159,15 @@ impl SettingsStore {
                 Some(if has_won { known } else { received })
             })
             .collect();
-        lost.iter()
-            .filter(|change| change.matters)
-            .for_each(|change| change.log(policy));
+        for change in lost.iter().filter(|change| change.matters) {
+            change.log(policy);
+        }
         // An entry may have been evicted as soon as it was added.
         changed.retain(|key| before.entry(key).is_some() || next.entry(key).is_some());
         if changed.is_empty() {
             return 0;
         }
+
         if let Some(review) = policy.review {
             let outcome = MergeOutcome {
                 before: &before,
@@ -178,6 +182,7 @@ impl SettingsStore {
             let record = next.stamp(record, milliseconds(time_of_day().presumed()));
             changed.extend(next.insert(SettingEntry::new(record, true, now()), now()));
         }
+
         self.close_if_detached();
         // The cluster has accepted these changes, so they apply even if this member cannot store
         // them. A failure raises a problem, and after a restart the entries are received again.
@@ -203,8 +208,11 @@ impl SettingsStore {
         let known = std::mem::replace(&mut self.suspended_seconds, suspended_seconds());
         let suspend = Duration::from_secs((self.suspended_seconds - known).into());
         if !suspend.is_zero() {
-            let earlier = |entry: &SettingEntry| entry.expires()?.checked_sub(suspend);
-            let next = self.shared.published.borrow().with_ends(earlier);
+            let next = self
+                .shared
+                .published
+                .borrow()
+                .with_ends(|entry| entry.expires()?.checked_sub(suspend));
             self.shared.published.send_replace(Arc::new(next));
         }
     }
@@ -212,8 +220,11 @@ impl SettingsStore {
     /// Reconsiders the temporary settings, because the clock has been corrected.
     pub(crate) fn follow_clock(&mut self) {
         let mut next = self.current();
-        let temporary = next.entries().filter(|entry| entry.expires().is_some());
-        let temporary = Vec::from_iter(temporary.map(|entry| Arc::clone(&entry.key)));
+        let temporary: Vec<_> = next
+            .entries()
+            .filter(|entry| entry.expires().is_some())
+            .map(|entry| Arc::clone(&entry.key))
+            .collect();
         if !temporary.is_empty() {
             self.estimates.reconsider(&mut next, time_of_day(), now());
             // Those of this run were stored with the wrong time. A failure raises a problem.
@@ -240,13 +251,13 @@ impl SettingsStore {
     /// Makes a backup unless the newest one has the same settings, and returns whether it has tried.
     pub(crate) fn back_up(&self) -> bool {
         let settings = Arc::clone(&self.shared.published.borrow());
-        let root = self.path.as_deref().and_then(Path::parent);
-        // Settings that cannot be stored may be incomplete, and a full disk needs its space.
-        let Some(root) =
-            root.filter(|_| self.database.is_some() && settings.entries().next().is_some())
-        else {
+        let Some(root) = self.path.as_deref().and_then(Path::parent) else {
             return false;
         };
+        // Settings that cannot be stored may be incomplete, and a full disk needs its space.
+        if self.database.is_none() || settings.entries().next().is_none() {
+            return false;
+        }
         let digest = settings.digest();
         if backups::list(root)
             .first()
@@ -299,12 +310,10 @@ impl SettingsStore {
         let time = time_of_day();
         let now = now();
         keys.map(move |key| {
-            (
-                key,
-                settings
-                    .entry(key)
-                    .map(|entry| self.estimates.to_stored(entry, time, now)),
-            )
+            let stored = settings
+                .entry(key)
+                .map(|entry| self.estimates.to_stored(entry, time, now));
+            (key, stored)
         })
     }
 

@@ -36,8 +36,10 @@ fn keys(settings: &SharedSettings) -> Vec<String> {
 fn has_problem(file: &Path) -> bool {
     portolan_problems::active()
         .into_iter()
-        .map(|it| it.problem)
-        .any(|it| it.kind.code == "settings_not_stored" && Path::new(&it.subject) == file)
+        .map(|active| active.problem)
+        .any(|problem| {
+            problem.kind.code == "settings_not_stored" && Path::new(&problem.subject) == file
+        })
 }
 
 #[tokio::test]

@@ -72,11 +72,11 @@ fn run(
                 }
                 let value = matches!(step, Step::Set(_)).then(|| time.to_string());
                 member.seen.extend(value.clone());
-                let old = member
-                    .map
-                    .get(&key.to_string(), now())
-                    .filter(|_| value.is_none());
-                deleted.extend(old.map(|old| (key, old.value.to_owned())));
+                if value.is_none()
+                    && let Some(old) = member.map.get(&key.to_string(), now())
+                {
+                    deleted.push((key, old.value.to_owned()));
+                }
                 values.extend(value.clone().map(|value| (value, false)));
                 change(member, key, value, clock(time));
             }
@@ -96,10 +96,14 @@ fn run(
             .all(|it| it.map.checksums() == map.checksums())
     );
     // A deletion may be lost with the only member that has it.
-    let is_loss = |(_, step): &(usize, Step)| matches!(step, Step::LoseState | Step::Restore);
-    for (key, old) in deleted.iter().filter(|_| !steps.iter().any(is_loss)) {
-        let value = map.get(&key.to_string(), now()).map(|it| it.value);
-        assert_ne!(value, Some(&**old), "a deleted value has returned");
+    let has_loss = steps
+        .iter()
+        .any(|(_, step)| matches!(step, Step::LoseState | Step::Restore));
+    if !has_loss {
+        for (key, old) in &deleted {
+            let value = map.get(&key.to_string(), now()).map(|it| it.value);
+            assert_ne!(value, Some(&**old), "a deleted value has returned");
+        }
     }
     // The other values were lost with the only copy.
     for values in written.values_mut() {

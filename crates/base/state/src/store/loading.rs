@@ -32,14 +32,17 @@ impl SettingsStore {
 
     /// Sets the damaged files aside if the database [is lost](Self::is_lost), and opens a new one.
     pub(crate) fn replace_if_lost(&mut self) -> Result<(), SettingsError> {
-        if let Some(path) = self.path.clone().filter(|_| self.is_lost()) {
-            backups::list(path.parent().unwrap_or(&path))
+        if let Some(path) = self.path.clone()
+            && self.is_lost()
+        {
+            let files = backups::list(path.parent().unwrap_or(&path))
                 .into_iter()
                 .map(|backup| backup.path)
                 .chain([path])
-                .filter(|file| file.exists())
-                .try_for_each(|file| set_aside(&file).map(drop))
-                .map_err(|error| self.fail(&error.into()))?;
+                .filter(|file| file.exists());
+            for file in files {
+                set_aside(&file).map_err(|error| self.fail(&error.into()))?;
+            }
         }
         self.connect()
     }
@@ -130,7 +133,7 @@ impl SettingsStore {
     /// Publishes the newest backup that can be read. Fails if there are backups, and none can be.
     fn fall_back(&mut self, path: &Path) -> Result<(), DatabaseError> {
         let mut result = Ok(());
-        let mut damaged = Vec::<PathBuf>::new();
+        let mut damaged: Vec<PathBuf> = Vec::new();
         for backup in backups::list(path.parent().unwrap_or(path)) {
             let copy = SettingsDatabase::open_copy(&backup.path);
             match copy.and_then(|copy| self.publish_stored(&copy)) {
@@ -179,7 +182,12 @@ pub(crate) fn recovery_notice(directory: &StateDirectory) -> StoredNotice {
             "The settings were damaged or deleted, so the automatic backup of {date} is in use."
         );
         Problem::new(SETTINGS_RECOVERED, "", title)
-            .with_detail("Later changes are lost, unless another member has them. The disk may be failing.")
-            .with_remedy("Check the settings, the password and the tokens, and then dismiss this in the console or with portolan dismiss.")
+            .with_detail(
+                "Later changes are lost, unless another member has them. The disk may be failing.",
+            )
+            .with_remedy(
+                "Check the settings, the password and the tokens, and then dismiss this in the \
+                 console or with portolan dismiss.",
+            )
     })
 }
