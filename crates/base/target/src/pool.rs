@@ -128,13 +128,13 @@ impl PoolDefinition {
     pub fn select_addresses(&self, addresses: &[IpAddr], random: u32) -> Option<Vec<IpAddr>> {
         let mut listed: Vec<(usize, IpAddr, u32)> = Vec::with_capacity(addresses.len());
         for &address in addresses {
-            let fitting = self
+            let (_, position, weight) = self
                 .weights()
                 .enumerate()
                 .filter_map(|(position, (target, weight))| {
                     Some((target.match_score(address)?, position, weight))
-                });
-            let (_, position, weight) = fitting.min_by_key(|(fit, ..)| !fit)?;
+                })
+                .min_by_key(|(fit, ..)| !fit)?;
             let index = listed.partition_point(|(other, ..)| *other < position);
             listed.insert(index, (position, address, u32::from(weight)));
         }
@@ -167,7 +167,7 @@ impl PoolDefinition {
         };
         self.targets
             .iter()
-            .filter_map(|it| Some((it.source.address()?, it.weight)))
+            .filter_map(|target| Some((target.source.address()?, target.weight)))
             .chain(fallback.iter().map(|target| (*target, 1)))
     }
 }

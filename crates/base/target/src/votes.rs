@@ -54,7 +54,9 @@ impl PeerHealthVotes {
     /// check result `own`. If this member abstains, its vote is used only when there are no others.
     pub fn tally(&self, target: u64, own: Option<bool>) -> HealthVoteTally {
         let mut tally = self.others.get(&target).copied().unwrap_or_default();
-        if let Some(is_up) = own.filter(|_| !self.abstains || tally == HealthVoteTally::default()) {
+        if let Some(is_up) = own
+            && (!self.abstains || tally == HealthVoteTally::default())
+        {
             tally.add(is_up);
         }
         tally
@@ -80,7 +82,9 @@ impl HealthVoteTally {
 fn tallies(own: &HealthBallot, ballots: &[&HealthBallot]) -> BTreeMap<u64, HealthVoteTally> {
     let mut tallies: BTreeMap<u64, HealthVoteTally> = BTreeMap::new();
     for (target, vote) in ballots.iter().copied().flatten() {
-        if let Some(is_up) = vote.filter(|_| own.contains_key(target)) {
+        if let Some(is_up) = *vote
+            && own.contains_key(target)
+        {
             tallies.entry(*target).or_default().add(is_up);
         }
     }
@@ -140,8 +144,14 @@ mod tests {
 
     /// Returns the first member's verdict on each target, and whether that member abstains.
     fn outcome(members: &[&str], agree: u8) -> (String, bool) {
-        let ballot = |text: &&str| (0..).zip(text.chars().map(|it| Some(it == '+'))).collect();
-        let ballots: Vec<HealthBallot> = members.iter().map(ballot).collect();
+        let ballots: Vec<HealthBallot> = members
+            .iter()
+            .map(|text| {
+                (0..)
+                    .zip(text.chars().map(|sign| Some(sign == '+')))
+                    .collect()
+            })
+            .collect();
         let (own, others) = ballots.split_first().unwrap();
         let count = PeerHealthVotes::from_ballots(own, &others.iter().collect::<Vec<_>>());
         let states = own
