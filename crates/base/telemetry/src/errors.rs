@@ -123,12 +123,15 @@ impl ErrorConsolidator {
         };
         let mut state = self.state.lock();
         let closed = state.closed;
-        let Some(window) = state.windows.get_mut(index).filter(|_| !closed) else {
-            drop(state);
-            return vec![ErrorLogLine {
-                level: LogLevel::Error,
-                text: failure.to_string(),
-            }];
+        let window = match state.windows.get_mut(index) {
+            Some(window) if !closed => window,
+            _ => {
+                drop(state);
+                return vec![ErrorLogLine {
+                    level: LogLevel::Error,
+                    text: failure.to_string(),
+                }];
+            }
         };
         let mut lines = Vec::new();
         if let Some(over) = window.take_if(|window| window.ends <= now) {
@@ -181,15 +184,14 @@ impl ErrorConsolidator {
         state: &mut ConsolidationState,
         over: impl Fn(&ConsolidationWindow) -> bool,
     ) -> Vec<ErrorLogLine> {
-        let ended = self
-            .rules
+        self.rules
             .iter()
             .zip(&mut state.windows)
             .filter_map(|(rule, window)| {
                 let window = window.take_if(|window| over(window))?;
                 rule.summary(window)
-            });
-        ended.collect()
+            })
+            .collect()
     }
 }
 

@@ -90,8 +90,8 @@ impl QueuedQueries {
             let mut lengths = query.lengths.into_iter();
             let entry = query.entry.map_texts(|_| {
                 let length = lengths.next().map_or(0, usize::from);
-                let text;
-                (text, rest) = rest.split_at_checked(length).unwrap_or_default();
+                let (text, after) = rest.split_at_checked(length).unwrap_or_default();
+                rest = after;
                 text
             });
             QueryLine {

@@ -101,8 +101,10 @@ mod tests {
         let source = Arc::new(AtomicU32::new(3));
         let registry = Registry::new();
         let count = Arc::clone(&source);
-        let read = move || f64::from(count.load(Ordering::Relaxed));
-        let counter = CallbackMetric::counter("seen_total", "Seen.", read).expect("a valid name");
+        let counter = CallbackMetric::counter("seen_total", "Seen.", move || {
+            f64::from(count.load(Ordering::Relaxed))
+        })
+        .expect("a valid name");
         let gauge = CallbackMetric::gauge("level", "Level.", || 0.5).expect("a valid name");
         registry
             .register(Box::new(counter))

@@ -99,8 +99,7 @@ impl Collector for ProcessCollector {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let stat = read("self/stat");
-        let families = self
-            .0
+        self.0
             .iter()
             .zip(METRICS)
             .filter_map(|(desc, (name, _, value))| {
@@ -109,8 +108,8 @@ impl Collector for ProcessCollector {
                     false => MetricType::GAUGE,
                 };
                 Some(family(desc, kind, value(&stat)?))
-            });
-        families.collect()
+            })
+            .collect()
     }
 }
 
