@@ -81,12 +81,11 @@ pub fn read_start(source: impl Read, length: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut source = source.take(length);
     loop {
-        if (source
+        let count = source
             .by_ref()
             .take(PIECE_BYTES as u64)
-            .read_to_end(&mut bytes)?)
-            < PIECE_BYTES
-        {
+            .read_to_end(&mut bytes)?;
+        if count < PIECE_BYTES {
             return Ok(bytes);
         }
         ensure_room(PIECE_BYTES)?;
