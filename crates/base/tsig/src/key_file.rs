@@ -90,11 +90,7 @@ fn tokens(text: &str) -> Vec<KeyFileToken> {
     let mut rest = text;
     let mut line = 1;
     while let Some(first) = rest.chars().next() {
-        let skip = |end: &str| {
-            rest.find(end)
-                .map(|at| at + end.len())
-                .unwrap_or(rest.len())
-        };
+        let skip = |end: &str| rest.find(end).map_or(rest.len(), |at| at + end.len());
         let is_sign = |c: char| matches!(c, '{' | '}' | ';');
         let (length, word) = if rest.starts_with("//") || first == '#' {
             (skip("\n"), None)
@@ -108,8 +104,10 @@ fn tokens(text: &str) -> Vec<KeyFileToken> {
             let quoted = rest.split('"').nth(1).unwrap_or_default();
             ((quoted.len() + 2).min(rest.len()), Some(quoted.to_owned()))
         } else {
-            let end = |c: char| c.is_whitespace() || is_sign(c) || c == '"';
-            let word = rest.split(end).next().unwrap_or_default();
+            let word = rest
+                .split(|c: char| c.is_whitespace() || is_sign(c) || c == '"')
+                .next()
+                .unwrap_or_default();
             (word.len(), Some(word.to_owned()))
         };
         words.extend(word.map(|word| (line, word)));
