@@ -87,8 +87,10 @@ impl ClientActivity {
         &self,
         addresses: impl IntoIterator<Item = IpAddr>,
     ) -> usize {
-        let hash = |address| self.hasher.hash_one(ClientOrigin { address, mac: None });
-        let hashes: BTreeSet<u64> = addresses.into_iter().map(hash).collect();
+        let hashes: BTreeSet<u64> = addresses
+            .into_iter()
+            .map(|address| self.hasher.hash_one(ClientOrigin { address, mac: None }))
+            .collect();
         self.sample
             .iter()
             .filter(|slot| hashes.contains(&slot.load(Relaxed)))

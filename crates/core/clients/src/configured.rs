@@ -40,7 +40,10 @@ impl ConfiguredClients {
     pub(crate) fn new(settings: &ClientSettings, shared: &[ClientNameRule]) -> Self {
         let mut clients = Self::default();
         let secret = RandomState::new();
-        let own = (settings.names.iter()).map(|rule| (rule, ClientNameSource::Configuration));
+        let own = settings
+            .names
+            .iter()
+            .map(|rule| (rule, ClientNameSource::Configuration));
         for (rule, source) in own.chain(shared.iter().map(|it| (it, ClientNameSource::Settings))) {
             clients.rules.push((rule.clone(), source));
             let name = (rule.name, source);
@@ -109,8 +112,7 @@ impl ConfiguredClients {
 
     /// Returns an address for each ID. For a range, it is the first that no narrower range has named.
     pub(crate) fn sample_addresses(&self) -> impl Iterator<Item = IpAddr> {
-        let addresses = self
-            .rules
+        self.rules
             .iter()
             .flat_map(|(rule, _)| rule.ids.iter().map(|id| (rule.name, id)))
             .filter_map(|(name, id)| match id {
@@ -119,8 +121,8 @@ impl ConfiguredClients {
                     .take(MAX_SAMPLE_ADDRESSES)
                     .find(|address| self.identify(*address, None).name == Some(name)),
                 ClientId::Mac(_) => None,
-            });
-        addresses.chain(self.placeholders.keys().copied())
+            })
+            .chain(self.placeholders.keys().copied())
     }
 
     /// Returns an address that gets `name` from the configuration: a configured address if there is

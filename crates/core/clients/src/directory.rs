@@ -46,12 +46,9 @@ impl ClientDirectory {
     /// Identifies the client of a query, also behind a forwarder. Does not lock or allocate.
     #[inline]
     pub fn identify(&self, request: &DnsRequest<'_>) -> ClientIdentity {
-        let (snapshot, sender) = (self.0.snapshot.load(), request.client.ip());
-        snapshot.identify(ClientOrigin::read(
-            request.query,
-            sender,
-            &snapshot.configured,
-        ))
+        let snapshot = self.0.snapshot.load();
+        let origin = ClientOrigin::read(request.query, request.client.ip(), &snapshot.configured);
+        snapshot.identify(origin)
     }
 
     /// Returns the lookup for which a query should wait, if it comes from a local network and `client`
@@ -63,7 +60,8 @@ impl ClientDirectory {
         request: &DnsRequest<'_>,
         client: &ClientIdentity,
     ) -> Option<Arc<dyn ClientLookup>> {
-        let (snapshot, sender) = (self.0.snapshot.load(), request.client.ip().to_canonical());
+        let snapshot = self.0.snapshot.load();
+        let sender = request.client.ip().to_canonical();
         // Behind a forwarder, the MAC address comes with the query.
         let is_needed = !snapshot.configured.is_forwarder(sender) && snapshot.may_learn_mac(client);
         is_needed.then(|| Arc::clone(&self.0) as Arc<_>)
@@ -106,17 +104,18 @@ impl ClientDirectory {
     /// Finds the client with a name, at the address from which it sent its last query. Configured
     /// clients and containers are found before their first query too.
     pub fn by_name(&self, name: ClientName) -> Option<NamedClient> {
-        let (tracker, snapshot) = (self.0.tracker(), self.0.snapshot.load());
+        let tracker = self.0.tracker();
+        let snapshot = self.0.snapshot.load();
         let table = &tracker.table;
         let seen = snapshot
             .clients
             .values()
-            .filter(|it| it.name == Some(name))
-            .max_by_key(|it| {
+            .filter(|client| client.name == Some(name))
+            .max_by_key(|client| {
                 (
-                    it.is_name_trusted,
-                    table.last_query(it.address),
-                    it.address.is_ipv4(),
+                    client.is_name_trusted,
+                    table.last_query(client.address),
+                    client.address.is_ipv4(),
                 )
             });
         let identity = seen.copied().or_else(|| {
@@ -124,8 +123,8 @@ impl ClientDirectory {
             let containers = snapshot.containers.keys().copied();
             configured
                 .chain(containers)
-                .map(|it| self.by_address(it))
-                .find(|it| it.name == Some(name))
+                .map(|address| self.by_address(address))
+                .find(|client| client.name == Some(name))
         })?;
         Some(NamedClient {
             identity,

@@ -78,9 +78,11 @@ impl HeldQueries {
 
     /// Removes and returns the queries that have nothing more to wait for, or have stopped waiting.
     pub(crate) fn take_finished(&mut self, table: &ClientTable) -> Vec<HeldQuery> {
-        let is_finished =
-            |query: &mut HeldQuery| !table.awaits_mac(query.address) || query.end.is_closed();
-        self.waiting.extract_if(.., is_finished).collect()
+        self.waiting
+            .extract_if(.., |query| {
+                !table.awaits_mac(query.address) || query.end.is_closed()
+            })
+            .collect()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -101,7 +103,7 @@ mod tests {
     fn a_limited_number_of_queries_is_held_until_they_stop_waiting() {
         let (sender, mut held) = queue();
         let address = IpAddr::from([192, 0, 2, 7]);
-        let mut ends = Vec::from_iter(std::iter::from_fn(|| sender.hold(address)));
+        let mut ends: Vec<_> = std::iter::from_fn(|| sender.hold(address)).collect();
         assert_eq!(ends.len(), MAX_HELD_QUERIES);
         assert_eq!(held.receive(), [address].into());
         assert!(sender.hold(address).is_none());

@@ -22,8 +22,10 @@ impl ClientName {
     /// Parses a name in any letter case. Returns `None` if it is empty, too long or contains other
     /// characters.
     pub fn parse(text: &str) -> Option<Self> {
-        let is_valid = text.len() <= MAX_LABEL && text.bytes().all(is_name_character);
-        Self::sanitized(text.as_bytes()).filter(|_| is_valid)
+        if text.len() > MAX_LABEL || !text.bytes().all(is_name_character) {
+            return None;
+        }
+        Self::sanitized(text.as_bytes())
     }
 
     /// Returns the name that stands for text in any script, such as `zoes-ipad` for `Zoë's iPad`.
@@ -32,8 +34,11 @@ impl ClientName {
     pub fn simplified(text: &str) -> Option<Self> {
         Self::parse(text).or_else(|| {
             let ascii = deunicode::deunicode_with_tofu(text, " ").replace('\'', "");
-            let words = ascii.split(|it: char| !it.is_ascii_alphanumeric());
-            let mut name = Vec::from_iter(words.filter(|word| !word.is_empty())).join("-");
+            let words: Vec<_> = ascii
+                .split(|character: char| !character.is_ascii_alphanumeric())
+                .filter(|word| !word.is_empty())
+                .collect();
+            let mut name = words.join("-");
             name.truncate(MAX_LABEL);
             Self::parse(name.trim_end_matches('-'))
         })

@@ -72,10 +72,10 @@ impl ClientPattern {
                 network.contains(&client.address) || client.device_ipv4.is_some_and(is_of_device)
             }
             Self::Id(ClientId::Mac(mac)) => client.mac == Some(*mac),
-            Self::Name(pattern) => {
-                let name = client.name.as_ref();
-                name.is_some_and(|name| matches_wildcards(pattern.as_bytes(), name.as_bytes()))
-            }
+            Self::Name(pattern) => client
+                .name
+                .as_ref()
+                .is_some_and(|name| matches_wildcards(pattern.as_bytes(), name.as_bytes())),
         }
     }
 
@@ -159,8 +159,10 @@ impl fmt::Display for ClientId {
 
 /// Returns whether a word is probably a mistyped IPv4 address, such as `192.0.2.*`.
 pub(crate) fn resembles_address(word: &str) -> bool {
-    let is_part = |it: u8| it.is_ascii_digit() || matches!(it, b'.' | b'*' | b'-');
-    word.split('.').count() > 2 && word.bytes().all(is_part)
+    word.split('.').count() > 2
+        && word
+            .bytes()
+            .all(|octet| matches!(octet, b'0'..=b'9' | b'.' | b'*' | b'-'))
 }
 
 fn matches_wildcards(pattern: &[u8], name: &[u8]) -> bool {

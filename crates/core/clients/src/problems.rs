@@ -74,12 +74,12 @@ pub(crate) fn mac_shared(names: &BTreeSet<ClientName>) -> Option<Problem> {
     let title = "Several devices seem to share the MAC address of a device with restrictions.";
     let problem = Problem::new(MAC_SHARED, "", title)
         .with_detail(
-            "Some Wi-Fi repeaters use one MAC address for all devices behind them. The restrictions \
-             apply to each of these devices that has no name of its own.",
+            "Some Wi-Fi repeaters use one MAC address for all devices behind them. The \
+             restrictions apply to each of these devices that has no name of its own.",
         )
         .with_remedy(
-            "Give the other devices fixed IPv4 addresses in the router, and name each of them with \
-             'portolan client set NAME ADDRESS'.",
+            "Give the other devices fixed IPv4 addresses in the router, and name each of them \
+             with 'portolan client set NAME ADDRESS'.",
         );
     with_clients(problem, names)
 }

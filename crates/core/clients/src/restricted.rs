@@ -60,6 +60,7 @@ impl RestrictedDevices {
                 last_query_here: None,
             });
         }
+
         let recorded = self.recorded.replace(now);
         let mut new = Vec::new();
         #[expect(clippy::iter_over_hash_type, reason = "only the latest times are kept")]
@@ -71,10 +72,9 @@ impl RestrictedDevices {
                 continue;
             };
             let last = stamp.saturating_sub(now.saturating_duration_since(query).as_secs());
-            if let Some(device) = client
-                .name
-                .filter(|_| client.is_name_trusted)
-                .and_then(|name| self.devices.get_mut(&name))
+            if client.is_name_trusted
+                && let Some(name) = client.name
+                && let Some(device) = self.devices.get_mut(&name)
             {
                 device.last_query_here = device.last_query_here.max(Some(last));
             }
@@ -90,12 +90,14 @@ impl RestrictedDevices {
                 });
             }
         }
+
         self.arrivals += u64::from(
             new.iter()
                 .any(|sighting| self.sightings.is_arrival(sighting)),
         );
         self.sightings.merge(new, table, self.time);
         self.sightings.limit_times(stamp);
+
         for device in self.devices.values_mut() {
             device.since = device.since.min(stamp);
             device.last_query_here = device.last_query_here.min(Some(stamp));
@@ -146,7 +148,7 @@ impl RestrictedDevices {
             return BTreeSet::new();
         }
         let newest = self.newest_unknown_device(table, naming);
-        let missing = table
+        table
             .configured
             .rules()
             .iter()
@@ -157,8 +159,9 @@ impl RestrictedDevices {
                 // Without stored sightings, all devices are new until each has had its turn.
                 let left = device.map(|device| device.last_query.unwrap_or(device.since + DAY));
                 has_mac && left.is_some() && left <= newest
-            });
-        missing.map(|rule| rule.name).collect()
+            })
+            .map(|rule| rule.name)
+            .collect()
     }
 
     /// Returns the time at which the newest device appeared that is in use and has no name.

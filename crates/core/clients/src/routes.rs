@@ -15,7 +15,7 @@ pub(crate) fn default_gateways() -> BTreeSet<IpAddr> {
     ipv4.lines()
         .filter_map(ipv4_gateway)
         .chain(ipv6.lines().filter_map(ipv6_gateway))
-        .filter(|it| !it.is_unspecified())
+        .filter(|gateway| !gateway.is_unspecified())
         .collect()
 }
 

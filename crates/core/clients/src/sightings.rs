@@ -119,7 +119,8 @@ impl Sightings {
     /// Moves the times that a clock which was ahead has given back to `now`.
     pub(crate) fn limit_times(&mut self, now: u64) {
         for sighting in self.by_device.values_mut() {
-            (sighting.first, sighting.last) = (sighting.first.min(now), sighting.last.min(now));
+            sighting.first = sighting.first.min(now);
+            sighting.last = sighting.last.min(now);
         }
     }
 
@@ -141,17 +142,16 @@ impl Sighting {
         let client = table
             .configured
             .identify(self.address, self.mac.map(MacAddress));
-        let own = table
-            .configured
-            .name_of_address(self.address)
-            .filter(|(name, _)| table.restricted.contains(name));
-        let container = table
-            .containers
-            .get(&self.address)
-            .filter(|_| client.name.is_none());
-        match own.or_else(|| Some((*container?, ClientNameSource::Container))) {
-            Some((name, source)) => client.with_name(name, source),
-            None => client,
+        if let Some((name, source)) = table.configured.name_of_address(self.address)
+            && table.restricted.contains(&name)
+        {
+            return client.with_name(name, source);
+        }
+        match table.containers.get(&self.address) {
+            Some(name) if client.name.is_none() => {
+                client.with_name(*name, ClientNameSource::Container)
+            }
+            _ => client,
         }
     }
 }

@@ -72,14 +72,13 @@ impl ClientSnapshot {
         // A forwarder that sends only a MAC address gives no address to look up.
         let has_no_address = mac.is_some() && self.configured.is_forwarder(address);
         let is_final = has_no_address || self.configured.is_placeholder(address);
+        let role = match self.roles.get(&address) {
+            Some(role) if !has_no_address => *role,
+            _ => ClientRole::default(),
+        };
         let client = ClientIdentity {
             is_pending: self.is_maintained && !is_final,
-            role: self
-                .roles
-                .get(&address)
-                .copied()
-                .filter(|_| !has_no_address)
-                .unwrap_or_default(),
+            role,
             ..self.configured.identify(address, mac)
         };
         match self.containers.get(&address) {

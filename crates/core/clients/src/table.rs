@@ -81,14 +81,18 @@ impl ClientTable {
     pub(crate) fn record_query(&mut self, origin: ClientOrigin, now: Instant) {
         // A MAC address without a client subnet does not belong to the forwarder's address.
         let is_forwarder = self.configured.is_forwarder(origin.address);
-        let mac = origin.mac.filter(|_| !is_forwarder);
-        let entry = self.addresses.entry(origin.address);
-        let tracked = entry.or_insert_with(|| TrackedAddress::new(now));
+        let mac = if is_forwarder { None } else { origin.mac };
+        let tracked = self
+            .addresses
+            .entry(origin.address)
+            .or_insert_with(|| TrackedAddress::new(now));
         if !is_active(tracked.last_query, now) {
             tracked.arrived = now;
         }
         self.last_serial += 1;
-        let is_continued = (tracked.last_query).is_some_and(|last| now < last + MAX_QUERY_GAP);
+        let is_continued = tracked
+            .last_query
+            .is_some_and(|last| now < last + MAX_QUERY_GAP);
         let previous = if is_continued {
             tracked.last_queries.end
         } else {
@@ -111,8 +115,8 @@ impl ClientTable {
         };
         let router_macs: BTreeSet<MacAddress> = neighbors
             .iter()
-            .filter(|it| is_router(it.address))
-            .filter_map(|it| it.mac)
+            .filter(|neighbor| is_router(neighbor.address))
+            .filter_map(|neighbor| neighbor.mac)
             .collect();
         for (address, tracked) in &mut self.addresses {
             tracked.awaits_mac = false;
@@ -170,11 +174,13 @@ impl ClientTable {
     /// Notes that the kernel is about to look for the MAC address of `address`. Returns `false` if
     /// that is not needed.
     pub(crate) fn expect_mac(&mut self, address: IpAddr) -> bool {
-        self.addresses
-            .get_mut(&address)
-            .filter(|it| it.mac.is_none() && !it.awaits_mac)
-            .map(|it| it.awaits_mac = true)
-            .is_some()
+        match self.addresses.get_mut(&address) {
+            Some(tracked) if tracked.mac.is_none() && !tracked.awaits_mac => {
+                tracked.awaits_mac = true;
+                true
+            }
+            _ => false,
+        }
     }
 
     /// Returns whether the kernel is looking for the MAC address of `address`, and has found it on
@@ -182,7 +188,7 @@ impl ClientTable {
     pub(crate) fn awaits_mac(&self, address: IpAddr) -> bool {
         self.addresses
             .get(&address)
-            .is_some_and(|it| it.awaits_mac && it.mac.is_none())
+            .is_some_and(|tracked| tracked.awaits_mac && tracked.mac.is_none())
     }
 
     /// Iterates over the addresses of this host and its containers.
@@ -232,7 +238,7 @@ impl ClientTable {
             let is_neighbor = |address: &mut IpAddr| {
                 self.addresses
                     .get(address)
-                    .is_some_and(|it| it.mac.is_some() || it.awaits_mac)
+                    .is_some_and(|tracked| tracked.mac.is_some() || tracked.awaits_mac)
             };
             let reserved = addresses
                 .extract_if(.., is_neighbor)
@@ -260,10 +266,12 @@ impl ClientTable {
 
     /// Marks the lookup for an address as running. Returns `false` if the rate limit is reached.
     pub(crate) fn start_lookup(&mut self, address: IpAddr, now: Instant) -> bool {
-        let is_recent = |start: &Instant| now < *start + Duration::from_secs(1);
-        self.recent_lookups.retain(is_recent);
-        let has_room = self.recent_lookups.len() < MAX_LOOKUPS_PER_SECOND;
-        let Some(tracked) = self.addresses.get_mut(&address).filter(|_| has_room) else {
+        self.recent_lookups
+            .retain(|start| now < *start + Duration::from_secs(1));
+        if self.recent_lookups.len() >= MAX_LOOKUPS_PER_SECOND {
+            return false;
+        }
+        let Some(tracked) = self.addresses.get_mut(&address) else {
             return false;
         };
         tracked.upstream.is_running = true;

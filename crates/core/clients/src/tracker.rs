@@ -200,15 +200,17 @@ impl ClientTracker {
     }
 
     fn check_gateways(&self, activity: &ClientActivity) {
-        let sources = self.sources.as_ref();
-        let is_bridged = sources.is_some_and(|sources| sources.is_in_bridged_container);
-        let found = self
-            .table
-            .host
-            .gateways
-            .iter()
-            .filter(|_| is_bridged)
-            .filter_map(|it| problems::one_client(*it, activity.sampled_queries_from([*it])));
+        let is_bridged = self
+            .sources
+            .as_ref()
+            .is_some_and(|sources| sources.is_in_bridged_container);
+        if !is_bridged {
+            self.reporter.replace(problems::ONE_CLIENT, None);
+            return;
+        }
+        let found = self.table.host.gateways.iter().filter_map(|&gateway| {
+            problems::one_client(gateway, activity.sampled_queries_from([gateway]))
+        });
         self.reporter.replace(problems::ONE_CLIENT, found);
     }
 
@@ -291,7 +293,8 @@ mod tests {
     fn the_router_is_alone_if_no_other_host_asks_and_it_names_no_client() {
         let [router, host, device] = [1, 2, 3].map(|last| IpAddr::from([192, 0, 2, last]));
         let mut table = ClientTable::default();
-        (table.host.gateways, table.host.addresses) = ([router].into(), [host].into());
+        table.host.gateways = [router].into();
+        table.host.addresses = [host].into();
         let mac = Some(MacAddress([2, 0, 0, 0, 0, 7]));
         for (senders, expected) in [
             (&[][..], false),

@@ -12,12 +12,12 @@ use crate::links::HostLinks;
 use crate::pattern::ClientId;
 
 fn directory() -> ClientDirectory {
-    let names = [
+    let clients = [
         ("guests", "192.0.2.0/24"),
         ("nas", "192.0.2.1"),
         ("tablet", "02:00:00:00:00:07"),
     ];
-    let names = names.map(|(name, id)| ClientNameRule {
+    let names = clients.map(|(name, id)| ClientNameRule {
         name: ClientName::parse(name).unwrap(),
         ids: vec![ClientId::parse(id).unwrap()],
     });

@@ -64,7 +64,6 @@ impl ClientNaming {
 impl ClientTable {
     pub(crate) fn name_clients(&self, now: Instant) -> ClientNaming {
         let devices = self.devices(now);
-        let no_device = DeviceState::default();
         let mut naming = ClientNaming::default();
         let servers = self.own_addresses().chain(self.members.iter().copied());
         naming
@@ -75,31 +74,41 @@ impl ClientTable {
         naming
             .roles
             .extend(routers.map(|address| (*address, ClientRole::Router)));
+
         for (mac, device) in devices.iter().filter(|(_, device)| device.is_shared) {
-            let name = device
+            let second_unnamed = device
                 .ipv4
                 .iter()
                 .map(|address| IpAddr::V4(*address))
-                .filter(|it| self.configured.name_of_address(*it).is_none())
-                .nth(1)
-                .filter(|_| self.configured.has_mac(*mac))
-                .and_then(|it| self.configured.identify(it, Some(*mac)).name);
-            naming
-                .ambiguous
-                .extend(name.filter(|name| self.restricted.contains(name)));
+                .filter(|address| self.configured.name_of_address(*address).is_none())
+                .nth(1);
+            if let Some(address) = second_unnamed
+                && self.configured.has_mac(*mac)
+                && let Some(name) = self.configured.identify(address, Some(*mac)).name
+                && self.restricted.contains(&name)
+            {
+                naming.ambiguous.insert(name);
+            }
         }
+
+        let no_device = DeviceState::default();
         for (address, tracked) in &self.addresses {
             let device = tracked
                 .mac
                 .and_then(|mac| devices.get(&mac))
                 .unwrap_or(&no_device);
             let own = self.own_identity(*address, tracked, device.is_shared);
-            let mut client = (self.inherit_restriction(own, device))
+            let mut client = self
+                .inherit_restriction(own, device)
                 .unwrap_or_else(|| inherit_name(own, device));
             client.role = naming.role_of(*address);
             client.is_mac_shared = device.is_shared;
-            client.device_ipv4 = (device.ipv4.first().copied())
-                .filter(|_| address.is_ipv6() && device.ipv4.len() == 1);
+            client.device_ipv4 = if address.is_ipv6() && device.ipv4.len() == 1 {
+                device.ipv4.first().copied()
+            } else {
+                None
+            };
+
             let needs_upstream = tracked.local == Some(LocalReverseResult::Forwarded)
                 && match client.source {
                     None | Some(ClientNameSource::Upstream) => true,
@@ -113,26 +122,30 @@ impl ClientTable {
             {
                 naming.lookups.push(*address);
             }
-            let awaits_upstream = (needs_upstream && awaits_answer(tracked, now))
-                || (client.name.is_none() && device.awaits_upstream);
+
+            let awaits_own_name = needs_upstream && awaits_answer(tracked, now);
+            let awaits_device_name = client.name.is_none() && device.awaits_upstream;
+            let awaits_upstream = awaits_own_name || awaits_device_name;
             let age = now.saturating_duration_since(tracked.arrived);
             if !is_active(tracked.last_query, now) {
                 // The client's next query will start the lookup.
                 client.is_pending = awaits_upstream;
             } else if age < MAX_PENDING_TIME {
                 let is_complete = client.name.is_some() && client.mac.is_some();
-                client.is_pending = awaits_upstream
-                    || tracked.awaits_mac
-                    || (self.awaits_containers && !client.is_name_trusted)
-                    || (age < MIN_PENDING_TIME && !is_complete);
+                let awaits_containers = self.awaits_containers && !client.is_name_trusted;
+                let is_too_young = age < MIN_PENDING_TIME && !is_complete;
+                client.is_pending =
+                    awaits_upstream || tracked.awaits_mac || awaits_containers || is_too_young;
                 if client.is_pending && naming.youngest_pending.is_none_or(|it| age < it) {
                     naming.youngest_pending = Some(age);
                 }
             }
             naming.clients.insert(*address, client);
         }
-        let urgency = |it: &IpAddr| (it.is_ipv6(), Reverse(self.last_query(*it)));
-        naming.lookups.sort_by_cached_key(urgency);
+
+        naming
+            .lookups
+            .sort_by_cached_key(|address| (address.is_ipv6(), Reverse(self.last_query(*address))));
         naming
     }
 
@@ -145,10 +158,11 @@ impl ClientTable {
     ) -> ClientIdentity {
         let client = self.configured.identify(address, tracked.mac);
         // The MAC address may be that of a repeater, even before a second device has shown it.
-        if let Some((name, source)) = self.configured.name_of_address(address)
-            && (is_mac_shared || self.restricted.contains(&name) && !self.is_restricted(&client))
-        {
-            return client.with_name(name, source);
+        if let Some((name, source)) = self.configured.name_of_address(address) {
+            let adds_restriction = self.restricted.contains(&name) && !self.is_restricted(&client);
+            if is_mac_shared || adds_restriction {
+                return client.with_name(name, source);
+            }
         }
         let (name, source) = match (self.containers.get(&address), tracked.local) {
             _ if client.name.is_some() => return client,
@@ -198,8 +212,12 @@ impl ClientTable {
 
     /// Summarizes the addresses that have one MAC address, which are sorted with IPv4 first.
     fn device(&self, addresses: &[IpAddr], now: Instant) -> DeviceState {
-        let addresses = (addresses.iter()).filter_map(|it| self.addresses.get_key_value(it));
-        let ipv4 = (addresses.clone()).filter_map(|(address, it)| address.is_ipv4().then_some(it));
+        let addresses = addresses
+            .iter()
+            .filter_map(|address| self.addresses.get_key_value(address));
+        let ipv4 = addresses
+            .clone()
+            .filter_map(|(address, tracked)| address.is_ipv4().then_some(tracked));
         let latest = ipv4.clone().filter_map(|it| it.last_query).max();
         let latest_serial = ipv4.clone().map(|it| it.last_queries.end).max();
         let is_recent = |time: Option<Instant>| time.map(|it| it + FORMER_ADDRESS_TIME) >= latest;

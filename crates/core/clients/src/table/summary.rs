@@ -44,16 +44,20 @@ impl ClientTable {
         for client in self.addresses.keys().filter_map(|it| clients.get(it)) {
             let name = client.name;
             let mac = client.mac;
-            let address = Some(client.address).filter(|_| name.is_none() && mac.is_none());
-            let group = groups.entry(ClientGroupKey { name, mac, address });
-            let group = group.or_default();
+            let address = match (name, mac) {
+                (None, None) => Some(client.address),
+                _ => None,
+            };
+            let group = groups
+                .entry(ClientGroupKey { name, mac, address })
+                .or_default();
             group.name = name;
             group.mac = mac;
             group.source = group
                 .source
                 .into_iter()
                 .chain(client.source)
-                .min_by_key(|it| (*it == ClientNameSource::SameMac, *it));
+                .min_by_key(|source| (*source == ClientNameSource::SameMac, *source));
             group.addresses.push(client.address);
             group.current = [client.address]
                 .into_iter()
@@ -64,13 +68,14 @@ impl ClientTable {
                 .map(|last| now.saturating_duration_since(last));
             group.idle = group.idle.into_iter().chain(idle).min();
         }
+
         let is_assigned = |it: &ClientSummary| it.source.is_some_and(ClientNameSource::is_assigned);
         let mut summaries: Vec<ClientSummary> = groups.into_values().collect();
         summaries.retain(|it| it.idle.is_some() || is_assigned(it));
         let mut listed: BTreeSet<ClientName> = summaries
             .iter()
-            .filter(|it| is_assigned(it))
-            .filter_map(|it| it.name)
+            .filter(|summary| is_assigned(summary))
+            .filter_map(|summary| summary.name)
             .collect();
         let unseen = self
             .configured

@@ -131,8 +131,9 @@ fn the_first_source_that_has_a_name_wins() {
     network.query(ip(IPV4));
     network.update(1);
     assert_eq!(network.client(IPV4).to_string(), "phone");
-    let local = |_| LocalReverseResult::Named(name("local"));
-    network.table.update_local_names(true, local);
+    network
+        .table
+        .update_local_names(true, |_| LocalReverseResult::Named(name("local")));
     assert_eq!(network.client(IPV4).to_string(), "local");
     network.table.containers = Arc::new([(ip(IPV4), name("container"))].into());
     assert_eq!(network.client(IPV4).to_string(), "container");
