@@ -689,8 +689,11 @@ impl FakeDockerState {
     /// Builds the response to `/containers/{id}/json`, or returns `None` if there is no such
     /// container.
     fn inspect(&self, id: &str) -> Option<Value> {
-        let by_name = || self.containers.values().find(|it| it.name == id);
-        let container = self.containers.get(id).or_else(by_name)?;
+        let container = self.containers.get(id).or_else(|| {
+            self.containers
+                .values()
+                .find(|container| container.name == id)
+        })?;
         let mut state = json!({
             "Status": container.state,
             "Running": matches!(container.state.as_str(), "running" | "paused" | "restarting"),

@@ -66,8 +66,10 @@ impl EtcdCluster {
     /// Returns the client URL of each member.
     pub fn urls(&self) -> Vec<String> {
         let scheme = if self.uses_tls { "https" } else { "http" };
-        let url = |member: &EtcdMember| format!("{scheme}://127.0.0.1:{}", member.client_port);
-        self.members.iter().map(url).collect()
+        self.members
+            .iter()
+            .map(|member| format!("{scheme}://127.0.0.1:{}", member.client_port))
+            .collect()
     }
 
     /// Returns the Corefile line `endpoint URL...` with all members.
@@ -205,7 +207,7 @@ impl EtcdCluster {
             .members
             .iter()
             .enumerate()
-            .map(|(n, it)| format!("m{n}={}", url(it.peer_port)))
+            .map(|(n, member)| format!("m{n}={}", url(member.peer_port)))
             .collect();
         let member = &self.members[index];
         let mut clients = url(member.control_port);

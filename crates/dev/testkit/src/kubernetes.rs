@@ -179,7 +179,7 @@ impl FakeKubernetes {
         state
             .headers
             .iter()
-            .filter(|it| it.starts_with(prefix))
+            .filter(|line| line.starts_with(prefix))
             .cloned()
             .collect()
     }

@@ -368,7 +368,8 @@ mod tests {
         let launch = ProcessBuilder::program("sh")
             .unwrap()
             .args(["-c", "echo last words"]);
-        let (process, began) = (launch.start().unwrap(), crate::wait::clock());
+        let process = launch.start().unwrap();
+        let began = crate::wait::clock();
         let error = process.wait_for_line("never").unwrap_err();
         assert!(error.to_string().contains("last words"), "{error}");
         process.must_keep_running();

@@ -136,7 +136,8 @@ impl PemIdentity {
     ///
     /// Fails if `openssl` is missing or fails.
     pub fn version_1(common_name: &str) -> anyhow::Result<Self> {
-        let (key, file) = (KeyPair::generate()?, tempfile::NamedTempFile::new()?);
+        let key = KeyPair::generate()?;
+        let file = tempfile::NamedTempFile::new()?;
         std::fs::write(&file, key.serialize_pem())?;
         // OpenSSL 3.2 and later need `-x509v1`, which earlier versions do not know.
         for option in ["-x509v1", "-x509"] {
@@ -181,17 +182,16 @@ impl TlsFront {
         let addr = listener.local_addr()?;
         let datagrams = UdpSocket::bind(addr).await?;
         let token = CancellationToken::new();
-        let tracker = TaskTracker::new();
         let seen = Arc::default();
         let front = Self {
             addr,
             seen: Arc::clone(&seen),
             _cancel_on_drop: token.clone().drop_guard(),
             token,
-            tracker,
+            tracker: TaskTracker::new(),
         };
+
         let listening = front.token.clone();
-        let counting = front.token.clone();
         let connections = front.tracker.clone();
         let cancel = front.token.clone();
         let udp_stats = Arc::clone(&seen);
@@ -213,6 +213,8 @@ impl TlsFront {
                 () = accept => {}
             }
         });
+
+        let counting = front.token.clone();
         front.tracker.spawn(async move {
             let count = async {
                 while datagrams.recv(&mut [0; 1]).await.is_ok() {
@@ -287,7 +289,7 @@ fn params(names: &[&str], validity: CertificateValidity) -> anyhow::Result<Certi
     // An entry that is an IP address becomes an IP SAN.
     let names: Vec<String> = names.iter().copied().map(str::to_owned).collect();
     let mut params = CertificateParams::new(names)?;
-    (params.not_before, params.not_after) = match validity {
+    let (not_before, not_after) = match validity {
         CertificateValidity::Current => (date_time_ymd(2020, 1, 1), date_time_ymd(2120, 1, 1)),
         CertificateValidity::Expired => (date_time_ymd(2000, 1, 1), date_time_ymd(2001, 1, 1)),
         CertificateValidity::Expiring => (
@@ -296,6 +298,8 @@ fn params(names: &[&str], validity: CertificateValidity) -> anyhow::Result<Certi
         ),
         CertificateValidity::Future => (date_time_ymd(2110, 1, 1), date_time_ymd(2120, 1, 1)),
     };
+    params.not_before = not_before;
+    params.not_after = not_after;
     Ok(params)
 }
 

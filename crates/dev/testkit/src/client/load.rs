@@ -196,15 +196,15 @@ impl LoadGenerator {
             let receiving = socket.try_clone()?;
             sockets.push(socket);
             let shared = Arc::clone(&shared);
-            let receive = move || shared.receive(port, &receiving);
-            receivers.push(thread::Builder::new().spawn(receive)?);
+            receivers.push(thread::Builder::new().spawn(move || shared.receive(port, &receiving))?);
         }
         let (stop, stopped) = mpsc::sync_channel(1);
         let sending = Arc::clone(&shared);
-        let send = move || sending.send(&sockets, &templates, rate, count, &stopped);
+        let sender = thread::Builder::new()
+            .spawn(move || sending.send(&sockets, &templates, rate, count, &stopped))?;
         Ok(Self {
             stop: Some(stop),
-            sender: Some(thread::Builder::new().spawn(send)?),
+            sender: Some(sender),
             receivers,
             shared,
         })
@@ -364,14 +364,15 @@ impl LoadState {
         let response = decode(octets).map_err(|error| unmatched(format!("{error:#}")))?;
         let id = usize::from(response.metadata.id);
         let index = id * SOURCE_PORT_COUNT + port;
-        let sent_at = self.log.lock().sent.get(index).copied();
-        let sent_at = sent_at.ok_or_else(|| unmatched(format!("nobody asked for {response:?}")))?;
+        let Some(sent_at) = self.log.lock().sent.get(index).copied() else {
+            return Err(unmatched(format!("nobody asked for {response:?}")));
+        };
         self.log.lock().note_read(port, id);
         let name = self.name(index).to_owned();
-        let spelled = response.queries.first().map(|query| query.name.to_ascii());
-        let matches_name =
-            |spelled: &str| spelled.trim_end_matches('.') == name.trim_end_matches('.');
-        if !spelled.as_deref().is_some_and(matches_name) {
+        let has_same_name = response.queries.first().is_some_and(|query| {
+            query.name.to_ascii().trim_end_matches('.') == name.trim_end_matches('.')
+        });
+        if !has_same_name {
             return Err((name, format!("another question: {response:?}")));
         }
         let answer = LoadResponse {

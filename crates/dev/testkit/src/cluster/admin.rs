@@ -29,11 +29,11 @@ pub struct MemberEntry {
 impl MemberEntry {
     fn from_json(value: &Value) -> anyhow::Result<Self> {
         let text = |key: &str| {
-            let text = value.get(key).and_then(Value::as_str);
-            Ok::<_, anyhow::Error>(
-                text.with_context(|| format!("{key} in {value}"))?
-                    .to_owned(),
-            )
+            value
+                .get(key)
+                .and_then(Value::as_str)
+                .map(str::to_owned)
+                .with_context(|| format!("{key} in {value}"))
         };
         let flag = |key: &str| {
             value

@@ -73,10 +73,12 @@ mod tests {
 
     /// Returns whether `bounds` accept a response for `n` whose addresses end in these octets.
     fn check(bounds: &AnswerBounds, rcode: ResponseCode, octets: &[u8]) -> bool {
-        let address = |octet: &u8| IpAddr::from([192, 0, 2, *octet]);
         let answer = LoadResponse {
             rcode,
-            addresses: octets.iter().map(address).collect(),
+            addresses: octets
+                .iter()
+                .map(|octet| IpAddr::from([192, 0, 2, *octet]))
+                .collect(),
             latency: Duration::ZERO,
         };
         bounds.check("n", &answer).is_ok()

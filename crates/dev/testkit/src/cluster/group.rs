@@ -45,8 +45,9 @@ impl TestCluster {
         require(&["ip", "iptables-restore"])?;
         require_root()?;
         let network = VirtualNetwork::start(count)?;
-        let node_host = |host| NodeHost::on_host(network.namespace(host), network.address(host));
-        let hosts = (0..count).map(node_host).collect();
+        let hosts = (0..count)
+            .map(|host| NodeHost::on_host(network.namespace(host), network.address(host)))
+            .collect();
         let mut cluster = Self::new(binary, hosts, Some(network))?;
         let addresses: Vec<_> = cluster
             .nodes

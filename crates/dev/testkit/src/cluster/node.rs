@@ -354,12 +354,10 @@ impl TestNode {
         // The process name is in parentheses and may contain any character.
         let (_, fields) = stat.rsplit_once(") ").context("no name")?;
         let mut fields = fields.split(' ').skip(11);
-        let mut ticks = || fields.next()?.parse::<u64>().ok();
-        let ticks = ticks()
-            .zip(ticks())
-            .map(|(user, system)| user + system)
-            .context("no times")?;
-        Ok(Duration::from_millis(ticks * MILLIS_PER_TICK))
+        let mut next_ticks = || fields.next()?.parse::<u64>().ok();
+        let user = next_ticks().context("no times")?;
+        let system = next_ticks().context("no times")?;
+        Ok(Duration::from_millis((user + system) * MILLIS_PER_TICK))
     }
 
     /// Returns all output lines, including those of earlier runs.
@@ -389,8 +387,8 @@ impl TestNode {
             let line = line.to_lowercase();
             words.iter().all(|word| line.contains(&word.to_lowercase()))
         };
-        let find = || self.lines().into_iter().find(has_all);
-        eventually(find).with_context(|| format!("no line with {words:?}\n{}", self.output()))
+        eventually(|| self.lines().into_iter().find(has_all))
+            .with_context(|| format!("no line with {words:?}\n{}", self.output()))
     }
 
     fn end(&mut self, signal: Signal) -> anyhow::Result<ExitStatus> {

@@ -149,11 +149,11 @@ async fn events(
         .and_then(nanos);
     let (past, mut present) = {
         let state = shared.state.lock();
-        let is_wanted = |time: u128| since.is_some_and(|since| time >= since);
         let past: Vec<String> = state
             .past
             .iter()
-            .filter(|(t, line)| is_wanted(*t) && is_requested(line))
+            .filter(|(time, _)| since.is_some_and(|since| *time >= since))
+            .filter(|(_, line)| is_requested(line))
             .map(|(_, line)| line.clone())
             .collect();
         (past, shared.events.subscribe())

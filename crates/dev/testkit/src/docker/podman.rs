@@ -35,9 +35,11 @@ impl FakePodman {
         filters: &RequestFilters,
         selected: &[&FakeContainer],
     ) -> Option<String> {
-        let is_unknown = |state: &&String| !FILTER_STATES.contains(&state.as_str());
         if self.is_imitated
-            && let Some(state) = filters.states.iter().find(is_unknown)
+            && let Some(state) = filters
+                .states
+                .iter()
+                .find(|state| !FILTER_STATES.contains(&state.as_str()))
         {
             return Some(format!(
                 "unknown container state: {state}: invalid argument"

@@ -81,7 +81,10 @@ impl FakeService {
         self.nodes.iter().map(|node| {
             let network = |name: &str, subnet: u8| {
                 json!({
-                    "Network": { "ID": name, "Spec": { "Name": name, "Ingress": name == "ingress" } },
+                    "Network": {
+                        "ID": name,
+                        "Spec": { "Name": name, "Ingress": name == "ingress" },
+                    },
                     "Addresses": [format!("10.0.{subnet}.{node}/24")],
                 })
             };

@@ -44,12 +44,15 @@ impl EtcdCluster {
         &self,
         entries: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
     ) -> anyhow::Result<()> {
-        let puts = entries.into_iter().map(|(key, value)| {
-            let key = encode(key.as_ref());
-            let value = encode(value.as_ref());
-            json!({"request_put": {"key": key, "value": value}})
-        });
-        for chunk in puts.collect::<Vec<_>>().chunks(MAX_WRITES) {
+        let puts: Vec<_> = entries
+            .into_iter()
+            .map(|(key, value)| {
+                let key = encode(key.as_ref());
+                let value = encode(value.as_ref());
+                json!({"request_put": {"key": key, "value": value}})
+            })
+            .collect();
+        for chunk in puts.chunks(MAX_WRITES) {
             self.call("kv/txn", &json!({"success": chunk}))?;
         }
         Ok(())

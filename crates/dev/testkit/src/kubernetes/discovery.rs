@@ -54,9 +54,8 @@ impl FakeResourceKind {
             .strip_suffix(&format!("/{}", self.resource()))?
         {
             "" => Some(""),
-            rest => rest
-                .strip_prefix("/namespaces/")
-                .filter(|_| self.is_namespaced()),
+            rest if self.is_namespaced() => rest.strip_prefix("/namespaces/"),
+            _ => None,
         }
     }
 
@@ -90,29 +89,38 @@ pub(super) fn document(path: &str, versions: &BTreeMap<&str, &str>) -> Option<Va
         "/version" => json!({"major": "1", "minor": "33", "gitVersion": "v1.33.0"}),
         "/api" => json!({"kind": "APIVersions", "versions": ["v1"]}),
         "/apis" => {
-            let groups: BTreeSet<_> = kinds()
+            let group_versions: BTreeSet<_> = kinds()
                 .map(|(kind, version)| (kind.group, version))
                 .collect();
-            let groups = groups
+            let groups: Value = group_versions
                 .iter()
-                .filter(|it| !it.0.is_empty())
+                .filter(|(group, _)| !group.is_empty())
                 .map(|(group, version)| {
                     let version =
                         json!({"groupVersion": format!("{group}/{version}"), "version": version});
                     json!({"name": group, "versions": [version], "preferredVersion": version})
-                });
-            json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": Value::from_iter(groups)})
+                })
+                .collect();
+            json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups})
         }
         _ => {
             let own = || kinds().filter(|(kind, version)| kind.root(version) == path);
             let api = own().next().map(|(kind, version)| kind.api(version))?;
-            let resources = Value::from_iter(own().map(|(kind, _)| {
-                let short = Vec::from_iter((kind.name == "Service").then_some("svc"));
-                json!({
-                    "name": kind.resource(), "kind": kind.name, "shortNames": short,
-                    "namespaced": kind.is_namespaced(), "verbs": ["get", "list", "watch"],
+            let resources: Value = own()
+                .map(|(kind, _)| {
+                    let short = match kind.name {
+                        "Service" => vec!["svc"],
+                        _ => Vec::new(),
+                    };
+                    json!({
+                        "name": kind.resource(),
+                        "kind": kind.name,
+                        "shortNames": short,
+                        "namespaced": kind.is_namespaced(),
+                        "verbs": ["get", "list", "watch"],
+                    })
                 })
-            }));
+                .collect();
             json!({"kind": "APIResourceList", "groupVersion": api, "resources": resources})
         }
     })

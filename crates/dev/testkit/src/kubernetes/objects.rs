@@ -69,19 +69,25 @@ pub fn headless(name: &str) -> Value {
 /// Builds the EndpointSlice of a Service. Pod `pN` has the address 192.0.2.N and runs on Node `nN`;
 /// `pods` gives the readiness of each.
 pub fn slice(service: &str, pods: &[bool]) -> Value {
-    let endpoints = pods.iter().zip(1..).map(|(is_ready, n)| {
-        json!({
-            "addresses": [format!("192.0.2.{n}")], "conditions": {"ready": is_ready},
-            "hostname": format!("p{n}"), "nodeName": format!("n{n}"),
+    let endpoints: Value = pods
+        .iter()
+        .zip(1..)
+        .map(|(is_ready, n)| {
+            json!({
+                "addresses": [format!("192.0.2.{n}")],
+                "conditions": {"ready": is_ready},
+                "hostname": format!("p{n}"),
+                "nodeName": format!("n{n}"),
+            })
         })
-    });
+        .collect();
     object("EndpointSlice", &format!("{service}-x"))
         .with(
             "metadata.labels",
             json!({"kubernetes.io/service-name": service}),
         )
         .with("addressType", "IPv4")
-        .with("endpoints", Value::from_iter(endpoints))
+        .with("endpoints", endpoints)
 }
 
 /// Builds a Node with an internal and an external address.

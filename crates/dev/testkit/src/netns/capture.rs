@@ -100,15 +100,17 @@ impl Drop for PacketCapture {
 impl CapturedPacket {
     /// Parses an IPv4 packet. Returns `None` unless it carries TCP or UDP.
     pub(super) fn read(octets: &[u8]) -> Option<Self> {
-        let &first = octets.first()?;
-        let &protocol = octets.get(9)?;
+        let first = *octets.first()?;
+        let protocol = *octets.get(9)?;
         if first >> 4 != 4 || !matches!(protocol, IP_PROTOCOL_TCP | IP_PROTOCOL_UDP) {
             return None;
         }
         let ports = octets.get(usize::from(first & 0x0f) * 4..)?;
         let [from, to] = [0, 2].map(|at| {
-            let octets = ports.get(at..at + 2).and_then(<[u8]>::first_chunk);
-            octets.map_or(0, |octets| u16::from_be_bytes(*octets))
+            ports
+                .get(at..at + 2)
+                .and_then(<[u8]>::first_chunk)
+                .map_or(0, |octets| u16::from_be_bytes(*octets))
         });
         Some(Self {
             is_tcp: protocol == IP_PROTOCOL_TCP,

@@ -15,8 +15,10 @@ fn network(count: usize) -> (VirtualNetwork, Vec<UdpSocket>) {
     let network = VirtualNetwork::start(count).unwrap();
     let open = |host| {
         let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, PORT));
-        let bind = || Ok(UdpSocket::bind(any)?);
-        let socket = network.namespace(host).enter(bind).unwrap();
+        let socket = network
+            .namespace(host)
+            .enter(|| Ok(UdpSocket::bind(any)?))
+            .unwrap();
         let timeout = Some(Duration::from_millis(200));
         socket.set_read_timeout(timeout).unwrap();
         socket.set_broadcast(true).unwrap();
@@ -149,8 +151,10 @@ fn packets_are_lost_at_about_the_configured_rate() {
 #[ignore = "needs namespaces, ip, iptables"]
 fn the_namespace_of_a_process_can_be_opened() {
     let (network, _sockets) = network(1);
-    let spawn = || Ok(Command::new("sleep").arg("60").spawn()?);
-    let mut child = network.namespace(0).enter(spawn).unwrap();
+    let mut child = network
+        .namespace(0)
+        .enter(|| Ok(Command::new("sleep").arg("60").spawn()?))
+        .unwrap();
     let seen = NetworkNamespace::of_process(child.id()).unwrap();
     let addresses = seen.run(&["ip", "-br", "addr"], "").unwrap();
     child.kill().unwrap();

@@ -33,7 +33,8 @@ pub(super) fn expect(pid: u32) {
     reason = "the test is about to fail, and this is the cause"
 )]
 pub(crate) fn report_unexpected() -> bool {
-    let (watched, thread) = (WATCHED.lock(), thread::current().id());
+    let watched = WATCHED.lock();
+    let thread = thread::current().id();
     for (pid, process) in watched
         .iter()
         .filter(|(_, process)| process.thread == thread)
