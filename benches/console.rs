@@ -124,8 +124,9 @@ fn measure_pages(build: &PortolanBuild, options: &Options) -> anyhow::Result<()>
 fn measure_queries(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
     let count = options.names.unwrap_or(5_000);
     let (server, _engine) = start(build, 0..count, "")?;
-    let query = |number| Query::new(&names::owner(number), RecordType::A).encode();
-    let queries = (0..count).map(query).collect::<anyhow::Result<Vec<_>>>()?;
+    let queries = (0..count)
+        .map(|number| Query::new(&names::owner(number), RecordType::A).encode())
+        .collect::<anyhow::Result<Vec<_>>>()?;
     // An open page reloads about every five seconds.
     let seconds = options.milliseconds.unwrap_or(5_000).div_ceil(1_000);
     let cost = |is_watched| query_cost(&server, &queries, seconds, is_watched);
@@ -154,7 +155,6 @@ fn query_cost(
     let top = SocketAddr::from_abstract_name(format!("portolan/{}", server.address.port()))?;
     let socket = server.connect()?;
     let before = server.processor_time()?;
-    let mut answered = 0;
     // The events of one run fit in the socket buffer, so they need not be read.
     let open_page = || {
         server.get("/")?;
@@ -162,13 +162,16 @@ fn query_cost(
     };
     let _events = is_watched.then(open_page).transpose()?;
     load::send_all(&socket, &queries[..WINDOW])?;
+
     let mut queries = queries.iter().cycle();
+    let mut answered = 0;
     for _ in 0..seconds {
-        for path in TOP.iter().filter(|_| is_watched) {
-            let request = HttpRequest::get(&format!("/api/v1/{path}"));
-            request
-                .send_over(UnixStream::connect_addr(&top)?)?
-                .success()?;
+        if is_watched {
+            for path in TOP {
+                HttpRequest::get(&format!("/api/v1/{path}"))
+                    .send_over(UnixStream::connect_addr(&top)?)?
+                    .success()?;
+            }
         }
         let until = clock() + Duration::from_secs(1);
         for query in queries.by_ref().take_while(|_| clock() < until) {

@@ -53,9 +53,11 @@ fn measure_responses(
         ("an address", "", load::NOERROR),
         ("NXDOMAIN", "x", load::NXDOMAIN),
     ] {
-        let name = |number| format!("host{:07}{suffix}.{ZONE}", number * 7 % count);
         let queries = (0..count * REPETITIONS)
-            .map(|number| query(&name(number)).encode())
+            .map(|number| {
+                let name = format!("host{:07}{suffix}.{ZONE}", number * 7 % count);
+                query(&name).encode()
+            })
             .collect::<anyhow::Result<Vec<_>>>()?;
         let mut costs = [Vec::new(), Vec::new()];
         for _ in 0..rounds {
@@ -113,7 +115,8 @@ fn measure_signing(
     let client = DnsClient::udp(server.address);
     let mut times = Vec::new();
     for number in 0..containers {
-        let (name, started) = (format!("container{number}.{ZONE}"), clock());
+        let name = format!("container{number}.{ZONE}");
+        let started = clock();
         engine.control().run(container(&name, &name));
         let is_signed = || {
             client

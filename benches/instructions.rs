@@ -155,7 +155,7 @@ impl QueryPattern {
                 let profile = fs::read_to_string(entry.path())?;
                 let total: f64 = profile
                     .lines()
-                    .find_map(|it| it.strip_prefix("totals: "))
+                    .find_map(|line| line.strip_prefix("totals: "))
                     .context("a profile has no total")?
                     .parse()?;
                 threads.push(total / counted.len() as f64);

@@ -51,7 +51,8 @@ pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()
 
     let mut times = Vec::new();
     for number in 0..count.min(200) {
-        let (object, sent) = (object(number, 1), clock());
+        let object = object(number, 1);
+        let sent = clock();
         api.put(&object);
         await_version(&server, number, 1)?;
         times.push(milliseconds(sent.elapsed()));

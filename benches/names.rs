@@ -109,8 +109,8 @@ pub(crate) fn has_own_address(response: &[u8]) -> bool {
     // The digits of the host's number follow the header, the length of the label and `host`.
     let number = response
         .get(17..24)
-        .and_then(|it| str::from_utf8(it).ok())
-        .and_then(|it| it.parse().ok());
+        .and_then(|digits| str::from_utf8(digits).ok())
+        .and_then(|digits| digits.parse().ok());
     response.get(6..12) == Some(&[0, 1, 0, 0, 0, 0])
         && number.is_some_and(|number| response.ends_with(&address(number).octets()))
 }

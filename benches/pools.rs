@@ -39,7 +39,8 @@ pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()
         let server = start(build, pools, size, port)?;
         // All first probes are sent within one interval.
         pause(PROBE_INTERVAL);
-        let (started, before) = (clock(), server.processor_time()?);
+        let started = clock();
+        let before = server.processor_time()?;
         probes.store(0, Ordering::Relaxed);
         let client = DnsClient::udp(server.address);
         let mut latencies = Vec::new();

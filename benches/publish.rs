@@ -112,10 +112,14 @@ fn many_names(
         mebibytes(server.process.anonymous_kib()?) - mebibytes(plain.process.anonymous_kib()?);
     engine.control().run(container("last", "last.example.org"));
     await_line("last.example.org.")?;
-    let plan_seconds =
-        |line: &String| serde_json::from_str::<Value>(line).ok()?["plan_seconds"].as_f64();
-    let plan = server.process.lines().iter().rev().find_map(plan_seconds);
-    let plan = plan.context("no plan is logged")? * 1e3;
+    let plan_seconds = server
+        .process
+        .lines()
+        .iter()
+        .rev()
+        .find_map(|line| serde_json::from_str::<Value>(line).ok()?["plan_seconds"].as_f64())
+        .context("no plan is logged")?;
+    let plan = plan_seconds * 1e3;
     Ok(format!("{count} | {seconds:.1} | {added:.1} | {plan:.0}"))
 }
 

@@ -135,9 +135,9 @@ impl MeasuredServer {
 
     /// Returns whether the server resolves `name` to `address`.
     pub(crate) fn resolves(&self, name: &str, address: Ipv4Addr) -> bool {
-        let answers = self.look_up(name);
         let expected = RData::A(address.into());
-        answers.is_some_and(|found| found.answers.iter().any(|record| record.data == expected))
+        self.look_up(name)
+            .is_some_and(|found| found.answers.iter().any(|record| record.data == expected))
     }
 
     /// Returns whether the server answers `name` with NXDOMAIN.

@@ -31,8 +31,9 @@ pub(super) fn run(trial: Trial<'_>, report: &mut ExperimentReport) -> anyhow::Re
         let all = cluster.all();
         let bounds = AnswerBounds::exactly(cluster.expected(&all));
         let plan = LoadPlan::new(&TestCluster::own_name(1), 200, Duration::from_secs(120));
-        let judge = move |name: &str, answer: &_| bounds.check(name, answer);
-        let load = cluster.node(0).load(&plan, judge)?;
+        let load = cluster
+            .node(0)
+            .load(&plan, move |name, answer| bounds.check(name, answer))?;
         let target = cluster.node(0).gossip();
         let before = cluster.node(0).cpu_time()?;
         let payloads = send_kill_payloads(target)?;

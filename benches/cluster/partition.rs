@@ -36,12 +36,11 @@ pub(super) fn run(
     report: &mut ExperimentReport,
 ) -> anyhow::Result<()> {
     let outcomes: Vec<anyhow::Result<PartitionResults>> = thread::scope(|scope| {
-        let start = |shape| scope.spawn(move || cut(shape, seconds, trial));
-        let running = SHAPES.map(start);
-        let end = |running: thread::ScopedJoinHandle<'_, _>| {
-            running.join().unwrap_or_else(|_| Err(anyhow!("panicked")))
-        };
-        running.into_iter().map(end).collect()
+        let threads = SHAPES.map(|shape| scope.spawn(move || cut(shape, seconds, trial)));
+        threads
+            .into_iter()
+            .map(|thread| thread.join().unwrap_or_else(|_| Err(anyhow!("panicked"))))
+            .collect()
     });
     for ((left, right), outcome) in SHAPES.into_iter().zip(outcomes) {
         let outcome = outcome?;

@@ -98,7 +98,9 @@ fn start_member(node: &mut TestNode, upstream: &str) -> anyhow::Result<()> {
 /// Returns the bytes that the hosts have sent, the connections that they have opened, and the processor
 /// time of their servers in milliseconds.
 fn counters(nodes: &[TestNode]) -> anyhow::Result<[u64; 3]> {
-    let [mut bytes, mut connections, mut millis] = [0; 3];
+    let mut bytes = 0;
+    let mut connections = 0;
+    let mut millis = 0;
     for node in nodes {
         let read = |file: &str, row: &str, column: usize| -> anyhow::Result<u64> {
             let text = read_to_string(format!("/proc/{}/net/{file}", node.process()?.pid()))?;

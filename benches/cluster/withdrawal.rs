@@ -90,8 +90,9 @@ pub(super) fn run(
         let bounds = AnswerBounds::exactly(together.clone());
         bounds.set(apart.clone(), together.clone());
         let plan = LoadPlan::new(SHARED, 200, Duration::from_secs(120));
-        let judge = move |name: &str, answer: &_| bounds.check(name, answer);
-        let load = cluster.node(0).load(&plan, judge)?;
+        let load = cluster
+            .node(0)
+            .load(&plan, move |name, answer| bounds.check(name, answer))?;
         end.end(&mut cluster)?;
         let name = TestCluster::own_name(VICTIM);
         let times = cluster.await_propagation(&others, &name, &[], CONVERGENCE_TIMEOUT)?;

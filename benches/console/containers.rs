@@ -27,7 +27,10 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
                 .with("traefik.http.routers.web.rule", &format!("Host(`{name}`)")),
         );
     }
-    let docker = engine.directive("linger 0s\n unknown_action nxdomain\n names {container}.home.arpa {container}.{project}.home.arpa");
+    let docker = engine.directive(
+        "linger 0s\n unknown_action nxdomain\n \
+         names {container}.home.arpa {container}.{project}.home.arpa",
+    );
     let directives = format!("health $HTTP\n console {{\n token_file token\n}}\n {docker}");
     let server = ServerCommand::portolan(build, ".", &directives)
         .file("token", TOKEN)

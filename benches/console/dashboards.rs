@@ -50,7 +50,8 @@ fn measure_size(
     clients: u32,
     names: u32,
 ) -> anyhow::Result<()> {
-    let (seed, states) = (free_port(), [TempDir::new()?, TempDir::new()?]);
+    let seed = free_port();
+    let states = [TempDir::new()?, TempDir::new()?];
     for state in &states {
         fs::create_dir(state.path().join("querylog"))?;
         fs::write(

@@ -286,10 +286,8 @@ pub(super) fn statistics_file(clients: u32) -> anyhow::Result<Vec<u8>> {
         let time_ms = (now - age) * 3_600_000;
         let names = (0..50)
             .map(|number| {
-                Ok(format!("n{number}.h{age}.example.net")
-                    .parse::<Name>()?
-                    .as_wire()
-                    .to_vec())
+                let name: Name = format!("n{number}.h{age}.example.net").parse()?;
+                Ok(name.as_wire().to_vec())
             })
             .collect::<anyhow::Result<Vec<_>>>()?;
         let first = u32::try_from(age)? * 83;
@@ -320,10 +318,11 @@ pub(super) fn statistics_file(clients: u32) -> anyhow::Result<Vec<u8>> {
 }
 
 fn leb128(numbers: &[u64]) -> Vec<u8> {
-    let rests = numbers.iter().flat_map(|number| {
-        std::iter::successors(Some(*number), |rest| (*rest >= 0x80).then_some(rest >> 7))
-    });
-    rests
+    numbers
+        .iter()
+        .flat_map(|number| {
+            std::iter::successors(Some(*number), |rest| (*rest >= 0x80).then_some(rest >> 7))
+        })
         .map(|rest| rest.to_le_bytes()[0] | u8::from(rest >= 0x80) << 7)
         .collect()
 }

@@ -97,6 +97,7 @@ fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
         }
     }
     let result = table.print();
+
     let title =
         format!("from the server's start to the names in the variables of {count} containers");
     let mut table = Table::new(&title, "ms | target | ");
@@ -104,6 +105,7 @@ fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
     let cells = format!("{time:.0} | {MAX_STARTUP_MILLISECONDS}");
     table.judged_row(&cells, time <= MAX_STARTUP_MILLISECONDS);
     let result = table.print().and(result);
+
     let title = format!("a server with {count} labelled containers");
     let mut table = Table::new(&title, "measure | value | target | ");
     let [listed, started, peak] = [0, 1, 2].map(|at| median(arrivals.iter().map(|it| it[at])));
@@ -134,7 +136,8 @@ fn time_arrivals(build: &PortolanBuild, count: u32) -> anyhow::Result<[f64; 3]> 
     let mut delays = Vec::new();
     for number in count + 1..=count + TIMED_STARTS {
         pause(TIMED_START_PAUSE);
-        let (container, started) = (container(number), clock());
+        let container = container(number);
+        let started = clock();
         engine.control().run(container);
         await_name(number)?;
         delays.push(microseconds(started.elapsed()));

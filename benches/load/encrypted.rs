@@ -70,7 +70,8 @@ pub(crate) fn run_load(
         connection.send(queries)?;
         connections.push(connection);
     }
-    let (start, mut counts) = (clock(), LoadResults::default());
+    let start = clock();
+    let mut counts = LoadResults::default();
     while start.elapsed() < length.max(SHORTEST) {
         for connection in &mut connections {
             counts.add(queries, &connection.receive()?);

@@ -104,12 +104,14 @@ fn run_closed_loop(
         }
     }
     // The server works on the last queries too, which matters if it is slow.
-    for socket in sockets.iter().filter(|_| window == 1) {
-        let buffer = buffers.first_mut().context("a buffer")?;
-        let Ok(length) = socket.recv(buffer) else {
-            break;
-        };
-        counts.add(queries, buffer.get(..length).unwrap_or_default());
+    if window == 1 {
+        for socket in sockets {
+            let buffer = buffers.first_mut().context("a buffer")?;
+            let Ok(length) = socket.recv(buffer) else {
+                break;
+            };
+            counts.add(queries, buffer.get(..length).unwrap_or_default());
+        }
     }
     counts.duration = start.elapsed();
     Ok(counts)

@@ -25,7 +25,9 @@ pub(crate) fn run_load(
     let mut scheduled = vec![None; usize::from(u16::MAX) + 1];
     let mut counts = LoadResults::default();
     let mut buffer = [0; 1500];
-    let (start, mut due, mut sent) = (clock(), Duration::ZERO, 0);
+    let start = clock();
+    let mut due = Duration::ZERO;
+    let mut sent = 0;
     let mut turn = sockets.iter().cycle();
     while (due < length || counts.good + counts.bad < sent)
         && start.elapsed() < length + QUERY_TIMEOUT

@@ -33,7 +33,9 @@ pub(crate) fn run_load(
     let mut counts = LoadResults::default();
     let mut buffer = [0; 1500];
     let mut control = nix::cmsg_space!(TimeSpec);
-    let (start, mut due, mut sent) = (clock(), Duration::ZERO, 0);
+    let start = clock();
+    let mut due = Duration::ZERO;
+    let mut sent = 0;
     while (due < length || counts.good + counts.bad < sent)
         && start.elapsed() < length + QUERY_TIMEOUT
     {

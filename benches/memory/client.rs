@@ -36,8 +36,7 @@ impl LocalNameMonitor {
     pub(crate) fn start(server: SocketAddr) -> anyhow::Result<Self> {
         let stop = Arc::<AtomicBool>::default();
         let stopped = Arc::clone(&stop);
-        let watch = move || watch(server, &stopped);
-        let thread = thread::Builder::new().spawn(watch)?;
+        let thread = thread::Builder::new().spawn(move || watch(server, &stopped))?;
         Ok(Self { stop, thread })
     }
 

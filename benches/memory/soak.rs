@@ -47,8 +47,10 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
     let columns = "member | anonymous MiB in each twelfth | growth in the last third | ";
     let mut table = Table::new("memory in a soak", columns);
     for (member, samples) in ["with the containers", "the other"].iter().zip(samples) {
-        let mean = |period: &[u64]| mebibytes(period.iter().sum::<u64>() / period.len() as u64);
-        let means = Vec::from_iter(samples.chunks_exact(samples.len() / PERIODS).map(mean));
+        let means: Vec<_> = samples
+            .chunks_exact(samples.len() / PERIODS)
+            .map(|period| mebibytes(period.iter().sum::<u64>() / period.len() as u64))
+            .collect();
         let growth = 100.0 * (means[PERIODS - 1] / means[PERIODS * 2 / 3 - 1] - 1.0);
         table.judged_row(
             &format!("{member} | {means:.2?} | {growth:.1} %"),

@@ -21,8 +21,7 @@ pub(crate) fn start() -> anyhow::Result<SocketAddr> {
     }
     thread::Builder::new().spawn(move || {
         for stream in tcp.incoming().flatten() {
-            let serve = move || serve_connection(stream);
-            drop(thread::Builder::new().spawn(serve));
+            drop(thread::Builder::new().spawn(move || serve_connection(stream)));
         }
     })?;
     Ok(addr)

@@ -21,8 +21,8 @@ pub(crate) fn svg(all: &[PartResults]) -> String {
         .map(BarGroup::for_part)
         .chain(large.map(BarGroup::for_memory))
         .collect();
-    let lines = groups.iter().map(|group| group.bars.len() + 2);
-    let height = MARGIN * 2 + lines.sum::<usize>() * LINE;
+    let lines: usize = groups.iter().map(|group| group.bars.len() + 2).sum();
+    let height = MARGIN * 2 + lines * LINE;
     let mut text = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{WIDTH}\" height=\"{height}\" \
          font-family=\"sans-serif\" font-size=\"12\">\n\

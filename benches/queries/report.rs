@@ -28,15 +28,16 @@ pub(crate) fn page(
     all: &[PartResults],
     resources: &[ResourceResults],
 ) -> String {
-    let tables = all
+    let tables: String = all
         .iter()
         .map(table)
-        .chain(resources.iter().map(ResourceResults::table));
+        .chain(resources.iter().map(ResourceResults::table))
+        .map(|table| table.to_string())
+        .collect();
     format!(
         "# Peers\n\nWritten by `just bench-peers`; `internals/benchmarks.md` has the method.\n\n\
-         - {}\n{targets}\n![Peers](peers.svg)\n{}\n```text{NOTES}\n```\n",
+         - {}\n{targets}\n![Peers](peers.svg)\n{tables}\n```text{NOTES}\n```\n",
         facts.join("\n- "),
-        tables.map(|table| table.to_string()).collect::<String>(),
     )
 }
 

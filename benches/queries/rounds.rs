@@ -171,11 +171,10 @@ pub(crate) fn run(part: QueryPart, options: &Options) -> anyhow::Result<PartResu
                 milliseconds,
             };
             let start = clock();
-            let churn = turn
-                .server
-                .churn
-                .as_ref()
-                .filter(|_| turn.load == SeriesLoad::Churning);
+            let churn = match turn.load {
+                SeriesLoad::Churning => turn.server.churn.as_ref(),
+                _ => None,
+            };
             if let Some(churn) = churn {
                 churn.set(true);
             }
@@ -191,18 +190,17 @@ pub(crate) fn run(part: QueryPart, options: &Options) -> anyhow::Result<PartResu
         .iter()
         .filter_map(|turn| turn.note().transpose())
         .collect::<anyhow::Result<_>>()?;
-    let rows = turns.into_iter().map(|turn| {
-        Ok(ServerResults {
-            name: turn.name(),
-            samples: turn.samples,
-            resident_kib: turn.server.resident_kib()?,
+    let rows = turns
+        .into_iter()
+        .map(|turn| {
+            Ok(ServerResults {
+                name: turn.name(),
+                samples: turn.samples,
+                resident_kib: turn.server.resident_kib()?,
+            })
         })
-    });
-    Ok(PartResults {
-        part,
-        rows: rows.collect::<anyhow::Result<_>>()?,
-        notes,
-    })
+        .collect::<anyhow::Result<_>>()?;
+    Ok(PartResults { part, rows, notes })
 }
 
 /// Returns the interval between open-loop queries. `cost` is the server's CPU time per response

@@ -59,16 +59,17 @@ pub(crate) fn table(all: &[PartResults], resources: &[ResourceResults]) -> Table
         }
     }
     let value = |server: &str, quantity: &str| {
-        let figure = resources
+        resources
             .iter()
             .flat_map(|results| &results.figures)
-            .find(|it| it.server == server && it.quantity == quantity);
-        figure.map(|figure| figure.value)
+            .find(|figure| figure.server == server && figure.quantity == quantity)
+            .map(|figure| figure.value)
     };
     for &(own, quantity, limits) in RESOURCE_TARGETS {
-        let judge = |limit: &ResourceLimit| limit.judge(own, quantity, value);
-        for (cells, is_met) in limits.iter().filter_map(judge) {
-            table.judged_row(&format!("{own}: {quantity} | {cells}"), is_met);
+        for limit in limits {
+            if let Some((cells, is_met)) = limit.judge(own, quantity, value) {
+                table.judged_row(&format!("{own}: {quantity} | {cells}"), is_met);
+            }
         }
     }
     table

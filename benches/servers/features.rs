@@ -108,9 +108,10 @@ impl ForwarderFeature {
                 format!("forward-zone:\n  name: {zone}\n  forward-addr: 127.0.0.1@{upstream}")
             }),
             Self::Blocklist(count) => {
-                let zone =
-                    |number| format!("  local-zone: {} always_nxdomain", names::listed(number));
-                format!("server:\n{}", lines(count, zone))
+                let zones = lines(count, |number| {
+                    format!("  local-zone: {} always_nxdomain", names::listed(number))
+                });
+                format!("server:\n{zones}")
             }
             _ => String::new(),
         }
@@ -124,28 +125,30 @@ pub(crate) fn block_list(count: u32) -> String {
 
 /// Returns a catalog of the size of AdGuard's: 140 services with 2,410 rules, of which 30 have wildcards.
 pub(crate) fn service_catalog() -> String {
-    let services = (0..140).map(|service| {
-        let domains = (0..RULES_PER_SERVICE).map(|rule| service_name(service, rule));
-        let wildcard = match service {
-            0..20 => Some(format!(
-                "cdn{service}-*.{}",
-                service_name(service, RULES_PER_SERVICE)
-            )),
-            20..30 => Some(format!("service{service}.*")),
-            _ => None,
-        };
-        let rules: Vec<_> = domains
-            .chain(wildcard)
-            .map(|name| format!("||{name}^"))
-            .collect();
-        json!({
-            "id": format!("service{service}"),
-            "name": format!("Service {service}"),
-            "group": "streaming",
-            "rules": rules,
+    let services: Vec<_> = (0..140)
+        .map(|service| {
+            let domains = (0..RULES_PER_SERVICE).map(|rule| service_name(service, rule));
+            let wildcard = match service {
+                0..20 => Some(format!(
+                    "cdn{service}-*.{}",
+                    service_name(service, RULES_PER_SERVICE)
+                )),
+                20..30 => Some(format!("service{service}.*")),
+                _ => None,
+            };
+            let rules: Vec<_> = domains
+                .chain(wildcard)
+                .map(|name| format!("||{name}^"))
+                .collect();
+            json!({
+                "id": format!("service{service}"),
+                "name": format!("Service {service}"),
+                "group": "streaming",
+                "rules": rules,
+            })
         })
-    });
-    json!({"blocked_services": Vec::from_iter(services)}).to_string()
+        .collect();
+    json!({"blocked_services": services}).to_string()
 }
 
 /// Returns a name of a service in [`service_catalog`]. The household's list does not have it.
@@ -161,7 +164,10 @@ pub(crate) fn household_commands() -> Vec<String> {
     let days = portolan_runtime::clock::unix_time().as_secs() / 86_400;
     let yesterday = ["wed", "thu", "fri", "sat", "sun", "mon", "tue"][(days % 7) as usize];
     let groups = (0..5).map(|group| {
-        format!("group set group{group} --safe-search on --offline {yesterday}01:00-07:00 --time-zone UTC")
+        format!(
+            "group set group{group} --safe-search on --offline {yesterday}01:00-07:00 \
+             --time-zone UTC"
+        )
     });
     let clients =
         (1..=50).map(|it| format!("client set device{it} 127.0.0.{it} --group group{}", it % 5));

@@ -247,7 +247,8 @@ fn dnsdist(
     placement: ServerPlacement,
 ) -> anyhow::Result<ServerCommand> {
     let command = ServerCommand::outside(DNSDIST, "dnsdist", placement)?;
-    let (address, other) = (command.address, encrypted::address(command.address));
+    let address = command.address;
+    let other = encrypted::address(address);
     let cache = match cache_size {
         0 => String::new(),
         _ => format!("getPool(''):setCache(newPacketCache({cache_size}))\n"),

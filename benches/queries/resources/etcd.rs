@@ -31,7 +31,8 @@ pub(super) fn measure(options: &Options) -> anyhow::Result<ResourceResults> {
         if name == COREDNS && !options.has_peer(name) {
             continue;
         }
-        let (start, placement) = (clock(), ServerPlacement::on(CpuAffinity::First));
+        let start = clock();
+        let placement = ServerPlacement::on(CpuAffinity::First);
         let server = etcd::start_reader(name, options.first_build(), &etcd, placement)?;
         server.await_answer(&sample, address)?;
         all.push(ReaderSeries {

@@ -62,7 +62,9 @@ fn measure_refresh(
     server.reset_peak()?;
     let before = server.process.resident_kib()?;
     fs::rename(directory.join("next.txt"), directory.join(LIST_FILE))?;
-    let (start, mut good, mut lost) = (clock(), 0, 0);
+    let start = clock();
+    let mut good = 0;
+    let mut lost = 0;
     while !server.denies(&names::listed(count)) {
         ensure!(start.elapsed() < TEST_TIMEOUT, "the new list is not loaded");
         let counts = load::generate(&run, CpuAffinity::First)?;

@@ -235,11 +235,9 @@ fn real_time_command(program: &Path) -> Command {
 
 /// Returns the value that follows `label` in dnsperf's statistics.
 fn statistic<'a>(text: &'a str, label: &str) -> anyhow::Result<&'a str> {
-    let value = text
-        .lines()
+    text.lines()
         .rev()
-        .find_map(|line| line.trim_start().strip_prefix(label));
-    value
+        .find_map(|line| line.trim_start().strip_prefix(label))
         .map(str::trim)
         .with_context(|| format!("dnsperf printed no '{label}'"))
 }
