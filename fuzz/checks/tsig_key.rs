@@ -65,6 +65,8 @@ fn load(directory: &Path, content: &[u8]) -> Result<Vec<TsigKey>, String> {
         .blocks
         .iter()
         .flat_map(|block| &block.tsig)
-        .flat_map(|tsig| &tsig.keys);
-    Ok(keys.map(|key| key.value.clone()).collect())
+        .flat_map(|tsig| &tsig.keys)
+        .map(|key| key.value.clone())
+        .collect();
+    Ok(keys)
 }
