@@ -125,13 +125,14 @@ impl ApiServerClient {
             })
             .unwrap_or_default();
             // An unrelated 200 response must not be mistaken for an empty cluster.
-            list.revision = page["metadata"]["resourceVersion"]
-                .as_str()
-                .filter(|_| page.get("items").is_some())
-                .ok_or(ApiRequestError::Protocol(
-                    "the response is not a list of objects",
-                ))?
-                .to_owned();
+            list.revision = match page["metadata"]["resourceVersion"].as_str() {
+                Some(revision) if page.get("items").is_some() => revision.to_owned(),
+                _ => {
+                    return Err(ApiRequestError::Protocol(
+                        "the response is not a list of objects",
+                    ));
+                }
+            };
             match page["metadata"]["continue"].as_str() {
                 Some(next) if !next.is_empty() && !list.is_truncated => {
                     target = format!("{first}&continue={}", escaped(next));

@@ -182,12 +182,15 @@ impl K8sGateway {
 
     /// Returns the prefixes of the annotations of external-dns, by precedence.
     pub(crate) fn prefixes(&self) -> impl Iterator<Item = &str> {
-        let is_default = self.annotation_prefixes.is_empty();
-        let defaults = DEFAULT_PREFIXES.into_iter().filter(move |_| is_default);
+        let defaults: &[&str] = if self.annotation_prefixes.is_empty() {
+            &DEFAULT_PREFIXES
+        } else {
+            &[]
+        };
         self.annotation_prefixes
             .iter()
             .map(String::as_str)
-            .chain(defaults.map(|prefix| -> &str { prefix }))
+            .chain(defaults.iter().copied())
     }
 
     /// Returns the keys of the labels and annotations to keep, without duplicates. A key that ends
@@ -234,10 +237,14 @@ pub fn setup(
         scope.properties(directive, |words, scope| {
             read_property(words, scope, &mut gateway)
         });
-        for zone in gateway.zones.iter().filter(|_| !gateway.publish_only) {
-            let first = *first_of_zone.entry(zone.clone()).or_insert(all.len());
-            if let Some(first) = all.get(first).filter(|_| !zone.is_root()) {
-                warn_of_zone_settings(scope, directive, &gateway, first);
+        if !gateway.publish_only {
+            for zone in &gateway.zones {
+                let first = *first_of_zone.entry(zone.clone()).or_insert(all.len());
+                if !zone.is_root()
+                    && let Some(first) = all.get(first)
+                {
+                    warn_of_zone_settings(scope, directive, &gateway, first);
+                }
             }
         }
         all.push(Located::new(gateway, &directive.name.position));

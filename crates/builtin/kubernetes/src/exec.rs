@@ -139,10 +139,14 @@ async fn run(command: &str, plugin: &ExecConfig) -> Result<Vec<u8>, String> {
     if let Some(cluster) = &plugin.cluster {
         request["spec"]["cluster"] = json!(cluster);
     }
-    let variables = plugin.env.iter().flatten();
+    let variables = plugin
+        .env
+        .iter()
+        .flatten()
+        .filter_map(|variable| variable.get("name").zip(variable.get("value")));
     let child = Command::new(command)
         .args(plugin.args.iter().flatten())
-        .envs(variables.filter_map(|it| it.get("name").zip(it.get("value"))))
+        .envs(variables)
         .env("KUBERNETES_EXEC_INFO", request.to_string())
         .stdin(Stdio::null())
         .stdout(Stdio::piped())

@@ -87,7 +87,7 @@ impl ObjectInventory {
                 let mut read = entry
                     .object
                     .as_ref()
-                    .map(|it| reader::read(it, &objects, &self.config, public))
+                    .map(|object| reader::read(object, &objects, &self.config, public))
                     .unwrap_or_default();
                 if read.needs & !known & ResourceKind::Namespace.bit() != 0 {
                     // These may be the names of listeners that do not admit the route.

@@ -126,16 +126,24 @@ fn select(
     let name = name
         .or_else(|| non_empty(kubeconfig.current_context.as_deref()))
         .ok_or("the kubeconfig has no 'current-context': add a context name after the path")?;
-    let contexts = kubeconfig.contexts.into_iter();
-    let context = find("context", name, contexts.map(|it| (it.name, it.context)))?;
+    let contexts = kubeconfig
+        .contexts
+        .into_iter()
+        .map(|entry| (entry.name, entry.context));
+    let context = find("context", name, contexts)?;
+
     let clusters = kubeconfig
         .clusters
         .into_iter()
-        .map(|it| (it.name, it.cluster));
+        .map(|entry| (entry.name, entry.cluster));
     let cluster = find("cluster", &context.cluster, clusters)?;
-    let users = kubeconfig.auth_infos.into_iter();
+
+    let users = kubeconfig
+        .auth_infos
+        .into_iter()
+        .map(|entry| (entry.name, entry.auth_info));
     let user = match non_empty(context.user) {
-        Some(user) => find("user", &user, users.map(|it| (it.name, it.auth_info)))?,
+        Some(user) => find("user", &user, users)?,
         None => AuthInfo::default(),
     };
     load(name, cluster, user, directory)
@@ -200,18 +208,22 @@ fn load(
     user.token = take_token(&mut user, directory)?;
     // As in kubectl, other credentials take precedence over a plugin.
     let is_needed = user.token.is_none() && user.username.is_none() && key.is_none();
-    let plugin = user
-        .exec
-        .take()
-        .filter(|_| is_needed)
-        .map(|it| prepare_plugin(it, &cluster, authority.as_ref(), directory));
+    let plugin = match user.exec.take() {
+        Some(exec) if is_needed => Some(prepare_plugin(
+            exec,
+            &cluster,
+            authority.as_ref(),
+            directory,
+        )?),
+        _ => None,
+    };
     Ok(KubeconfigContext {
         name: name.to_owned(),
         cluster,
         user,
         authority,
         identity: certificate.zip(key),
-        plugin: plugin.transpose()?,
+        plugin,
     })
 }
 
@@ -238,9 +250,11 @@ fn prepare_plugin(
     authority: Option<&CredentialFile>,
     directory: &Path,
 ) -> Result<ExecConfig, &'static str> {
-    let command = non_empty(plugin.command.as_deref())
-        .filter(|_| non_empty(plugin.api_version.as_deref()).is_some())
-        .ok_or("'exec' needs a 'command' and an 'apiVersion'")?;
+    let has_api_version = non_empty(plugin.api_version.as_deref()).is_some();
+    let command = match non_empty(plugin.command.as_deref()) {
+        Some(command) if has_api_version => command,
+        _ => return Err("'exec' needs a 'command' and an 'apiVersion'"),
+    };
     if plugin.interactive_mode == Some(ExecInteractiveMode::Always) {
         return Err(
             "'interactiveMode: Always' is not supported, because the server has no terminal: use \

@@ -77,7 +77,8 @@ impl KubernetesMetrics {
             .position(|it| it.0 == cluster && it.1 == kind)
         {
             let (.., old_all, old_connected) = watches.swap_remove(index);
-            (all, connected) = (all + old_all, connected + old_connected);
+            all += old_all;
+            connected += old_connected;
         }
         let labels = [cluster, kind.name()];
         if all == 0 {

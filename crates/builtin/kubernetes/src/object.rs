@@ -187,14 +187,15 @@ impl RouteParent {
     /// The most specific verdict applies. Among equally specific ones, such as those of several
     /// controllers, one acceptance is enough.
     pub(crate) fn is_accepted_by(&self, listener: &GatewayListener) -> Option<bool> {
-        let ranked = self
+        let (.., accepted) = self
             .verdicts
             .iter()
-            .filter(|it| it.0.selects(listener))
+            .filter(|(section, _)| section.selects(listener))
             .map(|(section, accepted)| {
                 (!section.name.is_empty(), section.port.is_some(), *accepted)
-            });
-        ranked.max().map(|(.., accepted)| accepted)
+            })
+            .max()?;
+        Some(accepted)
     }
 }
 

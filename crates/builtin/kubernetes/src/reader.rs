@@ -117,11 +117,16 @@ impl ObjectRecordBuilder<'_> {
         }
         self.template.proxied = self.proxied(annotations);
         self.read_webhook_annotations();
-        let is_set = |key: &&str| annotations.external(self.config, key).is_some();
-        self.outcome.ignored_annotations = IGNORED_ANNOTATIONS.into_iter().filter(is_set).collect();
+        self.outcome.ignored_annotations = IGNORED_ANNOTATIONS
+            .into_iter()
+            .filter(|key| annotations.external(self.config, key).is_some())
+            .collect();
         if let Some(text) = annotations.external(self.config, "ttl") {
-            let time = || Some(humantime::parse_duration(text).ok()?.as_secs());
-            match text.parse().ok().or_else(time) {
+            let seconds = text
+                .parse()
+                .ok()
+                .or_else(|| Some(humantime::parse_duration(text).ok()?.as_secs()));
+            match seconds {
                 Some(seconds) => self.set_ttl(seconds),
                 None => self.reject_value(
                     SkippedNameReason::BadTarget,
@@ -303,8 +308,12 @@ impl ObjectRecordBuilder<'_> {
         for desired in &mut outcome.names {
             // RFC 2181 §10.1: a CNAME cannot coexist with other data. Addresses sort before it and
             // win.
-            let addresses = desired.data.iter().filter(|it| it.rtype() != Rtype::CNAME);
-            desired.data.truncate(addresses.count().max(1));
+            let addresses = desired
+                .data
+                .iter()
+                .filter(|it| it.rtype() != Rtype::CNAME)
+                .count();
+            desired.data.truncate(addresses.max(1));
             desired.data.shrink_to_fit();
         }
         // One parent of a route may accept a name that another rejects.

@@ -47,8 +47,8 @@ pub(crate) fn merge(mut records: Vec<&ZoneRecord>) -> ZoneRecords {
     records.sort_unstable();
     let mut merged = ZoneRecords::new();
     for set in records.chunk_by(|a, b| a.owner == b.owner && a.rtype == b.rtype) {
-        let mut wire = Vec::new();
         let ttl = set.iter().map(|it| it.ttl).min().unwrap_or(0);
+        let mut wire = Vec::new();
         for same in set.chunk_by(|a, b| a.rdata == b.rdata) {
             let before = wire.len();
             Rrset::write_record(&mut wire, same[0].rtype, ttl, &same[0].rdata);

@@ -142,13 +142,14 @@ impl KubernetesTask {
     /// require other resource kinds to be watched.
     fn update(&mut self, public: PublicAddresses, now: Instant) -> LoadState {
         loop {
-            let mut objects = ObjectSet::default();
-            let mut progress = LoadState::Complete;
-            let mut errors = Vec::new();
             let lists_any = self.watches.iter().any(|watch| {
                 self.handle.config().kinds().contains(&watch.kind)
                     && watch.listing.borrow().was_listed
             });
+
+            let mut objects = ObjectSet::default();
+            let mut progress = LoadState::Complete;
+            let mut errors = Vec::new();
             let mut listed = 0;
             let mut awaited = 0;
             for watch in &self.watches {
@@ -182,6 +183,7 @@ impl KubernetesTask {
                     _ => {}
                 }
             }
+
             *self.handle.errors.lock() = errors;
             self.handle
                 .inventory()
@@ -219,19 +221,23 @@ impl KubernetesTask {
         if kind == ResourceKind::Namespace {
             return self.sink.desired.is_some();
         }
-        config.resources.is_some()
+        if config.resources.is_some() || self.sink.desired.is_some() {
+            return true;
+        }
+        match kind {
             // The roles that were written for CoreDNS's plugin cover only these defaults.
-            || matches!(kind, ResourceKind::Ingress | ResourceKind::Service)
-            || self.sink.desired.is_some()
-            || kind != ResourceKind::Gateway && !config.kinds().contains(&kind)
+            ResourceKind::Ingress | ResourceKind::Service => true,
+            ResourceKind::Gateway => false,
+            _ => !config.kinds().contains(&kind),
+        }
     }
 
     /// Sends the changed records, and waits until they are visible to queries.
     async fn send(&mut self) {
         let handle = &self.handle;
         let sink = &self.sink;
-        let mut changes = Vec::new();
         let config = handle.config();
+        let mut changes = Vec::new();
         let mut changed_desired = Vec::new();
         let records = handle.inventory().drain_changes(&mut |entry, has_grace| {
             report::report_object(&self.reporter, handle, entry);
@@ -249,10 +255,9 @@ impl KubernetesTask {
         });
         self.clear_lost_addresses();
         self.report_ignored_annotations();
-        if let Some(all) = sink
-            .desired
-            .as_ref()
-            .filter(|_| !changed_desired.is_empty())
+
+        if let Some(all) = &sink.desired
+            && !changed_desired.is_empty()
         {
             // Replace all records at once, so that a name that moves to another object is never
             // missing.
@@ -268,6 +273,7 @@ impl KubernetesTask {
         if let Some(records) = records.filter(|it| *it != **handle.records.borrow()) {
             handle.records.send_replace(Arc::new(records));
         }
+
         let (published, is_published) = oneshot::channel::<()>();
         let batch = RecordChangeBatch {
             changes,

@@ -126,7 +126,8 @@ impl ResourceKindWatcher {
     /// Lists the objects with the first API version that the server supports. Returns its path and
     /// the resource version.
     async fn list(&self, reason: &str) -> Result<(String, String), ApiRequestError> {
-        let (kind, known) = (self.kind, self.listing.borrow().objects.clone());
+        let kind = self.kind;
+        let known = self.listing.borrow().objects.clone();
         for version in kind.versions() {
             let path = kind.path(version, &self.namespace);
             let list = match self.shared.api.list(kind, &path, &known).await {
@@ -238,8 +239,10 @@ impl ResourceKindWatcher {
 
     /// Replaces all objects at once.
     fn replace(&self, objects: ObjectSet) {
-        self.listing
-            .send_modify(|listing| (listing.objects, listing.is_known) = (objects, true));
+        self.listing.send_modify(|listing| {
+            listing.objects = objects;
+            listing.is_known = true;
+        });
         self.shared.changed.send_replace(());
     }
 
@@ -262,17 +265,22 @@ impl ResourceKindWatcher {
                 }
             }
             ApiRequestError::Status(403, _) => {
-                match (self.set_state(WatcherState::Forbidden), self.kind.rule()) {
-                    (true, rule) if self.is_required => {
-                        let problem = problems::forbidden(self.shared.cluster(), self.kind);
-                        let (problem, hint) = (problem.kind.code, problem.remedy);
-                        warn!(
-                            plugin = PLUGIN,
-                            kind, rule, problem, hint, "may not list a kind"
-                        );
-                    }
-                    (true, rule) => info!(plugin = PLUGIN, kind, rule, "may not list a kind"),
-                    (false, _) => {}
+                if !self.set_state(WatcherState::Forbidden) {
+                    return;
+                }
+                let rule = self.kind.rule();
+                if self.is_required {
+                    let problem = problems::forbidden(self.shared.cluster(), self.kind);
+                    warn!(
+                        plugin = PLUGIN,
+                        kind,
+                        rule,
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "may not list a kind"
+                    );
+                } else {
+                    info!(plugin = PLUGIN, kind, rule, "may not list a kind");
                 }
             }
             _ => {

@@ -64,9 +64,12 @@ impl TrackedKubeObject {
 
     /// Returns whether the object exists, has lost its addresses and has no new ones.
     pub(crate) fn lacks_address(&self) -> bool {
+        if !self.was_lost || !self.listed.status.is_empty() {
+            return false;
+        }
         let is_needed = self.held.is_some() || self.has(SkippedNameReason::NoAddress);
         let is_gateway = self.key().kind == ResourceKind::Gateway && self.object.is_some();
-        self.was_lost && self.listed.status.is_empty() && (is_needed || is_gateway)
+        is_needed || is_gateway
     }
 
     /// Returns whether `object` is the same allocation as the listed version.
@@ -82,8 +85,11 @@ impl TrackedKubeObject {
             return;
         }
         // After a change of class or type, the old addresses belong to another controller.
-        let had = |it: &Arc<KubeObject>| !it.status.is_empty() && it.class == listed.class;
-        match self.object.take().filter(had) {
+        let previous = self
+            .object
+            .take()
+            .filter(|before| !before.status.is_empty() && before.class == listed.class);
+        match previous {
             Some(before) if listed.status.is_empty() && !config.address_hold.is_zero() => {
                 if self.held.is_none() {
                     self.held = Some(now + config.address_hold);
@@ -96,7 +102,10 @@ impl TrackedKubeObject {
                     ..KubeObject::clone(&listed)
                 }));
             }
-            _ => (self.object, self.held) = (Some(Arc::clone(&listed)), None),
+            _ => {
+                self.object = Some(Arc::clone(&listed));
+                self.held = None;
+            }
         }
         self.listed = listed;
         self.needs_reading = true;
@@ -256,6 +265,7 @@ impl TrackedKubeObject {
                         .zip(name.parent())
                         .is_some_and(|(top, it)| it.is_within(&top))
         };
+
         let omissions = || self.outcome.omissions.iter();
         let about_name = omissions().find(|it| it.names.iter().any(covers));
         let lacks_target = about_name.map_or_else(
@@ -265,30 +275,31 @@ impl TrackedKubeObject {
         let bad_target = omissions().find(|it| {
             lacks_target && it.reason == SkippedNameReason::BadTarget && it.names.is_empty()
         });
-        bad_target
-            .or(about_name)
-            .cloned()
-            .or_else(|| self.unexposed(name, config))
-            .or_else(|| {
-                (config.publish_only && !self.outcome.is_withheld && self.has_name(name)).then(
-                    || {
-                        SkippedNamesReport::new(
-                            SkippedNameReason::OnlyPublished,
-                            "publish_only makes it available to publishers only",
-                            "To also answer queries for the name, add a k8s_gateway without \
-                             publish_only.",
-                        )
-                    },
-                )
-            })
+        if let Some(omission) = bad_target.or(about_name) {
+            return Some(omission.clone());
+        }
+        if let Some(omission) = self.unexposed(name, config) {
+            return Some(omission);
+        }
+
+        let is_only_published =
+            config.publish_only && !self.outcome.is_withheld && self.has_name(name);
+        is_only_published.then(|| {
+            SkippedNamesReport::new(
+                SkippedNameReason::OnlyPublished,
+                "publish_only makes it available to publishers only",
+                "To also answer queries for the name, add a k8s_gateway without publish_only.",
+            )
+        })
     }
 
     /// Returns the time until which the object's lost addresses are still served, if one of them is
     /// in `values`.
     pub(crate) fn holds(&self, values: &[String]) -> Option<Instant> {
         let kept = &self.object.as_ref()?.status;
+        let until = self.held?;
         let is_kept = |value: &String| kept.iter().any(|it| it.eq_ignore_ascii_case(value));
-        self.held.filter(|_| values.iter().any(is_kept))
+        values.iter().any(is_kept).then_some(until)
     }
 
     /// Explains why a cluster-internal Service lacks the name `NAME.NAMESPACE.ZONE`. Most Services

@@ -45,13 +45,12 @@ impl KubeObject {
                 object.spec = ObjectSpec::Service(service(spec));
             }
             ResourceKind::Gateway | ResourceKind::ListenerSet => {
-                let is_target =
-                    |it: &&Value| matches!(text(it, "type"), "" | "IPAddress" | "Hostname");
-                object.status = texts(
-                    &mut list(status, "addresses")
-                        .filter(is_target)
-                        .map(|it| &it["value"]),
-                );
+                let mut targets = list(status, "addresses")
+                    .filter(|address| {
+                        matches!(text(address, "type"), "" | "IPAddress" | "Hostname")
+                    })
+                    .map(|address| &address["value"]);
+                object.status = texts(&mut targets);
                 object.class = text(spec, "gatewayClassName").into();
                 object.spec = ObjectSpec::Listeners(
                     list(spec, "listeners").map(listener).collect(),
@@ -67,9 +66,10 @@ impl KubeObject {
             ResourceKind::Namespace => object.spec = ObjectSpec::Namespace,
             ResourceKind::Node => {
                 let of = |wanted| {
-                    let addresses =
-                        list(status, "addresses").filter(|it| text(it, "type") == wanted);
-                    texts(&mut addresses.map(|it| &it["address"]))
+                    let mut addresses = list(status, "addresses")
+                        .filter(|address| text(address, "type") == wanted)
+                        .map(|address| &address["address"]);
+                    texts(&mut addresses)
                 };
                 object.hosts = of("Hostname");
                 object.spec = ObjectSpec::Node(of("InternalIP"), of("ExternalIP"));
@@ -79,12 +79,11 @@ impl KubeObject {
             | ResourceKind::GrpcRoute
             | ResourceKind::TcpRoute
             | ResourceKind::UdpRoute => {
-                let parents = list(spec, "parentRefs").take(MAX_PARENTS);
-                object.spec = ObjectSpec::Route(
-                    parents
-                        .filter_map(|it| parent(it, status, namespace))
-                        .collect(),
-                );
+                let parents = list(spec, "parentRefs")
+                    .take(MAX_PARENTS)
+                    .filter_map(|reference| parent(reference, status, namespace))
+                    .collect();
+                object.spec = ObjectSpec::Route(parents);
             }
         }
         object
@@ -196,13 +195,20 @@ fn selector(json: &Value) -> Option<LabelSelector> {
 
 /// Reads an RRset of a DNSEndpoint.
 fn record(json: &Value) -> DnsEndpointRecord {
-    let property = |it| (text(it, "name").into(), text(it, "value").into());
+    let properties = list(json, "providerSpecific")
+        .map(|property| {
+            (
+                text(property, "name").into(),
+                text(property, "value").into(),
+            )
+        })
+        .collect();
     DnsEndpointRecord {
         name: text(json, "dnsName").into(),
         rtype: text(json, "recordType").into(),
         targets: strings(json, "targets"),
         ttl: json["recordTTL"].as_u64(),
-        properties: KeyValuePairs(list(json, "providerSpecific").map(property).collect()),
+        properties: KeyValuePairs(properties),
     }
 }
 

@@ -26,10 +26,11 @@ impl ObjectRecordBuilder<'_> {
         if choice.eq_ignore_ascii_case("annotation-only") {
             return Some(self.annotated("hostname"));
         }
-        let annotation = object
-            .annotations
-            .external(self.config, "hostname")
-            .filter(|_| !choice.eq_ignore_ascii_case("defined-hosts-only"));
+        let annotation = if choice.eq_ignore_ascii_case("defined-hosts-only") {
+            None
+        } else {
+            object.annotations.external(self.config, "hostname")
+        };
         let mut names = self.listed(annotation.unwrap_or_default());
         names.extend(object.hosts.iter().filter_map(|host| self.name(host)));
         (annotation.is_some() || !object.hosts.is_empty()).then_some(names)

@@ -10,15 +10,15 @@ use crate::outcome::SkippedNameReason;
 impl ObjectRecordBuilder<'_> {
     /// Turns each annotation `webhook-NAME` into the property `webhook/NAME`, as external-dns does.
     pub(super) fn read_webhook_annotations(&mut self) {
-        let config = self.config;
         let annotations = &self.object.annotations;
         // The first prefix has precedence, so it is applied last.
-        let mut prefixes: Vec<&str> = config.prefixes().collect();
+        let mut prefixes: Vec<&str> = self.config.prefixes().collect();
         prefixes.reverse();
         for prefix in prefixes {
             for (key, value) in annotations.iter() {
-                let key = key.strip_prefix(prefix);
-                if let Some(name) = key.and_then(|it| it.strip_prefix("webhook-")) {
+                if let Some(annotation) = key.strip_prefix(prefix)
+                    && let Some(name) = annotation.strip_prefix("webhook-")
+                {
                     self.set_property(&format!("webhook/{name}"), value);
                 }
             }

@@ -13,7 +13,7 @@ impl<'a> ObjectRecordBuilder<'a> {
     /// Adds the names of a route.
     pub(super) fn route(&mut self, parents: &[RouteParent]) {
         let hosts = self.hosts("gateway-hostname-source");
-        let (hosts, all) = (hosts.as_deref(), hosts.as_deref().unwrap_or_default());
+        let all = hosts.as_deref().unwrap_or_default();
         if parents.is_empty() {
             self.omit(
                 all,
@@ -26,7 +26,7 @@ impl<'a> ObjectRecordBuilder<'a> {
         }
         for parent in parents {
             self.outcome.needs |= ResourceKind::Gateway.bit() | parent.key.kind.bit();
-            if let Err(omission) = self.attach(parent, hosts) {
+            if let Err(omission) = self.attach(parent, hosts.as_deref()) {
                 self.omit(all, omission);
             }
         }
@@ -50,8 +50,7 @@ impl<'a> ObjectRecordBuilder<'a> {
                 select::REMEDY,
             ));
         }
-        let mut names = Vec::new();
-        let mut refused = hosts.unwrap_or_default().to_vec();
+
         let (accepting, rejecting): (Vec<_>, Vec<_>) = listeners
             .iter()
             .filter(|it| listener_matches(it, parent, &self.object.key))
@@ -68,6 +67,9 @@ impl<'a> ObjectRecordBuilder<'a> {
                 "Run kubectl describe on the route to see why.",
             ));
         }
+
+        let mut names = Vec::new();
+        let mut refused = hosts.unwrap_or_default().to_vec();
         for listener in self.admitting(accepting) {
             let own = Name::from_host(&listener.hostname).ok();
             let narrow = |host: &Name| match &own {
@@ -157,11 +159,14 @@ impl<'a> ObjectRecordBuilder<'a> {
 
 /// Returns whether a listener matches a route's parent reference, kind, protocol and namespace.
 fn listener_matches(listener: &GatewayListener, parent: &RouteParent, route: &ObjectKey) -> bool {
+    let admits_kind =
+        listener.kinds.is_empty() || listener.kinds.iter().any(|it| **it == *route.kind.name());
+    let admits_namespace =
+        listener.namespaces != AllowedNamespaces::Same || parent.key.namespace == route.namespace;
     parent.section.selects(listener)
-        && (listener.kinds.is_empty() || listener.kinds.iter().any(|it| **it == *route.kind.name()))
+        && admits_kind
         && route.kind.protocols().contains(&&*listener.protocol)
-        && (listener.namespaces != AllowedNamespaces::Same
-            || parent.key.namespace == route.namespace)
+        && admits_namespace
 }
 
 /// Returns the more specific of two names if one covers the other. `*.x` covers every depth below

@@ -61,8 +61,11 @@ pub(super) fn gateway_exclusion_reason(
     if !config.gateways.is_empty() && !config.gateways.iter().any(is_it) {
         return Some("\"gateways\" excludes the Gateway");
     }
-    let matches = |selector: &LabelSelector| selector.matches(|key| gateway.labels.get(key));
-    if !config.gateway_labels.iter().all(matches) {
+    let has_labels = config
+        .gateway_labels
+        .iter()
+        .all(|selector| selector.matches(|key| gateway.labels.get(key)));
+    if !has_labels {
         return Some("\"gateway_labels\" excludes the Gateway");
     }
     (!has_class(gateway, &config.gateway_classes))

@@ -54,10 +54,10 @@ impl ObjectRecordBuilder<'_> {
 
     /// Returns the `target` annotation of an object. It is used only with `publish_only`.
     pub(super) fn target_annotation<'o>(&self, object: &'o KubeObject) -> Option<&'o str> {
-        object
-            .annotations
-            .external(self.config, "target")
-            .filter(|_| self.config.publish_only)
+        if !self.config.publish_only {
+            return None;
+        }
+        object.annotations.external(self.config, "target")
     }
 
     /// Parses addresses and host names as targets, and records each invalid one as skipped.

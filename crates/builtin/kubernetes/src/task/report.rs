@@ -29,12 +29,16 @@ impl KubernetesTask {
             });
         self.reporter
             .replace_with(problems::FORBIDDEN, forbidden, |_| {});
+
         let listed = self.handle.config().resources.as_deref();
-        let missing = self.watches.iter().filter(|watch| {
-            listed.is_some_and(|kinds| kinds.contains(&watch.kind))
-                && watch.listing.borrow().state == WatcherState::Absent
-        });
-        let missing = missing.map(|watch| problems::kind_missing(cluster, watch.kind));
+        let missing = self
+            .watches
+            .iter()
+            .filter(|watch| {
+                listed.is_some_and(|kinds| kinds.contains(&watch.kind))
+                    && watch.listing.borrow().state == WatcherState::Absent
+            })
+            .map(|watch| problems::kind_missing(cluster, watch.kind));
         self.reporter
             .replace_with(problems::KIND_MISSING, missing, |_| {});
     }
@@ -63,7 +67,7 @@ impl KubernetesTask {
         let subjects: BTreeSet<String> = inventory
             .entries()
             .iter()
-            .filter(|it| it.lacks_address())
+            .filter(|entry| entry.lacks_address())
             .map(|entry| problems::subject(self.handle.cluster(), entry.key()))
             .collect();
         self.reporter
@@ -83,10 +87,17 @@ pub(super) fn report_object(
         let until = humantime::format_rfc3339_seconds(until).to_string();
         let problem = problems::address_lost(handle.cluster(), entry.key(), &until);
         reporter.raise_with(problem, |problem| {
-            let (problem, hint) = (problem.kind.code, &*problem.remedy);
-            warn!(plugin = PLUGIN, object = %entry.key(), %until, problem, hint, "lost its addresses, keeping the last ones");
+            warn!(
+                plugin = PLUGIN,
+                object = %entry.key(),
+                %until,
+                problem = problem.kind.code,
+                hint = &*problem.remedy,
+                "lost its addresses, keeping the last ones"
+            );
         });
     }
+
     let object = entry.key();
     let omissions = &entry.outcome.omissions;
     let invalid = omissions.iter().find(|it| it.reason.is_error());
@@ -104,7 +115,15 @@ pub(super) fn report_object(
         let hint = omission.remedy;
         if is_new && omission.reason.is_error() {
             let problem = problems::BAD_OBJECTS.code;
-            warn!(plugin = PLUGIN, %object, reason, cause, problem, hint, "part of an object left out");
+            warn!(
+                plugin = PLUGIN,
+                %object,
+                reason,
+                cause,
+                problem,
+                hint,
+                "part of an object left out"
+            );
         } else {
             debug!(plugin = PLUGIN, %object, reason, cause, hint, "part of an object left out");
         }
