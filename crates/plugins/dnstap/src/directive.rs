@@ -76,13 +76,13 @@ impl Directive for DnstapSettings {
     }
 
     fn check(directive: &Located<Self>) -> Vec<ConfigWarning> {
-        let warning = crate::logger::check(directive)
-            .err()
-            .map(|error| ConfigWarning {
-                position: directive.position.clone(),
-                message: format!("{WOULD_NOT_START}: {error:#}"),
-            });
-        Vec::from_iter(warning)
+        let Err(error) = crate::logger::check(directive) else {
+            return Vec::new();
+        };
+        vec![ConfigWarning {
+            position: directive.position.clone(),
+            message: format!("{WOULD_NOT_START}: {error:#}"),
+        }]
     }
 }
 

@@ -267,9 +267,16 @@ impl DnstapWriter {
 
     fn report(&mut self, is_file: bool, error: &io::Error) {
         self.is_failing = true;
-        self.reporter.raise_with(dnstap_fails(&self.name, is_file, error), |problem| {
-            let (problem, hint) = (problem.kind.code, &problem.remedy);
-            tracing::warn!(plugin = "dnstap", to = self.name, %error, problem, hint, "cannot write dnstap");
+        let problem = dnstap_fails(&self.name, is_file, error);
+        self.reporter.raise_with(problem, |problem| {
+            tracing::warn!(
+                plugin = "dnstap",
+                to = self.name,
+                %error,
+                problem = problem.kind.code,
+                hint = &problem.remedy,
+                "cannot write dnstap"
+            );
         });
     }
 
