@@ -261,8 +261,8 @@ fn read_names(
 }
 
 fn read_name(words: &ArgumentCursor<'_>, token: &Token, text: &str) -> Result<Name, ConfigError> {
-    let invalid = |error| words.error_at(token, format!("invalid name '{}': {error}", token.text));
-    text.parse().map_err(invalid)
+    text.parse()
+        .map_err(|error| words.error_at(token, format!("invalid name '{}': {error}", token.text)))
 }
 
 fn read_type(words: &ArgumentCursor<'_>, token: &Token) -> Result<Rtype, ConfigError> {

@@ -48,10 +48,10 @@ impl DynamicZones {
 
     /// Returns the zone that the zone section names (RFC 2136 section 3.1.2).
     fn named_by(&self, message: &UpdateMessage) -> Option<&DynamicZone> {
-        self.zones
-            .iter()
-            .find(|it| *it.apex() == message.zone)
-            .filter(|_| message.zone_class == Class::IN)
+        if message.zone_class != Class::IN {
+            return None;
+        }
+        self.zones.iter().find(|zone| *zone.apex() == message.zone)
     }
 
     /// Refuses an update that is not signed, or that names no dynamic zone.
@@ -76,7 +76,9 @@ impl DynamicZones {
         if request.key.is_some() || self.may_log_unsigned() {
             let origin = ChangeOrigin::now(author(request), Some(request.client.ip()));
             report::log_refusal(&message.zone, subject.as_ref(), &origin, &refusal);
-            if let Some(zone) = meant.filter(|_| request.key.is_some()) {
+            if request.key.is_some()
+                && let Some(zone) = meant
+            {
                 report::remember_refusal(&zone.shared, subject, &origin, &refusal);
             }
         }

@@ -59,7 +59,8 @@ impl ZoneRecords {
     /// Takes all records of a zone, and its serial.
     pub(crate) fn from_zone(zone: &Zone, origin: &ChangeOrigin) -> Self {
         let mut records = Self::new(zone.apex().clone());
-        (records.tree, records.serial) = (RecordTree::from_zone(zone), Some(zone.soa().serial));
+        records.tree = RecordTree::from_zone(zone);
+        records.serial = Some(zone.soa().serial);
         for (name, set) in zone.rrsets() {
             records.origins.insert(&name, set.rtype(), origin);
             records.totals.records += set.len();
@@ -94,8 +95,12 @@ impl ZoneRecords {
     /// Returns whether both have the same records, whatever their serials and origins.
     pub(crate) fn has_same_records(&self, other: &Self) -> bool {
         let unnumbered = |records: &Self, name: &Name| {
-            let sets = records.tree.rrsets(name).iter();
-            Vec::from_iter(sets.map(|set| with_serial(set, Some(0))))
+            records
+                .tree
+                .rrsets(name)
+                .iter()
+                .map(|set| with_serial(set, Some(0)))
+                .collect::<Vec<_>>()
         };
         self.tree
             .changed_names(&other.tree)
@@ -117,9 +122,11 @@ impl ZoneRecords {
         }
         self.serial = change.serial;
         self.serial_base = change.serial_base;
-        let plain = |sets: &[DynamicRrset]| sets.iter().map(|set| set.rrset.clone()).collect();
-        let names = change.names.iter();
-        self.set_names(names.map(|(name, sets)| (name.clone(), plain(sets))))
+        let names = change.names.iter().map(|(name, sets)| {
+            let plain = sets.iter().map(|set| set.rrset.clone()).collect();
+            (name.clone(), plain)
+        });
+        self.set_names(names)
     }
 
     /// Takes the content of `other`, and returns the RRsets that this has removed. Names that stay
@@ -127,11 +134,15 @@ impl ZoneRecords {
     pub(crate) fn replace(&mut self, mut other: Self) -> Vec<(Name, Rtype)> {
         let mut removed = Vec::new();
         if !self.tree.is_empty() {
-            let changed = other.tree.changed_names(&self.tree).into_iter();
-            removed = self.set_names(changed.map(|name| {
-                let sets = other.tree.rrsets(&name).to_vec();
-                (name, sets)
-            }));
+            let changed = other
+                .tree
+                .changed_names(&self.tree)
+                .into_iter()
+                .map(|name| {
+                    let sets = other.tree.rrsets(&name).to_vec();
+                    (name, sets)
+                });
+            removed = self.set_names(changed);
             other.tree = self.tree.clone();
         }
         *self = other;
@@ -199,8 +210,9 @@ pub(crate) fn encode_rrset<'a>(
 
 /// Returns an SOA RRset with another serial, and any other RRset unchanged.
 pub(crate) fn with_serial(rrset: &Rrset, serial: Option<u32>) -> Rrset {
-    let Some(serial) = serial.filter(|_| rrset.rtype() == Rtype::SOA) else {
-        return rrset.clone();
+    let serial = match serial {
+        Some(serial) if rrset.rtype() == Rtype::SOA => serial,
+        _ => return rrset.clone(),
     };
     let mut wire = rrset.borrowed().as_wire().to_vec();
     if let Some(numbers) = wire.last_chunk_mut::<SOA_NUMBERS>() {

@@ -20,11 +20,16 @@ pub(crate) fn accepted(zone: &SharedZone, origin: &Arc<ChangeOrigin>, changes: &
     zone.metrics.count_update(Rcode::NOERROR);
     let key = problems::key_in_zone(&zone.apex, &origin.author);
     zone.refused_keys.on_success(key, now());
-    let apex = &zone.apex;
     let author = origin.author.as_str();
     let client = origin.client.map(tracing::field::display);
     if changes.is_empty() {
-        tracing::debug!(plugin = PLUGIN, zone = %apex, author, client, "update changed nothing");
+        tracing::debug!(
+            plugin = PLUGIN,
+            zone = %zone.apex,
+            author,
+            client,
+            "update changed nothing"
+        );
         return;
     }
     for change in changes.iter().filter(|change| change.after.is_none()) {
@@ -35,7 +40,7 @@ pub(crate) fn accepted(zone: &SharedZone, origin: &Arc<ChangeOrigin>, changes: &
         });
     }
     let changes = summary(changes);
-    tracing::info!(plugin = PLUGIN, zone = %apex, author, client, changes, "records changed");
+    tracing::info!(plugin = PLUGIN, zone = %zone.apex, author, client, changes, "records changed");
 }
 
 /// Reports a signed update or an edit that was refused.

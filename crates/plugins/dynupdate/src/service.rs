@@ -176,8 +176,10 @@ impl DynupdateService {
                 .iter()
                 .filter(|it| Arc::ptr_eq(&it.writer, writer))
                 .find_map(|it| seed_path(&it.settings));
-            let replace = |seed: &mut _| std::mem::replace(seed, path.clone()) != path;
-            writer.zone.seed.send_if_modified(replace);
+            writer
+                .zone
+                .seed
+                .send_if_modified(|seed| std::mem::replace(seed, path.clone()) != path);
         }
         self.has_activated = true;
         for WriterEntry {
@@ -200,12 +202,13 @@ impl DynupdateService {
             return running;
         }
         let predecessors: Vec<_> = same().map(|it| it.ended.clone()).collect();
+
         let (queue, jobs) = mpsc::channel(MAX_WAITING_UPDATES);
         let (recoveries, recovery_requests) = mpsc::channel(1);
         let etcd = key
             .etcd
             .as_ref()
-            .map(|it| EtcdStore::new(apex, it, self.state_directory.clone(), &self.tasks));
+            .map(|etcd| EtcdStore::new(apex, etcd, self.state_directory.clone(), &self.tasks));
         let serials = etcd.as_ref().map(EtcdStore::serials);
         let zone = Arc::new(SharedZone {
             apex: apex.clone(),
@@ -228,6 +231,7 @@ impl DynupdateService {
         if let Some(previous) = self.previous_zone(&key) {
             zone.inherit(&previous);
         }
+
         let tasks = self.tasks.child();
         let ended = CancellationToken::new();
         let store: Box<dyn ZoneStore> = match etcd {
@@ -252,6 +256,7 @@ impl DynupdateService {
             drop(blocking(move || files.close_unused()).await);
             drop(on_end);
         });
+
         let writer = Arc::new(WriterLease { zone, tasks });
         let lease = Arc::downgrade(&writer);
         self.writers.push(WriterEntry {
@@ -268,12 +273,10 @@ impl DynupdateService {
         let lease = self
             .writers
             .iter()
-            .filter(|it| it.was_active)
-            .find_map(|it| {
-                let is_same = it.key.apex == key.apex && it.key.location == key.location;
-                it.lease.upgrade().filter(|_| is_same)
-            });
-        lease.map(|it| Arc::clone(&it.zone))
+            .filter(|entry| entry.was_active)
+            .filter(|entry| entry.key.apex == key.apex && entry.key.location == key.location)
+            .find_map(|entry| entry.lease.upgrade())?;
+        Some(Arc::clone(&lease.zone))
     }
 
     fn key(&self, apex: &Name, settings: &StoreSettings) -> ZoneKey {
@@ -315,8 +318,7 @@ impl PlannedZones {
     pub fn feeds(&self) -> Vec<Arc<ZoneFeed>> {
         self.0
             .iter()
-            .map(|planned| &planned.writer.zone)
-            .map(|zone| Arc::clone(&zone.feed))
+            .map(|planned| Arc::clone(&planned.writer.zone.feed))
             .collect()
     }
 

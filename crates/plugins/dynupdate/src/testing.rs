@@ -56,11 +56,15 @@ pub(crate) fn message(text: &str) -> UpdateMessage {
 
 /// Formats records as `TTL TYPE VALUE`, separated by semicolons.
 pub(crate) fn text(sets: &[DynamicRrset]) -> String {
-    let lines = sets.iter().flat_map(|set| {
-        let ttl = set.rrset.ttl();
-        let rtype = set.rtype();
-        let values = set.rrset.borrowed().rdata();
-        values.map(move |it| format!("{ttl} {} {}", type_name(rtype), value_text(rtype, it)))
-    });
-    lines.collect::<Vec<_>>().join("; ")
+    let lines: Vec<_> = sets
+        .iter()
+        .flat_map(|set| {
+            let ttl = set.rrset.ttl();
+            let rtype = set.rtype();
+            set.rrset.borrowed().rdata().map(move |rdata| {
+                format!("{ttl} {} {}", type_name(rtype), value_text(rtype, rdata))
+            })
+        })
+        .collect();
+    lines.join("; ")
 }

@@ -143,8 +143,9 @@ impl<'a> BatchPlanner<'a> {
             return Ok(Some(Vec::new()));
         }
         for (name, sets) in &outcome.names {
-            let refusal = |cause| Refusal::new(RefusalKind::Malformed, format!("{name}: {cause}"));
-            validate(sets, name == self.apex).map_err(refusal)?;
+            validate(sets, name == self.apex).map_err(|cause| {
+                Refusal::new(RefusalKind::Malformed, format!("{name}: {cause}"))
+            })?;
         }
         let totals = match request {
             // The whole zone was checked, and may exceed the limits between two steps.
@@ -154,22 +155,25 @@ impl<'a> BatchPlanner<'a> {
         let Some(stored_bytes) = self.checked_size(&outcome.names)? else {
             return Ok(None);
         };
+
         // RFC 2136 section 3.6: increment the serial, unless the update has set it.
         let time = unix_seconds(context.origin.time) & u64::from(u32::MAX);
         let clock = u32::try_from(time).unwrap_or_default();
         let next = self.store.next_serial(self.change.serial, clock);
-        let first_base = || {
+        let base = self.change.serial_base.unwrap_or_else(|| {
             self.store
                 .serial_base(self.change.serial.unwrap_or(next), clock)
-        };
-        let base = self.change.serial_base.unwrap_or_else(first_base);
+        });
         // A transferred zone adds the clock to its base, and must reach a serial that was set.
-        let set_base = (outcome.serial).map(|it| it.wrapping_sub(seconds_since_2026(clock)));
+        let set_base = outcome
+            .serial
+            .map(|serial| serial.wrapping_sub(seconds_since_2026(clock)));
         self.change.serial_base = Some(set_base.map_or(base, |it| newest(it, base)));
         self.change.serial = Some(outcome.serial.unwrap_or(next));
         if let ChangeRequest::Restore(restored) = request {
             restored.raise_serials(&mut self.change);
         }
+
         self.change.names.extend(outcome.names);
         self.totals = totals;
         self.stored_bytes = stored_bytes;
@@ -218,8 +222,11 @@ impl<'a> BatchPlanner<'a> {
     ) -> Result<Option<usize>, Refusal> {
         let max_names = self.store.max_names;
         let max_bytes = self.store.max_bytes;
-        let sizes = names.iter().map(|(name, it)| stored_size(name, it));
-        let bytes = sizes.sum::<usize>() + names.len() * self.store.name_overhead;
+        let content_bytes: usize = names
+            .iter()
+            .map(|(name, sets)| stored_size(name, sets))
+            .sum();
+        let bytes = content_bytes + names.len() * self.store.name_overhead;
         let reason = if names.len() > max_names {
             format!("the store accepts changes to at most {max_names} names in one update")
         } else if bytes > max_bytes {

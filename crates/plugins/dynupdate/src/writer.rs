@@ -179,9 +179,12 @@ impl ZoneWriter {
                 deadline,
             };
             if self.commit(commit).await? {
-                let zone = &self.zone.apex;
-                let records = records.totals.records;
-                tracing::info!(plugin = PLUGIN, %zone, records, "seed file applied");
+                tracing::info!(
+                    plugin = PLUGIN,
+                    zone = %self.zone.apex,
+                    records = records.totals.records,
+                    "seed file applied"
+                );
                 break;
             }
             if Instant::now() >= deadline {
@@ -195,7 +198,8 @@ impl ZoneWriter {
 
     /// Reads the seed file, if there is one.
     fn read_seed(&self) -> impl Future<Output = Result<Option<ZoneRecords>, StoreError>> + use<> {
-        let (path, apex) = (self.zone.seed.borrow().clone(), self.zone.apex.clone());
+        let path = self.zone.seed.borrow().clone();
+        let apex = self.zone.apex.clone();
         let properties = self.store.properties();
         let read = move || {
             let Some(path) = path else {
@@ -209,8 +213,9 @@ impl ZoneWriter {
             for warning in warnings {
                 tracing::warn!(plugin = PLUGIN, zone = %apex, "{warning}");
             }
-            let base = |serial| properties.serial_base(serial, wrapping_seconds());
-            records.serial_base = records.serial.map(base);
+            records.serial_base = records
+                .serial
+                .map(|serial| properties.serial_base(serial, wrapping_seconds()));
             Ok(Some(records))
         };
         async { blocking(read).await? }
@@ -252,8 +257,8 @@ impl ZoneWriter {
         let zone = Arc::clone(&self.zone);
         let properties = self.store.properties();
         let invalid = self.store.invalid_names();
-        let planned = blocking(move || plan(&zone.records(), properties, invalid, &changes));
-        let (results, change) = planned.await?;
+        let (results, change) =
+            blocking(move || plan(&zone.records(), properties, invalid, &changes)).await?;
         let Some((change, totals)) = change else {
             self.clear_error();
             return Ok(Some(results));
@@ -324,15 +329,19 @@ impl ZoneWriter {
         let totals_before = records.totals;
         let removed = content.apply_to(&mut records);
         let totals = records.totals;
-        let metrics = &self.zone.metrics;
         drop(records);
-        for (name, rtype) in removed.into_iter().filter(|_| is_from_elsewhere) {
-            self.zone.history().add_deletion(DeletedRrset {
-                name,
-                rtype,
-                origin: ChangeOrigin::now("another host", None),
-            });
+
+        if is_from_elsewhere {
+            for (name, rtype) in removed {
+                self.zone.history().add_deletion(DeletedRrset {
+                    name,
+                    rtype,
+                    origin: ChangeOrigin::now("another host", None),
+                });
+            }
         }
+
+        let metrics = &self.zone.metrics;
         metrics.records.set(gauge_value(totals.records));
         metrics.bytes.set(gauge_value(totals.bytes));
         if totals != totals_before {
@@ -344,7 +353,7 @@ impl ZoneWriter {
     fn publish(&self) -> impl Future<Output = Result<(), StoreError>> + use<> {
         let records = self.zone.records();
         let has_serial = self.store.properties().is_shared || records.is_seeded();
-        let serial = records.serial.filter(|_| has_serial);
+        let serial = if has_serial { records.serial } else { None };
         let content = ZoneFeedContent {
             records: records.tree().clone(),
             serial,

@@ -207,8 +207,11 @@ impl DynamicZone {
             permit,
         };
         // The queue has room for every permit, so it only fails once the writer has ended.
-        let sent = self.shared.queue.try_send(job);
-        sent.map(|()| receiver).map_err(|_| not_dynamic_any_more())
+        self.shared
+            .queue
+            .try_send(job)
+            .map_err(|_| not_dynamic_any_more())?;
+        Ok(receiver)
     }
 
     /// Waits for the stored records, and for the other sources. Before those have loaded, an update

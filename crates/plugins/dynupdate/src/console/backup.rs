@@ -73,7 +73,7 @@ impl ZonesPart {
         let same: Vec<_> = self
             .0
             .iter()
-            .filter(|it| it.handle.apex() == apex)
+            .filter(|zone| zone.handle.apex() == apex)
             .map(StoredZone::label)
             .collect();
         let wanted = label(apex, saved.store.as_deref());
@@ -84,8 +84,8 @@ impl ZonesPart {
         let advice = match same.is_empty() {
             true => {
                 format!(
-                    "add dynupdate for it to the Corefile if no other server has names in it, or remove \
-                     the zone from the file{CorefileAdvice}"
+                    "add dynupdate for it to the Corefile if no other server has names in it, or \
+                     remove the zone from the file{CorefileAdvice}"
                 )
             }
             false => format!(
@@ -135,7 +135,7 @@ impl BackupPart for ZonesPart {
     ) -> Result<Vec<Box<dyn RestoreStep>>, RequestError> {
         let author = request.identity.author().map(|it| it.to_string());
         let origin = ChangeOrigin::now(author.unwrap_or_default(), request.client);
-        let mut others = Vec::from_iter(&self.0);
+        let mut others: Vec<_> = self.0.iter().collect();
         let mut steps = Vec::new();
         for saved in &backup.zones {
             let apex = domain_name(&saved.name)
@@ -152,8 +152,8 @@ impl BackupPart for ZonesPart {
             let label = zone.label();
             let apex = display_name(zone.handle.apex());
             let detail = format!(
-                "the file lacks {label}, which shares a damaged database with a zone that it has: use a \
-                 backup with both, or first run portolan record recover {apex} --accept-loss"
+                "the file lacks {label}, which shares a damaged database with a zone that it has: \
+                 use a backup with both, or first run portolan record recover {apex} --accept-loss"
             );
             return Err(failure(409, detail));
         }
@@ -172,12 +172,11 @@ impl BackupPart for ZonesPart {
         backup: &'a Backup,
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
-            let is_saved = |zone: &&StoredZone| backup.zones.iter().any(|saved| zone.is(saved));
             let damaged: Vec<_> = self
                 .0
                 .iter()
                 .filter(|zone| zone.handle.shared.is_damaged())
-                .filter(is_saved)
+                .filter(|zone| backup.zones.iter().any(|saved| zone.is(saved)))
                 .collect();
             for StoredZone { handle, .. } in &damaged {
                 let zone = ListedDynamicZone {
@@ -186,7 +185,9 @@ impl BackupPart for ZonesPart {
                 };
                 let recovered = handle.recover(RecoveryChoice::AcceptLoss).await;
                 // Zones may share a file, which the first one has then replaced.
-                if let Some(refusal) = recovered.err().filter(|_| handle.shared.is_damaged()) {
+                if let Err(refusal) = recovered
+                    && handle.shared.is_damaged()
+                {
                     return Err(zone.failure(refusal));
                 }
                 timeout(UPDATE_TIMEOUT, handle.shared.wait_until_loaded())
@@ -226,7 +227,10 @@ impl StoredZone {
         let label = self.label();
         let is_damaged = self.handle.shared.is_damaged();
         if is_damaged {
-            report.notes.push(format!("The database of {label} is damaged, so a restore keeps its file under another name."));
+            report.notes.push(format!(
+                "The database of {label} is damaged, so a restore keeps its file under another \
+                 name."
+            ));
         }
         let current = if is_damaged {
             self.handle.snapshot()
@@ -246,10 +250,16 @@ impl StoredZone {
         let serial_step = serial::step(&self.handle, backup, saved, has_soa(&names, apex));
         // A zone that has not loaded has not read its seed file either.
         if self.handle.status().is_loaded && keep_apex_records(&mut names, &current) {
-            report.notes.push(format!("The SOA and NS records of {label} stay as they are, because only one of the two servers had a seed file."));
+            report.notes.push(format!(
+                "The SOA and NS records of {label} stay as they are, because only one of the two \
+                 servers had a seed file."
+            ));
         }
         if self.handle.status().location == StoreLocation::Memory {
-            report.notes.push(format!("The records of {label} last only until the server stops. Run portolan status to see why."));
+            report.notes.push(format!(
+                "The records of {label} last only until the server stops. Run portolan status to \
+                 see why."
+            ));
         }
         for (name, _) in current.tree().iter() {
             names.entry(name).or_default();

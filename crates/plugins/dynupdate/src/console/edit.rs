@@ -23,7 +23,11 @@ impl EditableZone for ListedDynamicZone<'_> {
 
     fn item(&self, name: &Name, set: &DynamicRrset, is_authorized: bool) -> DynamicRrsetItem {
         let reason = self.hidden_reason(name, set.rtype());
-        let client = set.origin.client.filter(|_| is_authorized);
+        let client = if is_authorized {
+            set.origin.client
+        } else {
+            None
+        };
         DynamicRrsetItem {
             name: name.to_string(),
             rtype: type_name(set.rtype()),

@@ -54,7 +54,9 @@ pub(crate) fn explain(
         is_authorized,
     };
     let mut rows = query.explain_records(explanation, query.name, host);
-    if let Some(wildcard) = query.wildcard().filter(|_| !explanation.records.is_empty()) {
+    if !explanation.records.is_empty()
+        && let Some(wildcard) = query.wildcard()
+    {
         rows.extend(query.explain_records(explanation, &wildcard, host));
     }
     query.fill_step(explanation, rows);
@@ -121,8 +123,8 @@ impl DynamicQuery<'_> {
         self.name
             .parent()?
             .ancestors()
-            .take_while(|it| it.is_within(self.served.apex()))
-            .filter_map(|it| it.wildcard_child())
+            .take_while(|above| above.is_within(self.served.apex()))
+            .filter_map(|above| above.wildcard_child())
             .find(has_answer)
     }
 
@@ -143,8 +145,9 @@ impl DynamicQuery<'_> {
             .map(|row| {
                 let RecordItem { rtype, value, .. } = row;
                 format!("{rtype} {value:.80}, TTL {} s", row.ttl)
-            });
-        let served = Vec::from_iter(served).join("\n");
+            })
+            .collect::<Vec<_>>()
+            .join("\n");
         let total = count(self.zone.handle.status().records, "dynamic record");
         let (result, text) = match (step.result == "answers", served.is_empty()) {
             (true, true) => ("answers", step.text.clone()),
@@ -179,14 +182,15 @@ impl DynamicQuery<'_> {
         let values = covering
             .rdata()
             .take(MAX_LINES)
-            .map(|rdata| shell_word(&value_text(covering.rtype(), rdata)));
+            .map(|rdata| shell_word(&value_text(covering.rtype(), rdata)))
+            .collect::<Vec<_>>();
         explanation.remedy = Some(format!(
             "Delete {} if it is no longer needed, or give the name its own record: portolan \
              record add {} {} {}",
             deeper.name,
             shell_word(&display_name(self.name)),
             type_name(covering.rtype()),
-            Vec::from_iter(values).join(" ")
+            values.join(" ")
         ));
         Some(())
     }
@@ -204,12 +208,13 @@ impl DynamicQuery<'_> {
             .chain(deletions.iter().map(|it| it.origin.time))
             .max();
         let refusals = handle.refusals();
-        let refused = refusals.iter().find(|it| it.name == *self.name);
+        let last_refusal = refusals.iter().find(|it| it.name == *self.name);
         // Clients send a second update as soon as a prerequisite fails (RFC 4703 §5.3.1).
-        let refused = refused.filter(|it| match it.refusal.kind {
-            RefusalKind::Prerequisite(_) => Some(it.origin.time) > changed,
-            _ => Some(it.origin.time) >= changed,
+        let refused = last_refusal.filter(|last| match last.refusal.kind {
+            RefusalKind::Prerequisite(_) => Some(last.origin.time) > changed,
+            _ => Some(last.origin.time) >= changed,
         });
+
         let is_gone = |rtype| self.is_asked(rtype) && sets.iter().all(|it| it.rtype() != rtype);
         let deleted = deletions.iter().find(|it| is_gone(it.rtype)).map(|it| {
             let action = format!("deleted its {} records", type_name(it.rtype));
@@ -220,6 +225,7 @@ impl DynamicQuery<'_> {
                 remedy: None,
             }
         });
+
         let is_missing = explanation.rcode.as_deref() == Some("NXDOMAIN");
         if let Some(refused) = refused {
             let is_relevant = refused.rtype == Rtype::ANY || self.is_asked(refused.rtype);

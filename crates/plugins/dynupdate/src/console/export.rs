@@ -29,8 +29,7 @@ pub(super) async fn export_zone(
         .find_map(|block| block.zones.enclosing(&apex)?.content.ok())
         .ok_or_else(|| not_loaded(&apex))?;
     let handle = zone.handle.clone();
-    let text = scan::run(move || zone_file(&served, &handle.snapshot()));
-    let text = text
+    let text = scan::run(move || zone_file(&served, &handle.snapshot()))
         .await
         .map_err(|error| failure(500, format!("the export was interrupted: {error}")))?;
     Ok(AdminResponse::Text(text))

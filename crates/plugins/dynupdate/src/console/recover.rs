@@ -37,10 +37,14 @@ pub(super) async fn recover_zone(
     let config = console.view.active_config.load().clone();
     let apex = requested_apex(request)?;
     // Of several views with separate records, this means one whose store has failed.
-    let zone = ListedDynamicZone::all(&config)
+    let failed = ListedDynamicZone::all(&config)
         .into_iter()
-        .find(|it| *it.handle.apex() == apex && it.handle.status().error.is_some())
-        .map_or_else(|| ListedDynamicZone::requested(&config, request), Ok)?;
+        .find(|zone| *zone.handle.apex() == apex && zone.handle.status().error.is_some());
+    let zone = match failed {
+        Some(zone) => zone,
+        None => ListedDynamicZone::requested(&config, request)?,
+    };
+
     let body: ZoneRecovery = parse_body(&request.body, r#"{"accept_loss":false}"#)?;
     let choice = match body.accept_loss {
         true => RecoveryChoice::AcceptLoss,

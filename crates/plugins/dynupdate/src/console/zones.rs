@@ -26,8 +26,9 @@ pub(crate) struct ListedDynamicZone<'l> {
 /// Returns the name in the path of a request for `/api/v1/zones/ZONE/...`.
 pub(super) fn requested_apex(request: &AdminRequest) -> Result<Name, RequestError> {
     expect_none(&request.query)?;
-    let apex = domain_name(&path_segment(request, 1, "zone")?);
-    Ok(apex.map_err(|detail| UrlParameterError::new("zone", detail))?)
+    let apex = domain_name(&path_segment(request, 1, "zone")?)
+        .map_err(|detail| UrlParameterError::new("zone", detail))?;
+    Ok(apex)
 }
 
 impl<'l> ListedDynamicZone<'l> {
@@ -38,10 +39,12 @@ impl<'l> ListedDynamicZone<'l> {
         for block in &layout.blocks {
             for handle in block.states.get::<DynamicZone>() {
                 let key = key(handle);
-                let blocks = vec![block];
                 match all.iter_mut().find(|(known, _)| *known == key) {
                     Some((_, known)) => known.blocks.push(block),
-                    None => all.push((key, Self { handle, blocks })),
+                    None => {
+                        let blocks = vec![block];
+                        all.push((key, Self { handle, blocks }));
+                    }
                 }
             }
         }
@@ -87,8 +90,8 @@ impl<'l> ListedDynamicZone<'l> {
         request: &AdminRequest,
     ) -> Result<Self, RequestError> {
         let apex = requested_apex(request)?;
-        let zone = Self::enclosing(layout, &apex)?;
-        zone.filter(|zone| *zone.handle.apex() == apex)
+        Self::enclosing(layout, &apex)?
+            .filter(|zone| *zone.handle.apex() == apex)
             .ok_or_else(|| {
                 no_zone(
                     &Self::apexes(layout),
@@ -154,13 +157,17 @@ impl<'l> ListedDynamicZone<'l> {
     ) {
         // Most records are not on the page, and need no state.
         let reason = LazyCell::new(|| self.hidden_reason(name, set.rtype()));
-        let is_other_type = |wanted: &String| *wanted != set.rtype().to_string();
-        let is_other_state = |wanted: &String| (wanted == "hidden") != reason.is_some();
-        if filter.rtype.as_ref().is_some_and(is_other_type)
-            || filter.state.as_ref().is_some_and(is_other_state)
+        if let Some(rtype) = &filter.rtype
+            && *rtype != set.rtype().to_string()
         {
             return;
         }
+        if let Some(state) = &filter.state
+            && (state == "hidden") != reason.is_some()
+        {
+            return;
+        }
+
         let rows = || self.rows(name, set, *reason, host);
         let text = filter.text.as_deref().filter(|text| {
             let owner = self.owner(set, host).phrase().to_lowercase();
@@ -236,6 +243,9 @@ pub(super) fn dynamic_zone<'b>(
 /// Returns whether a delegation hides an RRset. Its own records and its glue are sent in referrals.
 fn is_delegated(block: &ActiveServerBlock, name: &Name, rtype: Rtype) -> bool {
     let is_in_referral = matches!(rtype, Rtype::NS | Rtype::DS | Rtype::A | Rtype::AAAA);
-    let zone = block.zones.enclosing(name).filter(|_| !is_in_referral);
-    zone.is_some_and(|zone| matches!(state_at(&zone, name), ZoneState::Delegated(_)))
+    !is_in_referral
+        && block
+            .zones
+            .enclosing(name)
+            .is_some_and(|zone| matches!(state_at(&zone, name), ZoneState::Delegated(_)))
 }

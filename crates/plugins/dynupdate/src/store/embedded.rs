@@ -131,8 +131,8 @@ impl EmbeddedStore {
                 Ok((records.transpose()?, openings))
             })
         };
-        let records;
-        (records, self.openings_at_last_read) = blocking(read).await??;
+        let (records, openings) = blocking(read).await??;
+        self.openings_at_last_read = openings;
         Ok(records.map(whole))
     }
 
@@ -178,8 +178,7 @@ impl ZoneStore for EmbeddedStore {
         Box::pin(async move {
             if let Some(file) = self.file.clone() {
                 let apex = self.zone.apex.clone();
-                let write = move || file.with("write", |it| it.commit(&apex, &commit.content));
-                blocking(write)
+                blocking(move || file.with("write", |it| it.commit(&apex, &commit.content)))
                     .await?
                     .map_err(|error| error.with_kind(StoreErrorKind::Write))?;
             }
@@ -243,10 +242,11 @@ impl DatabaseFiles {
         }
         let database = is_new
             .then(|| RecordDatabase::open_or_create(&path))
-            .transpose();
+            .transpose()
+            .map_err(|error| store_error("open", &path, &error))?;
         let file = Arc::new(DatabaseFile {
             path: path.clone(),
-            database: Mutex::new(database.map_err(|it| store_error("open", &path, &it))?),
+            database: Mutex::new(database),
             openings: AtomicU64::default(),
         });
         self.known.add(&path);

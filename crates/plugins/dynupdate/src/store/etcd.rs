@@ -232,7 +232,8 @@ impl EtcdStore {
                 )
             };
             // A copy that is behind this host's last commit would undo it.
-            if self.has_failed || is_failing || (has_unseen_changes && is_behind) {
+            let would_undo = has_unseen_changes && is_behind;
+            if self.has_failed || is_failing || would_undo {
                 let changes = self
                     .synchronize(Instant::now() + BACKGROUND_TIMEOUT)
                     .await?;

@@ -69,9 +69,10 @@ pub(crate) fn validate(sets: &[DynamicRrset], is_apex: bool) -> Result<(), Strin
     for DynamicRrset { rrset, .. } in sets {
         let rtype = rrset.rtype();
         let records = rrset.borrowed();
+        let has_too_many = is_singleton(rtype) && rrset.len() > 1;
         if is_meta(rtype)
             || records.as_wire().len() > Rrset::MAX_WIRE
-            || (is_singleton(rtype) && rrset.len() > 1)
+            || has_too_many
             || !records.rdata().all(|rdata| is_valid_rdata(rtype, rdata))
         {
             return Err(invalid(rtype));
@@ -132,7 +133,10 @@ fn invalid(rtype: Rtype) -> String {
 mod tests {
     use super::*;
 
-    const SAMPLE: &str = r#"[{"type":1,"ttl":300,"values":["wAACCQ=="],"author":"key dhcp","time":1800000000,"client":"192.0.2.1"}]"#;
+    const SAMPLE: &str = concat!(
+        r#"[{"type":1,"ttl":300,"values":["wAACCQ=="],"#,
+        r#""author":"key dhcp","time":1800000000,"client":"192.0.2.1"}]"#
+    );
 
     #[test]
     fn the_documented_form_is_read_and_written() {

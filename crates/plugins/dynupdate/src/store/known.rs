@@ -23,10 +23,13 @@ impl KnownDatabases {
         Self {
             file: RecoveryFile::new(directory, "databases"),
             notice: StoredNotice::new(directory, "database-deleted", |date| {
-                Problem::new(DATABASE_DELETED, "", format!("The database of a dynamic zone was missing at {date}."))
+                let title = format!("The database of a dynamic zone was missing at {date}.");
+                let remedy = "Restore a backup before you make a new one. If you deleted the file, \
+                              run portolan dismiss.";
+                Problem::new(DATABASE_DELETED, "", title)
                     .with_plugin(PLUGIN)
                     .with_detail("The zone has started again, empty or from its seed file.")
-                    .with_remedy("Restore a backup before you make a new one. If you deleted the file, run portolan dismiss.")
+                    .with_remedy(remedy)
             }),
         }
     }

@@ -69,10 +69,18 @@ impl<'a> ZoneDraft<'a> {
     /// Returns the RRsets that all sources together served at a name before the request.
     pub(super) fn served(&mut self, name: &Name) -> Result<Vec<Rrset>, Refusal> {
         let is_first_change = self.batch.change.names.is_empty();
-        let serial = self.context.served_serial.filter(|_| is_first_change);
+        let serial = if is_first_change {
+            self.context.served_serial
+        } else {
+            None
+        };
         let draft = self.name(name)?;
-        let dynamic = draft.before.iter().map(|it| with_serial(&it.rrset, serial));
-        Ok(draft.others.served_with(&dynamic.collect::<Vec<_>>()))
+        let dynamic: Vec<_> = draft
+            .before
+            .iter()
+            .map(|set| with_serial(&set.rrset, serial))
+            .collect();
+        Ok(draft.others.served_with(&dynamic))
     }
 
     /// Applies one record of the update section.
@@ -114,7 +122,9 @@ impl<'a> ZoneDraft<'a> {
             _ if !holds => refuse(RefusalKind::StaleVersion, "has changed since it was read"),
             EditAction::Set { ttl, values } => {
                 draft.sets.remove(&rtype);
-                (values.iter()).try_for_each(|value| self.add(name, rtype, *ttl, value))
+                values
+                    .iter()
+                    .try_for_each(|value| self.add(name, rtype, *ttl, value))
             }
             EditAction::Modify { ttl, add, remove } if current_ttl.is_some() || !add.is_empty() => {
                 let ttl = ttl.or(current_ttl).unwrap_or(DEFAULT_TTL);
@@ -128,7 +138,8 @@ impl<'a> ZoneDraft<'a> {
                         result => result?,
                     }
                 }
-                (add.iter()).try_for_each(|value| self.add(name, rtype, ttl, value))
+                add.iter()
+                    .try_for_each(|value| self.add(name, rtype, ttl, value))
             }
             EditAction::Delete if current_ttl.is_some() => self.delete_rrset(name, rtype),
             EditAction::Delete if is_invalid => {
@@ -192,7 +203,10 @@ impl<'a> ZoneDraft<'a> {
     fn add(&mut self, name: &Name, rtype: Rtype, ttl: u32, rdata: &[u8]) -> Result<(), Refusal> {
         let is_apex_record = self.check_apex_record(name, rtype)?;
         let serial = self.serial.or(self.batch.change.serial).unwrap_or_default();
-        let new_serial = soa_serial(rdata).filter(|_| rtype == Rtype::SOA);
+        let new_serial = match rtype {
+            Rtype::SOA => soa_serial(rdata),
+            _ => None,
+        };
         let draft = self.name(name)?;
         if draft.others.is_presigned() {
             let reason = "the zone was signed elsewhere, so no record can be added to it";
@@ -268,16 +282,17 @@ impl<'a> ZoneDraft<'a> {
         if values.remove(&canonical).is_some() {
             return Ok(());
         }
-        let mut others = draft
+        let is_from_other_source = draft
             .others
             .sets()
             .iter()
-            .filter(|it| it.rtype() == rtype)
-            .flat_map(|set| set.borrowed().rdata());
-        match others.any(|other| canonical_rdata(rtype, other) == canonical) {
-            true => Err(other_source(name, rtype)),
-            false => Ok(()),
+            .filter(|set| set.rtype() == rtype)
+            .flat_map(|set| set.borrowed().rdata())
+            .any(|other| canonical_rdata(rtype, other) == canonical);
+        if is_from_other_source {
+            return Err(other_source(name, rtype));
         }
+        Ok(())
     }
 
     /// Returns whether this is the SOA or NS RRset of the apex. Fails if it is, but is not dynamic.
@@ -315,9 +330,10 @@ impl<'a> ZoneDraft<'a> {
             .collect();
         let sets = before
             .iter()
-            .map(|it| (it.rtype(), RrsetDraft::from_rrset(&it.rrset)));
+            .map(|set| (set.rtype(), RrsetDraft::from_rrset(&set.rrset)))
+            .collect();
         Ok(entry.insert(NameDraft {
-            sets: sets.collect(),
+            sets,
             before,
             others,
         }))
@@ -340,10 +356,14 @@ impl NameDraft {
 
 impl RrsetDraft {
     fn from_rrset(rrset: &Rrset) -> Self {
-        let entry = |value: &[u8]| (canonical_rdata(rrset.rtype(), value), value.to_vec());
+        let values = rrset
+            .borrowed()
+            .rdata()
+            .map(|value| (canonical_rdata(rrset.rtype(), value), value.to_vec()))
+            .collect();
         Self {
             ttl: rrset.ttl(),
-            values: rrset.borrowed().rdata().map(entry).collect(),
+            values,
         }
     }
 

@@ -42,7 +42,7 @@ pub(super) fn check(draft: &mut ZoneDraft<'_>, records: &[ReplyRecord]) -> Resul
             .iter()
             .filter(|set| set.rtype() == rtype)
             .flat_map(|set| set.borrowed().rdata())
-            .map(|it| canonical_rdata(rtype, it))
+            .map(|rdata| canonical_rdata(rtype, rdata))
             .collect();
         if actual != values {
             let state = match actual.is_empty() {
@@ -61,7 +61,10 @@ fn check_existence(draft: &mut ZoneDraft<'_>, record: &ReplyRecord) -> Result<()
     let name = &record.owner;
     let rtype = record.rtype;
     let is_name = rtype == Rtype::ANY;
-    let exists = (draft.served(name)?.iter()).any(|set| is_name || set.rtype() == rtype);
+    let exists = draft
+        .served(name)?
+        .iter()
+        .any(|set| is_name || set.rtype() == rtype);
     let (rcode, state) = match (exists, is_name) {
         _ if exists == (record.class == Class::ANY) => return Ok(()),
         (false, true) => (Rcode::NXDOMAIN, "is not in use"),

@@ -16,12 +16,15 @@ pub(crate) fn check_update(
     rights: &KeyRights<'_>,
     limits: ZoneLimits,
 ) -> Result<(), Refusal> {
-    let with_values = message
+    let compared = message
         .prerequisites
         .iter()
-        .filter(|it| it.class == Class::IN)
-        .chain((message.updates.iter()).filter(|it| matches!(it.class, Class::IN | Class::NONE)));
-    for record in with_values.filter(|it| !is_meta(it.rtype)) {
+        .filter(|record| record.class == Class::IN);
+    let changed = message
+        .updates
+        .iter()
+        .filter(|record| matches!(record.class, Class::IN | Class::NONE));
+    for record in compared.chain(changed).filter(|it| !is_meta(it.rtype)) {
         check_value(&record.owner, record.rtype, &record.rdata)?;
     }
     for record in &message.updates {

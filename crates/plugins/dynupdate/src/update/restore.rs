@@ -31,14 +31,10 @@ impl RestoredNames {
             let old = batch.rrsets(name);
             let mut sets = Vec::new();
             let earlier_changes = changes.len();
-            for rtype in old
-                .iter()
-                .chain(wanted)
-                .map(DynamicRrset::rtype)
-                .collect::<BTreeSet<_>>()
-            {
-                let [before, after] =
-                    [&old, wanted].map(|sets| sets.iter().find(|it| it.rtype() == rtype).cloned());
+            let types: BTreeSet<_> = old.iter().chain(wanted).map(DynamicRrset::rtype).collect();
+            for rtype in types {
+                let before = old.iter().find(|set| set.rtype() == rtype).cloned();
+                let after = wanted.iter().find(|set| set.rtype() == rtype).cloned();
                 if has_same_records(before.as_slice(), after.as_slice()) {
                     sets.extend(before);
                     continue;

@@ -125,8 +125,10 @@ impl TestZone {
             client: None,
         };
         prescan::check_edit(&apex(), &edit, self.limits).map_err(|it| it.kind)?;
-        let result = self.run(&[ChangeRequest::Edit(edit)]).remove(0);
-        result.map(drop).map_err(|it| it.kind)
+        self.run(&[ChangeRequest::Edit(edit)])
+            .remove(0)
+            .map(drop)
+            .map_err(|refusal| refusal.kind)
     }
 }
 

@@ -132,6 +132,7 @@ impl ZoneWriter {
                 "the store has lost no records that this host knows of",
             ));
         };
+
         let mut records = match choice {
             RecoveryChoice::PutBack if !*self.zone.is_loaded.borrow() => {
                 let hint = "Run this on a host that still serves them, or add --accept-loss.";
@@ -146,22 +147,25 @@ impl ZoneWriter {
             }
             RecoveryChoice::AcceptLoss => stored.clone(),
         };
+
         let served = self.zone.records().clone();
-        let properties = self.store.properties();
-        let serial = [&records, &served, &stored]
-            .map(|it| it.serial)
-            .into_iter()
-            .flatten()
+        let versions = [&records, &served, &stored];
+        let highest = versions
+            .iter()
+            .filter_map(|version| version.serial)
             .reduce(newest);
-        let serial = properties.next_serial(serial, wrapping_seconds());
-        let serial_base = [&records, &served, &stored]
-            .map(|it| it.serial_base)
-            .into_iter()
-            .flatten()
+        let serial = self
+            .store
+            .properties()
+            .next_serial(highest, wrapping_seconds());
+        let serial_base = versions
+            .iter()
+            .filter_map(|version| version.serial_base)
             .reduce(newest)
             .or(Some(serial));
         records.serial = Some(serial);
         records.serial_base = serial_base;
+
         let totals = records.totals;
         let content = match records.has_same_records(&stored) && !stored.tree().is_empty() {
             true => StoredContent::Names(Arc::new(ZoneChange {
@@ -182,11 +186,15 @@ impl ZoneWriter {
             let reason = "another host has changed the zone meanwhile";
             return Err(conflict(reason).with_hint("Run portolan status, and try again."));
         }
-        let zone = &self.zone.apex;
-        let records = totals.records;
-        let accepts_loss = choice == RecoveryChoice::AcceptLoss;
-        tracing::info!(plugin = PLUGIN, %zone, records, accepts_loss, "zone recovered");
-        Ok(records)
+
+        tracing::info!(
+            plugin = PLUGIN,
+            zone = %self.zone.apex,
+            records = totals.records,
+            accepts_loss = choice == RecoveryChoice::AcceptLoss,
+            "zone recovered"
+        );
+        Ok(totals.records)
     }
 
     /// Sets a damaged database aside, and writes the records that are still served to a new one.
@@ -222,22 +230,24 @@ impl ZoneWriter {
     /// since the loss.
     fn served_with_later_changes(&self, stored: &ZoneRecords) -> ZoneRecords {
         let mut records = self.zone.records().clone();
-        let later = stored.iter().filter_map(|(name, sets)| {
-            let is_later = |set: &&DynamicRrset| {
-                set.origin.time > self.changed_at && set.origin.author != SEED_AUTHOR
-            };
-            let mut merged: Vec<_> = sets.iter().filter(is_later).cloned().collect();
-            if merged.is_empty() {
-                return None;
-            }
-            // The sort is stable, so the later RRset of each type stays.
-            merged.extend(records.rrsets(&name));
-            merged.sort_by_key(DynamicRrset::rtype);
-            merged.dedup_by_key(|set| set.rtype());
-            let is_valid = validate(&merged, name == self.zone.apex).is_ok();
-            Some((name, if is_valid { merged } else { sets }))
-        });
-        let names = later.collect();
+        let names = stored
+            .iter()
+            .filter_map(|(name, sets)| {
+                let is_later = |set: &&DynamicRrset| {
+                    set.origin.time > self.changed_at && set.origin.author != SEED_AUTHOR
+                };
+                let mut merged: Vec<_> = sets.iter().filter(is_later).cloned().collect();
+                if merged.is_empty() {
+                    return None;
+                }
+                // The sort is stable, so the later RRset of each type stays.
+                merged.extend(records.rrsets(&name));
+                merged.sort_by_key(DynamicRrset::rtype);
+                merged.dedup_by_key(|set| set.rtype());
+                let is_valid = validate(&merged, name == self.zone.apex).is_ok();
+                Some((name, if is_valid { merged } else { sets }))
+            })
+            .collect();
         records.apply(&ZoneChange {
             names,
             serial: records.serial,

@@ -31,7 +31,8 @@ pub(super) fn names(
         failure(
             409,
             format!(
-                "the zone {apex} in the file exceeds {property}, which is {limit}: raise it in dynupdate"
+                "the zone {apex} in the file exceeds {property}, which is {limit}: raise it in \
+                 dynupdate"
             ),
         )
     };

@@ -27,12 +27,14 @@ pub(super) fn step(
     saved: &BackupZone,
     is_seeded: bool,
 ) -> Option<Box<dyn RestoreStep>> {
-    let created = backup.created_at().unwrap_or_else(wall_time);
-    let (created, now) = (
-        unix_seconds(created),
-        unix_seconds(created.max(wall_time())),
-    );
-    let base = saved.serial_base.or(saved.serial).filter(|_| is_seeded);
+    let created_at = backup.created_at().unwrap_or_else(wall_time);
+    let created = unix_seconds(created_at);
+    let now = unix_seconds(created_at.max(wall_time()));
+    let base = if is_seeded {
+        saved.serial_base.or(saved.serial)
+    } else {
+        None
+    };
     let by_clock = base.map(|base| base.wrapping_add(seconds_since_2026(now)));
     let leading = saved
         .served_serial

@@ -38,9 +38,8 @@ pub(super) fn split(
     let mut bytes = 0;
     for (name, sets) in changed {
         // The commit that undoes this one must fit as well.
-        let sizes =
-            [&sets, &current.rrsets(&name)].map(|it| stored_size(&name, it) + store.name_overhead);
-        let [new_size, old_size] = sizes;
+        let new_size = stored_size(&name, &sets) + store.name_overhead;
+        let old_size = stored_size(&name, &current.rrsets(&name)) + store.name_overhead;
         if new_size > store.max_bytes {
             return Err(invalid_entry(
                 &name.to_string(),
@@ -59,16 +58,18 @@ pub(super) fn split(
             }
         }
     }
+
     let has_undo_failed = Arc::default();
     let step = |names: SavedNames| -> Box<dyn RestoreStep> {
         let old = names
             .keys()
-            .map(|name| (name.clone(), current.rrsets(name)));
+            .map(|name| (name.clone(), current.rrsets(name)))
+            .collect();
         Box::new(ZoneStep {
             zone: zone.clone(),
             origin: Arc::clone(origin),
             before: Arc::new(RestoredNames {
-                names: old.collect(),
+                names: old,
                 ..RestoredNames::default()
             }),
             after: Arc::new(RestoredNames {

@@ -115,19 +115,23 @@ impl EtcdStore {
         // The condition lets at most one attempt succeed. An attempt that timed out may still be on
         // its way, so only a failed condition proves that it can no longer be applied.
         let mut attempts = 0;
-        let outcome = self.retry(deadline, |client| {
-            attempts += 1;
-            let transaction = transaction.clone();
-            async move { client.commit(transaction).await }
-        });
-        let revision = outcome.await?;
+        let revision = self
+            .retry(deadline, |client| {
+                attempts += 1;
+                let transaction = transaction.clone();
+                async move { client.commit(transaction).await }
+            })
+            .await?;
         if revision.is_some() || attempts == 1 {
             return Ok(revision);
         }
+
         let key = &self.keys.head;
         let deadline = deadline.max(Instant::now() + ATTEMPT_TIMEOUT);
-        let read = self.retry(deadline, |client| async move { client.get(key).await });
-        let entry = read.await?.entry;
+        let entry = self
+            .retry(deadline, |client| async move { client.get(key).await })
+            .await?
+            .entry;
         let Some(entry) = entry.filter(|it| it.mod_revision != self.seen.revision) else {
             return Ok(None);
         };

@@ -58,9 +58,11 @@ impl ZoneMarker {
             .filter(char::is_ascii_alphanumeric)
             .take(MAX_PATH_CHARACTERS)
             .collect();
-        let file = |root| default_path(root, apex).with_extension(format!("{letters}.etcd"));
+        let path = state_directory
+            .path()
+            .map(|root| default_path(root, apex).with_extension(format!("{letters}.etcd")));
         Self {
-            path: state_directory.path().map(file),
+            path,
             store: MarkedStore {
                 version: VERSION,
                 path: settings.path.clone(),
@@ -87,8 +89,11 @@ impl ZoneMarker {
 
     /// Records that the zone exists, and writes the file in the background.
     pub(super) fn set(&mut self) {
-        let was_set = std::mem::replace(&mut self.is_set, true);
-        let Some(path) = self.path.clone().filter(|_| !was_set) else {
+        if self.is_set {
+            return;
+        }
+        self.is_set = true;
+        let Some(path) = self.path.clone() else {
             return;
         };
         let store = self.store.clone();
@@ -101,8 +106,12 @@ impl ZoneMarker {
                 blocking(move || store.write(&path))
             };
             if let Ok(Err(error)) = write().await {
-                let path = path.display();
-                tracing::warn!(plugin = PLUGIN, %path, %error, "cannot write the zone's marker file");
+                tracing::warn!(
+                    plugin = PLUGIN,
+                    path = %path.display(),
+                    %error,
+                    "cannot write the zone's marker file"
+                );
                 while matches!(write().await, Ok(Err(_))) {
                     tokio::time::sleep(RETRY_INTERVAL).await;
                 }

@@ -71,8 +71,7 @@ impl EtcdSerials {
             let entry = self.client.get(&key).await?.entry;
             let mut last: Option<IssuedSerial> = entry
                 .as_ref()
-                .map(|it| serde_json::from_slice(&it.value))
-                .and_then(Result::ok);
+                .and_then(|entry| serde_json::from_slice(&entry.value).ok());
             if !request.has_file
                 && let Some(stored) = self.stored_serial().await?
                 && last
@@ -160,7 +159,11 @@ impl SharedSerials for EtcdSerials {
 /// Chooses the serial of a version. `clock` is the lowest that a new one may be.
 fn decide(last: Option<&IssuedSerial>, request: &SerialRequest, clock: u32) -> SerialDecision {
     let last = last.filter(|last| !request.highest.is_some_and(|it| is_newer(it, last.serial)));
-    let own = request.highest.filter(|_| request.is_numbered);
+    let own = if request.is_numbered {
+        request.highest
+    } else {
+        None
+    };
     match (last, own) {
         // A host that has just started cannot tell whether the key was restored from a backup.
         (Some(last), _) if last.content == digest_text(request) && request.highest.is_some() => {
