@@ -99,7 +99,10 @@ impl<'c> Resolver<'c> {
                 return AnswerEnd::Complete;
             };
             match self.directive.zone_of(&target) {
-                Some(zone) => (apex, name) = (zone, target),
+                Some(zone) => {
+                    apex = zone;
+                    name = target;
+                }
                 None => return AnswerEnd::Alias(target),
             }
         }

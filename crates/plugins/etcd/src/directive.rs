@@ -88,11 +88,13 @@ impl Directive for EtcdDirective {
     }
 
     fn check(directive: &Located<Self>) -> Vec<ConfigWarning> {
-        let error = directive.connection.check_files().err();
-        Vec::from_iter(error.map(|error| ConfigWarning {
+        let Err(error) = directive.connection.check_files() else {
+            return Vec::new();
+        };
+        vec![ConfigWarning {
             position: directive.position.clone(),
             message: error.to_string(),
-        }))
+        }]
     }
 }
 

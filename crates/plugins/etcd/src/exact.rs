@@ -34,10 +34,12 @@ impl ExactZoneSettings {
         let children = directive
             .zones
             .iter()
-            .filter(|zone| *zone != apex && zone.is_within(apex));
+            .filter(|zone| *zone != apex && zone.is_within(apex))
+            .cloned()
+            .collect();
         Self {
             apex: apex.clone(),
-            children: children.cloned().collect(),
+            children,
             lease_ttl: directive.lease_ttl,
         }
     }
@@ -55,8 +57,7 @@ impl ExactZoneSettings {
         let sets = builder.all(entries, *owner == self.apex);
         sets.iter().for_each(|set| builder.warn_of_conflict(set));
         sets.iter()
-            .map(|set| set.to_wire())
-            .map(|it| RrsetRef::from_wire(&it).to_rrset())
+            .map(|set| RrsetRef::from_wire(&set.to_wire()).to_rrset())
             .collect()
     }
 }
@@ -76,8 +77,8 @@ impl ExactZone {
         }
         let names = owners
             .iter()
-            .filter(|(it, _)| self.settings.contains(it))
-            .map(|(it, entries)| (it.clone(), self.settings.rrsets(it, entries)));
+            .filter(|(owner, _)| self.settings.contains(owner))
+            .map(|(owner, entries)| (owner.clone(), self.settings.rrsets(owner, entries)));
         self.publish(RecordTree::new(apex.clone()).with_names(names));
     }
 
@@ -89,7 +90,10 @@ impl ExactZone {
         let changed: Vec<_> = owners
             .iter()
             .filter(|owner| self.settings.contains(owner))
-            .map(|it| (it.clone(), self.settings.rrsets(it, &entries_of(copy, it))))
+            .map(|owner| {
+                let sets = self.settings.rrsets(owner, &entries_of(copy, owner));
+                (owner.clone(), sets)
+            })
             .filter(|(name, sets)| current.records.rrsets(name) != sets)
             .collect();
         if !changed.is_empty() {
@@ -111,6 +115,8 @@ impl ExactZone {
 /// call it.
 pub(crate) fn entries_of<'c>(copy: &'c KeyCopy, owner: &Name) -> Vec<&'c Entry> {
     let path = path_of(owner);
-    let entries = copy.valid.subtree(&path);
-    entries.filter(|entry| entry.owner() == *owner).collect()
+    copy.valid
+        .subtree(&path)
+        .filter(|entry| entry.owner() == *owner)
+        .collect()
 }

@@ -11,7 +11,7 @@ use crate::copy::KeyCopy;
 use crate::entry::Entry;
 use crate::exact::entries_of;
 use crate::key::{key_of, path_of};
-use crate::records::{RecordBuilder, RecordSet};
+use crate::records::RecordBuilder;
 use crate::select::KeyPattern;
 use crate::service::RunningEtcd;
 use crate::source::EtcdSource;
@@ -136,9 +136,8 @@ impl RunningEtcd {
             let (owner, entries) = exact_entries(&copy, apex, name);
             explanation.exists = !entries.is_empty();
             let sets = self.builder(&owner).all(&entries, owner == *apex);
-            let is_used = |set: &RecordSet<'_>| set.rtype == qtype || set.rtype == Rtype::CNAME;
             sets.into_iter()
-                .filter(is_used)
+                .filter(|set| set.rtype == qtype || set.rtype == Rtype::CNAME)
                 .flat_map(|set| set.entries)
                 .collect()
         } else {
@@ -175,16 +174,14 @@ impl RunningEtcd {
                 continue;
             };
             for set in self.builder(name).all(entries, name == apex) {
-                let rtype = set.rtype;
-                let ttl = set.ttl;
                 for (rdata, entry) in &set.values {
                     let key = entry.map(Entry::key).unwrap_or_default();
                     let key = &String::from_utf8_lossy(key);
                     visit(EtcdRecord {
                         apex,
                         name,
-                        rtype,
-                        ttl,
+                        rtype: set.rtype,
+                        ttl: set.ttl,
                         rdata,
                         key,
                     });
@@ -206,10 +203,11 @@ impl RunningEtcd {
 /// Returns the name that answers for `name` with `exact`, which may be a wildcard, and its entries.
 fn exact_entries<'c>(copy: &'c KeyCopy, apex: &Name, name: &Name) -> (Name, Vec<&'c Entry>) {
     let exists = copy.valid.subtree(&path_of(name)).next().is_some();
-    let owner = copy
-        .wildcard(apex, name)
-        .filter(|_| !exists)
-        .unwrap_or_else(|| name.clone());
+    let owner = if !exists && let Some(wildcard) = copy.wildcard(apex, name) {
+        wildcard
+    } else {
+        name.clone()
+    };
     let entries = entries_of(copy, &owner);
     (owner, entries)
 }

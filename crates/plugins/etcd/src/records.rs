@@ -48,8 +48,10 @@ impl<'c> RecordSet<'c> {
     /// Adds a record, unless the set is full.
     pub(crate) fn add(&mut self, entry: &'c Entry, ttl: u32, rdata: Cow<'c, [u8]>) {
         if !self.values.contains_key(&rdata) {
-            let space = self.space.checked_sub(self.overhead + rdata.len());
-            let Some(space) = space.filter(|_| self.values.len() < MAX_RECORDS) else {
+            if self.values.len() >= MAX_RECORDS {
+                return;
+            }
+            let Some(space) = self.space.checked_sub(self.overhead + rdata.len()) else {
                 return;
             };
             self.space = space;
@@ -72,7 +74,7 @@ impl<'c> RecordSet<'c> {
 impl RecordBuilder<'_> {
     /// Returns all RRsets that `entries` give their owner under the rules of `exact`.
     pub(crate) fn all<'c>(&self, entries: &[&'c Entry], is_apex: bool) -> Vec<RecordSet<'c>> {
-        if let Some(alias) = self.alias(entries).filter(|_| !is_apex) {
+        if !is_apex && let Some(alias) = self.alias(entries) {
             return vec![alias];
         }
         let types = [
@@ -92,8 +94,11 @@ impl RecordBuilder<'_> {
 
     /// Returns the CNAME record if the shallowest entries with a `host` make the owner an alias.
     pub(crate) fn alias<'c>(&self, entries: &[&'c Entry]) -> Option<RecordSet<'c>> {
-        let hosts = entries.iter().copied();
-        let top = shallowest(hosts.filter(|entry| entry.service.host.is_some()));
+        let hosts = entries
+            .iter()
+            .copied()
+            .filter(|entry| entry.service.host.is_some());
+        let top = shallowest(hosts);
         if is_reverse(self.owner) || top.clone().any(|entry| entry.service.has_address()) {
             return None;
         }
@@ -112,10 +117,13 @@ impl RecordBuilder<'_> {
         if let (Some(used), Some(ignored)) = (alias.entries.first(), alias.ignored_alias)
             && !ignored.is_conflict_logged.swap(true, Ordering::Relaxed)
         {
-            let name = self.owner;
-            let used = used.key_text();
-            let key = ignored.key_text();
-            tracing::warn!(plugin = PLUGIN, %name, key, used, "ignored a second alias");
+            tracing::warn!(
+                plugin = PLUGIN,
+                name = %self.owner,
+                key = ignored.key_text(),
+                used = used.key_text(),
+                "ignored a second alias"
+            );
         }
     }
 
@@ -195,8 +203,8 @@ impl RecordBuilder<'_> {
             let weight: u64 = entries.iter().map(|it| u64::from(it.service.weight)).sum();
             let percent = totals
                 .get(&priority)
-                .and_then(|it| (weight * 100).checked_div(*it))
-                .and_then(|it| u16::try_from(it).ok());
+                .and_then(|total| (weight * 100).checked_div(*total))
+                .and_then(|percent| u16::try_from(percent).ok());
             let numbers = [priority, percent.unwrap_or(0).max(1), port].map(u16::to_be_bytes);
             let rdata = [numbers.as_flattened(), target.as_wire()].concat();
             for entry in entries {

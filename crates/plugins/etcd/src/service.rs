@@ -111,16 +111,21 @@ impl EtcdService {
     ///
     /// Fails if the files of `tls` cannot be loaded.
     async fn start(&self, directive: &Located<EtcdDirective>) -> anyhow::Result<Arc<RunningEtcd>> {
-        let location = || ConfigLocation::directive(PLUGIN, directive).to_string();
-        directive.connection.check_files().with_context(location)?;
+        directive
+            .connection
+            .check_files()
+            .with_context(|| ConfigLocation::directive(PLUGIN, directive).to_string())?;
         let key = (directive.prefix.clone(), directive.connection.clone());
         let has_new_source = self.sources.get(&key).is_none();
-        let start = || EtcdSource::start(directive, &self.tasks.child());
-        let source = self.sources.get_or_start(key, start);
+        let source = self
+            .sources
+            .get_or_start(key, || EtcdSource::start(directive, &self.tasks.child()));
         let mut zones = Vec::new();
-        for apex in directive.zones.iter().filter(|_| directive.is_exact) {
-            let settings = ExactZoneSettings::new(directive, apex);
-            zones.push(source.zone(settings).await?);
+        if directive.is_exact {
+            for apex in &directive.zones {
+                let settings = ExactZoneSettings::new(directive, apex);
+                zones.push(source.zone(settings).await?);
+            }
         }
         Ok(Arc::new(RunningEtcd {
             directive: directive.clone(),

@@ -120,9 +120,10 @@ impl MirrorConsumer for CopyUpdater {
     }
 
     fn status_changed(&mut self, status: &MirrorStatus) {
-        let (name, has_copy) = (&self.writer.name, *self.loaded.borrow());
-        let error = status.current_error();
-        let problem = error.map(|error| problems::cannot_read(name, error, has_copy));
+        let has_copy = *self.loaded.borrow();
+        let problem = status
+            .current_error()
+            .map(|error| problems::cannot_read(&self.writer.name, error, has_copy));
         for kind in [problems::UNREACHABLE, problems::TOO_LARGE] {
             let problem = problem.clone().filter(|problem| problem.kind == kind);
             self.writer.reporter.replace(kind, problem);

@@ -47,10 +47,12 @@ impl QueryStage for EtcdStage {
         let Some(apex) = self.zone_for(qname, qtype) else {
             return SimpleStageResult::Next;
         };
+        // Answers of these types have an additional section.
+        if matches!(qtype, Rtype::SRV | Rtype::MX | Rtype::NS) {
+            return SimpleStageResult::Fallback;
+        }
         let copy = self.source.current();
-        // Answers of the other types have an additional section.
-        let is_simple = !matches!(qtype, Rtype::SRV | Rtype::MX | Rtype::NS);
-        let Some(copy) = copy.as_deref().filter(|_| is_simple) else {
+        let Some(copy) = copy.as_deref() else {
             return SimpleStageResult::Fallback;
         };
         let name = qname.to_name();
@@ -80,10 +82,12 @@ impl QueryStage for EtcdStage {
     }
 
     fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
+        if request.query.qclass != Class::IN {
+            return QueryStageResult::Next;
+        }
         let qname = &request.query.qname;
         let qtype = request.query.qtype;
-        let apex = self.zone_for(qname, qtype);
-        let Some(apex) = apex.filter(|_| request.query.qclass == Class::IN) else {
+        let Some(apex) = self.zone_for(qname, qtype) else {
             return QueryStageResult::Next;
         };
         let copy = self.source.current();

@@ -22,7 +22,7 @@ pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
         for zone in &etcd.zones {
             let closest = block
                 .configured_zones()
-                .filter(|it| zone.is_within(it))
+                .filter(|apex| zone.is_within(apex))
                 .max_by_key(|apex| apex.label_count());
             if let Some(apex) = closest.filter(|apex| !falls_through(block, apex, zone)) {
                 let message = format!(

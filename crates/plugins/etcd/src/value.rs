@@ -79,13 +79,11 @@ impl Service {
             return Err(ValueError::NotAnObject);
         };
         let field = |name: &'static str| {
-            let found = fields
+            let value = fields
                 .iter()
-                .find(|(key, it)| key.eq_ignore_ascii_case(name) && !it.is_null());
-            Field {
-                name,
-                value: found.map(|(_, value)| value),
-            }
+                .find(|(key, value)| key.eq_ignore_ascii_case(name) && !value.is_null())
+                .map(|(_, value)| value);
+            Field { name, value }
         };
         let priority = field("priority").number(u16::MAX)?;
         Ok(Self {
@@ -125,7 +123,10 @@ impl Service {
 
     /// Returns the target if the service can be an alias: it has a name, but no `port` or `mail`.
     pub(crate) fn alias_target(&self) -> Option<&Name> {
-        self.host_name().filter(|_| self.port == 0 && !self.is_mail)
+        if self.port != 0 || self.is_mail {
+            return None;
+        }
+        self.host_name()
     }
 }
 
@@ -168,7 +169,6 @@ impl<'v> Field<'v> {
     }
 
     fn number<N: Into<u32> + TryFrom<u64>>(&self, max: N) -> Result<Option<N>, ValueError> {
-        let field = self.name;
         let max = max.into();
         let number = match self.value {
             None => return Ok(None),
@@ -182,7 +182,10 @@ impl<'v> Field<'v> {
             .filter(|it| *it <= u64::from(max))
             .and_then(|it| N::try_from(it).ok())
             .map(Some)
-            .ok_or(ValueError::OutOfRange { field, max })
+            .ok_or(ValueError::OutOfRange {
+                field: self.name,
+                max,
+            })
     }
 
     fn wrong_type(&self, expected: &'static str) -> ValueError {

@@ -94,7 +94,7 @@ impl<'c> Resolver<'c> {
             Rtype::A | Rtype::AAAA => self.addresses(apex, name, qtype, &entries),
             Rtype::ANY => ANY_TYPES
                 .iter()
-                .map(|it| builder.of_type(*it, &entries))
+                .map(|rtype| builder.of_type(*rtype, &entries))
                 .find(|set| !set.values.is_empty())
                 .unwrap_or_else(|| builder.empty(qtype)),
             _ => builder.of_type(qtype, &entries),
@@ -148,12 +148,14 @@ impl<'c> Resolver<'c> {
         }
         if !selection.is_complete {
             let typed = self.select(&pattern, qtype);
-            // NODATA is certain only if all keys of the type have been examined.
-            let first = first.filter(|_| typed.is_complete);
             entries = typed.entries;
             retain_group(&mut entries, group);
             if entries.is_empty() {
-                return first.map_or(Selected::TooBroad, |it| Selected::Entries(vec![it]));
+                // NODATA is certain only if all keys of the type have been examined.
+                return match first {
+                    Some(first) if typed.is_complete => Selected::Entries(vec![first]),
+                    _ => Selected::TooBroad,
+                };
             }
         }
         Selected::Entries(entries)
@@ -187,8 +189,11 @@ impl<'c> Resolver<'c> {
             return set;
         }
         // The addresses of a target in another zone can only be given through a CNAME record.
-        let hosts = entries.iter().copied();
-        let top = shallowest(hosts.filter(|entry| entry.service.host.is_some()));
+        let hosts = entries
+            .iter()
+            .copied()
+            .filter(|entry| entry.service.host.is_some());
+        let top = shallowest(hosts);
         if entries.iter().all(|entry| !entry.service.has_address())
             && let Some(entry) = top.min_by_key(|entry| entry.key())
             && let Some(target) = entry.service.host_name()
@@ -209,11 +214,11 @@ impl<'c> Resolver<'c> {
         name: &Name,
     ) {
         let limits = self.directive.lease_ttl;
-        let mut visited = BTreeSet::new();
         let link = |entry: &'c Entry, ttl: u32| {
             Some((entry.service.host_name()?, ttl.min(entry.ttl(limits))))
         };
         let mut links: Vec<_> = entries.iter().filter_map(|it| link(it, u32::MAX)).collect();
+        let mut visited = BTreeSet::new();
         for _ in 0..MAX_LINKS {
             for (target, ttl) in std::mem::take(&mut links) {
                 let Some(apex) = self.directive.zone_of(target) else {

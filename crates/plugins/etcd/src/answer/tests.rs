@@ -17,9 +17,16 @@ fn ask(copy: &KeyCopy, qname: &str, qtype: Rtype) -> (AnswerEnd, Vec<String>) {
     let texts = reply
         .records
         .iter()
-        .filter(|it| it.section == Section::Answer)
-        .map(|it| format!("{} {}", it.rtype, value_text(it.rtype, &it.rdata)));
-    (end, texts.collect())
+        .filter(|record| record.section == Section::Answer)
+        .map(|record| {
+            format!(
+                "{} {}",
+                record.rtype,
+                value_text(record.rtype, &record.rdata)
+            )
+        })
+        .collect();
+    (end, texts)
 }
 
 fn records(copy: &KeyCopy, qname: &str, qtype: Rtype) -> Vec<String> {

@@ -23,27 +23,30 @@ pub(super) fn explain(explanation: &mut QueryExplanation, query: &ExplainContext
         collected, trace, ..
     } = *query;
     let Some(block) = query.block() else { return };
+    // Of several directives, the first one that has the name answers.
     let found = block
         .states
         .get::<RunningEtcd>()
-        .filter_map(|it| Some((it, it.explain(&trace.effective_name, trace.effective_type)?)));
-    // Of several directives, the first one that has the name answers.
-    let Some((etcd, keys)) = found.min_by_key(|(_, keys)| !keys.exists) else {
+        .filter_map(|etcd| {
+            let keys = etcd.explain(&trace.effective_name, trace.effective_type)?;
+            Some((etcd, keys))
+        })
+        .min_by_key(|(_, keys)| !keys.exists);
+    let Some((etcd, keys)) = found else {
         return;
     };
     let status = etcd.status();
     if is_decisive(etcd, &keys, block, collected, trace) {
         let (cause, text, remedy) = describe(&keys, &status, trace.effective_type);
-        let sentences = [Some(text), outage(&status)];
         explanation.cause = cause.to_owned();
-        explanation.text = sentences
-            .into_iter()
-            .flatten()
-            .collect::<Vec<_>>()
-            .join(" ");
+        explanation.text = match outage(&status) {
+            Some(outage) => format!("{text} {outage}"),
+            None => text,
+        };
         explanation.remedy = remedy;
-        let step = explanation.steps.iter_mut().find(|it| it.step == PLUGIN);
-        if let Some(step) = step.filter(|_| !keys.used.is_empty()) {
+        if !keys.used.is_empty()
+            && let Some(step) = explanation.steps.iter_mut().find(|it| it.step == PLUGIN)
+        {
             step.text = key_lines(&keys.used);
         }
     } else if let Some(text) = outage(&status) {
@@ -67,15 +70,17 @@ fn is_decisive(
     let name = &trace.effective_name;
     let facts = &collected.facts;
     if !etcd.directive().is_exact {
-        let mut outcomes = trace
+        let has_answered = trace
             .steps
             .iter()
             .filter(|note| note.plugin == PLUGIN)
-            .map(|note| &note.outcome);
-        let answers = |it: &TraceStepOutcome| {
-            matches!(it, TraceStepOutcome::Decides | TraceStepOutcome::Chases(_))
-        };
-        return facts.zone.is_none() && (trace.plugin == PLUGIN || outcomes.any(answers));
+            .any(|note| {
+                matches!(
+                    note.outcome,
+                    TraceStepOutcome::Decides | TraceStepOutcome::Chases(_)
+                )
+            });
+        return facts.zone.is_none() && (trace.plugin == PLUGIN || has_answered);
     }
     if facts.zone.is_none() || !facts.owners.is_empty() {
         return false;

@@ -46,8 +46,10 @@ impl LeaseTable {
 
     /// Removes up to `limit` leases that still have keys from the queue.
     pub(super) fn dequeue(&mut self, limit: usize) -> Vec<Arc<Lease>> {
-        let queued = std::iter::from_fn(|| self.unresolved.pop_front());
-        queued.filter_map(|it| it.upgrade()).take(limit).collect()
+        std::iter::from_fn(|| self.unresolved.pop_front())
+            .filter_map(|lease| lease.upgrade())
+            .take(limit)
+            .collect()
     }
 }
 

@@ -98,8 +98,10 @@ impl CopyWriter {
     /// Updates the TTLs in the zones after these leases have been looked up.
     pub(super) fn refresh_leases(&self, ids: &BTreeSet<i64>) {
         let zones = self.zones.lock();
-        let copy = self.current.load_full();
-        let Some(copy) = copy.filter(|_| zones.iter().any(|zone| zone.strong_count() > 0)) else {
+        if zones.iter().all(|zone| zone.strong_count() == 0) {
+            return;
+        }
+        let Some(copy) = self.current.load_full() else {
             return;
         };
         let is_affected = |it: &&Entry| it.lease.as_ref().is_some_and(|it| ids.contains(&it.id));
@@ -118,8 +120,11 @@ impl CopyWriter {
     pub(super) fn zone(&self, settings: ExactZoneSettings) -> Arc<ExactZone> {
         let mut zones = self.zones.lock();
         zones.retain(|zone| zone.strong_count() > 0);
-        let mut running = zones.iter().filter_map(Weak::upgrade);
-        if let Some(zone) = running.find(|zone| zone.settings == settings) {
+        let running = zones
+            .iter()
+            .filter_map(Weak::upgrade)
+            .find(|zone| zone.settings == settings);
+        if let Some(zone) = running {
             return zone;
         }
         let zone = Arc::new(ExactZone::new(settings));
@@ -156,9 +161,13 @@ fn log_if_skipped(entry: &Entry, old: &KeyCopy, logged: &mut usize) {
     let before = old.skipped.get(&entry.position);
     if *logged < MAX_LOGGED_KEYS && before.is_none_or(|it| it.skip_reason != entry.skip_reason) {
         *logged += 1;
-        let key = entry.key_text();
-        let problem = problems::BAD_KEYS.code;
-        let hint = problems::BAD_KEYS_REMEDY;
-        warn!(plugin = PLUGIN, key, reason, problem, hint, "skipped a key");
+        warn!(
+            plugin = PLUGIN,
+            key = entry.key_text(),
+            reason,
+            problem = problems::BAD_KEYS.code,
+            hint = problems::BAD_KEYS_REMEDY,
+            "skipped a key"
+        );
     }
 }
