@@ -15,7 +15,7 @@ fn repeated_properties_add_up() {
     else {
         panic!("{:?}", block.plugins);
     };
-    let names = Vec::from_iter(first.lists().map(|it| it.name()));
+    let names: Vec<_> = first.lists().map(|it| it.name()).collect();
     assert_eq!(names, ["a.txt", "b.txt"]);
     let allowed: Vec<_> = first.filter.allow.iter().map(|it| it.to_string()).collect();
     assert_eq!(allowed, ["a.example.", "b.example.", "c.example."]);

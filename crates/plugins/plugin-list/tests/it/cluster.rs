@@ -15,14 +15,9 @@ type InvalidValueCase = (&'static str, &'static str, &'static str, &'static str)
 /// Loads a `docker-cluster` with these property lines and returns its cluster settings.
 fn cluster(lines: &str, variables: &[(&str, &str)]) -> Result<ClusterOptions, String> {
     let loaded = load_with(&corefile(lines), variables)?;
-    let block = loaded
-        .config
-        .blocks
-        .into_iter()
-        .next()
-        .expect("a block")
-        .value;
-    Ok(block.docker_cluster.expect("docker-cluster").value.cluster)
+    let block = loaded.config.blocks.into_iter().next().expect("a block");
+    let directive = block.value.docker_cluster.expect("docker-cluster");
+    Ok(directive.value.cluster)
 }
 
 /// Returns a Corefile with a `docker-cluster` at 2:2 whose properties start at 3:1.

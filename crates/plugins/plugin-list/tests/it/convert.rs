@@ -191,9 +191,11 @@ fn every_corefile_in_tests_and_docs_round_trips_through_toml() {
                 let filled = text.replace("{{", "\u{1}").replace("}}", "\u{2}");
                 let filled = blank.replace_all(&filled, "5300");
                 let filled = filled.replace('\u{1}', "{").replace('\u{2}', "}");
-                let is_corefile = |text: &&str| text.contains(" {");
-                let mut texts = [text, &filled].into_iter().filter(is_corefile);
-                count += usize::from(texts.any(|text| round_trip(&name, text).is_some()));
+                let is_converted = [text, &filled]
+                    .into_iter()
+                    .filter(|text| text.contains(" {"))
+                    .any(|text| round_trip(&name, text).is_some());
+                count += usize::from(is_converted);
             }
         }
     }

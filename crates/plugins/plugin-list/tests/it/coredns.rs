@@ -249,7 +249,7 @@ fn warnings(stanza: &str) -> Vec<(u32, String)> {
     loaded
         .warnings
         .into_iter()
-        .map(|it| (it.position.line, it.message))
+        .map(|warning| (warning.position.line, warning.message))
         .collect()
 }
 
@@ -330,8 +330,10 @@ fn one_answer_may_be_followed_by_several_rules() {
         panic!("it is a rule about names");
     };
     let texts = |rules: &[NameSubstitution]| -> Vec<String> {
-        let text = |it: &NameSubstitution| format!("{} {}", it.pattern.as_str(), it.to);
-        rules.iter().map(text).collect()
+        rules
+            .iter()
+            .map(|rule| format!("{} {}", rule.pattern.as_str(), rule.to))
+            .collect()
     };
     assert_eq!(texts(&rule.owners), ["(.*)b {1}a", "(.*)d {1}a"]);
     assert_eq!(texts(&rule.targets), ["(.*)c {1}a"]);

@@ -297,13 +297,11 @@ fn allowed_zones_are_merged_and_the_environment_replaces_them() {
     let text = ". {\n docker-cluster {\n label_allowed_zones a,b\n label_allowed_zones c\n }\n}";
     for (value, expected) in [("", &["a.", "b.", "c."][..]), ("d, .", &["d.", "."])] {
         let loaded = load_with(text, &[("LABEL_ALLOWED_ZONES", value)]).expect("accepted");
-        let zones = loaded.config.blocks[0]
+        let directive = loaded.config.blocks[0]
             .docker_cluster
             .as_ref()
-            .expect("docker-cluster")
-            .docker
-            .allowed_zones
-            .iter();
+            .expect("docker-cluster");
+        let zones = directive.docker.allowed_zones.iter();
         assert_eq!(zones.map(ToString::to_string).collect::<Vec<_>>(), expected);
     }
 }
@@ -406,21 +404,22 @@ fn a_misplaced_tool_name_suggests_names_of() {
 fn engine_sets(stanzas: &str, variables: &[(&str, &str)]) -> Vec<String> {
     let loaded = load_with(&in_root(stanzas), variables).expect(stanzas);
     assert_eq!(loaded.warnings, [], "{stanzas}");
-    let sets = loaded.config.blocks[0]
+    let directive = loaded.config.blocks[0]
         .docker_cluster
         .as_ref()
-        .expect("docker-cluster")
+        .expect("docker-cluster");
+    directive
         .engine_sets()
         .map(|set| {
-            let endpoints = set
-                .endpoints
-                .iter()
-                .map(|it| it.as_str())
-                .collect::<Vec<_>>()
-                .join(",");
-            format!("{endpoints} {:?} {}", set.host.addresses, set.labels[0])
-        });
-    sets.collect()
+            let endpoints: Vec<_> = set.endpoints.iter().map(|it| it.as_str()).collect();
+            format!(
+                "{} {:?} {}",
+                endpoints.join(","),
+                set.host.addresses,
+                set.labels[0]
+            )
+        })
+        .collect()
 }
 
 #[test]

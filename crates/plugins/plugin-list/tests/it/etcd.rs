@@ -6,7 +6,8 @@ use crate::support::{assert_refused, load};
 fn a_block_from_coredns_loads_with_its_obsolete_properties() {
     let loaded = load(
         "skydns.local {\n etcd {\n stubzones\n debug\n upstream /etc/resolv.conf\n path skydns/\n\
-         endpoint http://a:2379 b:2379\n min-lease-ttl 60\n max-lease-ttl 2h30m\n fallthrough\n }\n}",
+         endpoint http://a:2379 b:2379\n min-lease-ttl 60\n max-lease-ttl 2h30m\n \
+         fallthrough\n }\n}",
     )
     .unwrap();
     assert_eq!(loaded.warnings, []);

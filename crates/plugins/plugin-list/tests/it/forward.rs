@@ -303,8 +303,9 @@ fn suspicious_stanzas_cause_a_warning() {
 
 #[test]
 fn a_misplaced_directive_is_refused_in_a_long_list_of_blocks() {
-    let block = |zone: u32| format!("z{zone}.test {{\nforward . 192.0.2.1\nbind 127.0.0.1\n}}\n");
-    let list: String = (0..200).map(block).collect();
+    let list: String = (0..200)
+        .map(|zone| format!("z{zone}.test {{\nforward . 192.0.2.1\nbind 127.0.0.1\n}}\n"))
+        .collect();
     assert_eq!(load(&list).unwrap().config.blocks.len(), 1);
     let last = "last.test:54 {\nforward . 192.0.2.1 {\nbind 127.0.0.1\n}\n}\n";
     assert_refused(&format!("{list}{last}"), &["Corefile:803"]);

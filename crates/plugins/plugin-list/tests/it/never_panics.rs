@@ -29,7 +29,10 @@ fn piece() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(256) })]
+    #![proptest_config(ProptestConfig {
+        failure_persistence: None,
+        ..ProptestConfig::with_cases(256)
+    })]
 
     #[test]
     fn arbitrary_octets_never_panic(octets in proptest::collection::vec(any::<u8>(), 0..200)) {
@@ -37,7 +40,9 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_pieces_never_panic(pieces in proptest::collection::vec((piece(), any::<bool>()), 0..60)) {
+    fn arbitrary_pieces_never_panic(
+        pieces in proptest::collection::vec((piece(), any::<bool>()), 0..60),
+    ) {
         let mut text = String::new();
         for (piece, spaced) in pieces {
             text.push_str(&piece);

@@ -27,14 +27,13 @@ const TWO_BLOCKS: &str = ".:54 {
 }";
 
 fn history(config: &ValidatedConfig) -> Option<HistorySettings> {
-    let directives = config
+    let directives: Vec<_> = config
         .blocks
         .iter()
-        .flat_map(|block| block.plugins.get::<QueryLogDirective>());
-    HistorySettings::combine(
-        &Vec::from_iter(directives.map(|it| &it.value)),
-        &mut Diagnostics::default(),
-    )
+        .flat_map(|block| block.plugins.get::<QueryLogDirective>())
+        .map(|directive| &directive.value)
+        .collect();
+    HistorySettings::combine(&directives, &mut Diagnostics::default())
 }
 
 #[test]

@@ -40,8 +40,10 @@ fn the_note_for_single_label_says_what_the_word_stands_for() {
 fn a_block_answers_if_one_of_its_stages_does() {
     // `publish` and `dnssec` are invalid without names to publish or zones to sign.
     portolan_cli::register(portolan_plugin_list::PLUGINS);
-    let alone = directive_names().into_iter();
-    for name in alone.filter(|name| !matches!(*name, "publish" | "dnssec")) {
+    let alone = directive_names()
+        .into_iter()
+        .filter(|name| !matches!(*name, "publish" | "dnssec"));
+    for name in alone {
         let arguments = match name {
             "bind" => "127.0.0.1",
             "pool" => "a.org {\n target 192.0.2.1\n }",

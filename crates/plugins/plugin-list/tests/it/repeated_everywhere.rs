@@ -248,9 +248,8 @@ impl Fixture {
 
     /// Finds two values of a property that are valid and have different effects.
     fn sample(&self, form: &DirectiveSyntax, property: &PropertySyntax) -> Option<Sample> {
-        let keywords = Vec::from_iter(property.choices());
-        let keywords = keywords.first_chunk();
-        let pairs: Vec<_> = VALUES.iter().chain(keywords).collect();
+        let keywords: Vec<_> = property.choices().collect();
+        let pairs: Vec<_> = VALUES.iter().chain(keywords.first_chunk()).collect();
         let entries = REQUIRED
             .iter()
             .filter(|(name, ..)| *name == form.name())
@@ -281,8 +280,11 @@ impl Fixture {
             return Outcome::Refused;
         };
         let known = || alone.iter().flat_map(|loaded| &loaded.warnings);
-        let mut warnings = both.warnings.iter();
-        if warnings.any(|new| known().all(|it| it.message != new.message)) {
+        let has_new_warning = both
+            .warnings
+            .iter()
+            .any(|new| known().all(|old| old.message != new.message));
+        if has_new_warning {
             Outcome::Warned
         } else if alone
             .iter()

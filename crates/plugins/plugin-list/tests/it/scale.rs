@@ -8,8 +8,9 @@ use crate::support::{assert_refused, config, load, load_options, load_with};
 
 /// Repeats a text with the numbers below `count` in place of `@`.
 fn numbered(count: usize, text: &str) -> String {
-    let copy = |number: usize| text.replace('@', &number.to_string());
-    (0..count).map(copy).collect()
+    (0..count)
+        .map(|number| text.replace('@', &number.to_string()))
+        .collect()
 }
 
 #[test]

@@ -32,8 +32,8 @@ fn transfers_are_allowed_to_servers_networks_or_any_client() {
         ("[2001:db8::1]:5300", key),
         ("192.0.2.0/24", None),
         ("192.0.2.3:54", None),
-    ];
-    let expected = expected.map(|(clients, key)| (clients.to_owned(), key));
+    ]
+    .map(|(clients, key)| (clients.to_owned(), key));
     assert_eq!(actual.collect::<Vec<_>>(), expected);
     assert_eq!(all.source, Some([192, 0, 2, 9].into()));
     assert_eq!(all.zones, ["a.org".parse().unwrap()]);
@@ -93,8 +93,8 @@ fn secondary_zones_have_primaries_and_an_optional_store() {
         ("192.0.2.1:53", true),
         ("192.0.2.2:54", true),
         ("192.0.2.3:53", false),
-    ];
-    let expected = expected.map(|(server, is_signed)| (server.to_owned(), is_signed));
+    ]
+    .map(|(server, is_signed)| (server.to_owned(), is_signed));
     assert_eq!(actual.collect::<Vec<_>>(), expected);
 }
 
