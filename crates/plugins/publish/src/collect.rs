@@ -135,14 +135,18 @@ impl DesiredRecordCollector {
                 if record.precedence != PublishPrecedence::Labelled {
                     let is_in =
                         |zones: &[Name]| zones.iter().any(|zone| record.name.is_within(zone));
-                    let matching = self.publishers.iter().filter(|(name, zones)| {
-                        let first = rivals.iter().find(|(it, ..)| it.is_for(name));
-                        record.is_for(name)
-                            && first.is_some_and(|it| it.1 == rank)
-                            && is_in(&self.zones)
-                            && (zones.is_empty() || is_in(zones))
-                    });
-                    record.publishers = matching.map(|(name, _)| Arc::clone(name)).collect();
+                    record.publishers = self
+                        .publishers
+                        .iter()
+                        .filter(|(name, _)| {
+                            let first = rivals.iter().find(|(rival, ..)| rival.is_for(name));
+                            record.is_for(name)
+                                && first.is_some_and(|first| first.1 == rank)
+                                && is_in(&self.zones)
+                        })
+                        .filter(|(_, zones)| zones.is_empty() || is_in(zones))
+                        .map(|(name, _)| Arc::clone(name))
+                        .collect();
                     if record.publishers.is_empty() {
                         continue;
                     }

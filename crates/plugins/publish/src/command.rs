@@ -121,8 +121,7 @@ fn take_over(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> 
     let only = args
         .publisher
         .as_deref()
-        .map(escaped)
-        .map(|it| format!("&publisher={it}"))
+        .map(|publisher| format!("&publisher={}", escaped(publisher)))
         .unwrap_or_default();
     let mut code = 0;
     for name in names_to_take_over(&args.take_over)? {

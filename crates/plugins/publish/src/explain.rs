@@ -83,7 +83,8 @@ impl NamePublishState {
                 "unwanted",
                 not("no object requests it"),
                 Some(format!(
-                    "To publish it, annotate an object with external-dns.kubernetes.io/hostname={name}."
+                    "To publish it, annotate an object with \
+                     external-dns.kubernetes.io/hostname={name}."
                 )),
             ),
             Self::Mislabeled { owner, why } => (

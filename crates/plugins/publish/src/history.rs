@@ -65,8 +65,10 @@ impl NameChangeHistory {
         self.past.retain(|_, past| now < past.at + 2 * COOLDOWN);
         plan.skip_changes(|change| {
             let past = self.past.get(&change.name)?;
+            if now >= past.at + past.wait {
+                return None;
+            }
             past.skip_reason(change)
-                .filter(|_| now < past.at + past.wait)
         });
     }
 

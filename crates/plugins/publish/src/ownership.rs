@@ -91,7 +91,7 @@ pub(crate) fn owner_id(text: &str, heritage: &str) -> Option<String> {
             _ => {}
         }
     }
-    owner.filter(|_| is_ownership_record)
+    if is_ownership_record { owner } else { None }
 }
 
 /// Concatenates the strings of a TXT record. Returns `None` if the data is malformed or not UTF-8.
@@ -227,9 +227,11 @@ impl ForeignPublisher {
         };
         let of_type = affixes.ownership_name(text, rtype, true);
         // external-dns before 0.18 also wrote a record without the type, except for AAAA.
-        let of_name = affixes
-            .ownership_name(text, rtype, false)
-            .filter(|_| rtype != Rtype::AAAA && !affixes.has_type());
+        let of_name = if rtype != Rtype::AAAA && !affixes.has_type() {
+            affixes.ownership_name(text, rtype, false)
+        } else {
+            None
+        };
         of_type.into_iter().chain(of_name).collect()
     }
 }

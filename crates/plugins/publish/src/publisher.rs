@@ -155,6 +155,7 @@ impl<P: DnsProvider> Publisher<P> {
                 .filter(|zone| self.is_scheduled(zone))
                 .map(|zone| zone.schedule.due())
                 .min();
+            let deadline = due.unwrap_or_else(Instant::now);
             tokio::select! {
                 biased;
                 changed = self.wanted.changed() => {
@@ -173,10 +174,16 @@ impl<P: DnsProvider> Publisher<P> {
                         zone.schedule.run_now(now);
                     }
                 }
-                Some(request) = self.requests.receiver.recv() => Box::pin(self.on_takeover(request)).await,
-                others = PublisherCandidacy::changed(&mut self.candidacy) => self.on_cluster_update(others),
+                Some(request) = self.requests.receiver.recv() => {
+                    Box::pin(self.on_takeover(request)).await;
+                }
+                others = PublisherCandidacy::changed(&mut self.candidacy) => {
+                    self.on_cluster_update(others);
+                }
                 () = PublicAddressTracker::changed(&mut self.public) => self.on_public(),
-                () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.run_due_cycles().await,
+                () = tokio::time::sleep_until(deadline), if due.is_some() => {
+                    self.run_due_cycles().await;
+                }
             }
         }
     }
@@ -240,6 +247,7 @@ impl<P: DnsProvider> Publisher<P> {
                 public::after_changes(skipped, name)
             });
         }
+
         let now = Instant::now();
         let publisher = &*self.config.name;
         let seconds = (now - begin).as_secs_f64();
@@ -251,14 +259,24 @@ impl<P: DnsProvider> Publisher<P> {
             Err(failure) => return self.handle_failure(zone, &failure),
         };
         if zone.report.success.is_none() {
-            tracing::info!(plugin = "publish", publisher, zone = %apex, "DNS preflight check passed");
+            tracing::info!(
+                plugin = "publish",
+                publisher,
+                zone = %apex,
+                "DNS preflight check passed"
+            );
         }
         zone.schedule.done(cycle.next, now, rand::random());
         let dropped_ownership_records = self.provider.dropped_ownership_records(&zone.apex);
         if dropped_ownership_records > 0 && zone.report.dropped_ownership_records == 0 {
-            let problem = problems::OWNERSHIP_DROPPED.code;
-            let hint = problems::OWNERSHIP_DROPPED_REMEDY;
-            tracing::warn!(plugin = "publish", publisher, zone = %apex, problem, hint, "the provider does not store ownership records");
+            tracing::warn!(
+                plugin = "publish",
+                publisher,
+                zone = %apex,
+                problem = problems::OWNERSHIP_DROPPED.code,
+                hint = problems::OWNERSHIP_DROPPED_REMEDY,
+                "the provider does not store ownership records"
+            );
         }
         zone.report = Arc::new(ZonePublishStatus {
             names: self.name_statuses(zone, &wanted, &desired, &cycle),
@@ -276,7 +294,16 @@ impl<P: DnsProvider> Publisher<P> {
         let now = Instant::now();
         let err = failure.to_string();
         let hint = failure.hint();
-        tracing::error!(plugin = "publish", publisher, zone = %apex, err, problem = problems::FAILS.code, hint, "reconciliation failed");
+        tracing::error!(
+            plugin = "publish",
+            publisher,
+            zone = %apex,
+            err,
+            problem = problems::FAILS.code,
+            hint,
+            "reconciliation failed"
+        );
+
         let mut wait = zone.schedule.failed(now, rand::random());
         if let PublishError::RateLimited(pause) = failure {
             wait = wait.max(*pause);
@@ -288,7 +315,14 @@ impl<P: DnsProvider> Publisher<P> {
         if !self.is_once {
             let backoff = format!("{wait:.1?}");
             let consecutive_errors = zone.schedule.failures();
-            tracing::warn!(plugin = "publish", publisher, zone = %apex, backoff, consecutive_errors, "backing off before next reconciliation");
+            tracing::warn!(
+                plugin = "publish",
+                publisher,
+                zone = %apex,
+                backoff,
+                consecutive_errors,
+                "backing off before next reconciliation"
+            );
         }
         Arc::make_mut(&mut zone.report).failure = Some((err, hint));
         self.store_report(zone);
@@ -325,15 +359,15 @@ impl<P: DnsProvider> Publisher<P> {
                 .filter(|zone| name.is_within(zone))
                 .max_by_key(|zone| zone.label_count())
         };
-        let here = wanted
+        wanted
             .values()
             .flat_map(|records| records.iter())
             .filter(|record| record.is_for(&self.config.name))
             .filter(|record| match closest(&record.name) {
                 Some(zone) => zone == apex,
                 None => is_first,
-            });
-        here.collect()
+            })
+            .collect()
     }
 }
 

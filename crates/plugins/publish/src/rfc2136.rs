@@ -92,8 +92,7 @@ impl Rfc2136Provider {
             let Some(server) = self.config.servers.get(index) else {
                 continue;
             };
-            let opened = DynamicUpdateSession::open(server, &self.config);
-            let result = match opened.await {
+            let result = match DynamicUpdateSession::open(server, &self.config).await {
                 Ok(mut session) => session.soa(zone).await.map(|found| (session, found)),
                 Err(failure) => Err(failure),
             };

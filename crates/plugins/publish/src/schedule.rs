@@ -58,7 +58,10 @@ impl ZoneSyncSchedule {
 
     /// Returns when the next cycle is due. Changes do not shorten the backoff after a failure.
     pub(crate) fn due(&self) -> Instant {
-        let Some((first, last)) = self.changed.filter(|_| !self.is_backing_off) else {
+        if self.is_backing_off {
+            return self.regular;
+        }
+        let Some((first, last)) = self.changed else {
             return self.regular;
         };
         let debounce = self.timing.debounce;

@@ -169,7 +169,10 @@ pub(crate) fn publisher_token(
             key_file::read_text(path).map_err(|why| format!("{}: {why}", path.display()))
         }
         None => text.ok_or_else(|| {
-            format!("no token: write 'token_file FILE', or set the variable {provider_variable} or {own}")
+            format!(
+                "no token: write 'token_file FILE', or set the variable {provider_variable} or \
+                 {own}"
+            )
         }),
     };
     let secret = bare_token(&text.map_err(error)?);

@@ -295,8 +295,9 @@ fn read_property(
         }
         "adopt_key_file" => {
             let file = words.expect()?;
-            let key = secret::read_ownership_key(&scope.path(&file.text));
-            publish.plan.ownership_key = Some(key.map_err(|error| words.error_at(file, error))?);
+            let key = secret::read_ownership_key(&scope.path(&file.text))
+                .map_err(|error| words.error_at(file, error))?;
+            publish.plan.ownership_key = Some(key);
         }
         "token_file" => pending.token_file = Some(words.expect()?.clone()),
         _ => provider::read_property(words, scope, publish, pending)?,

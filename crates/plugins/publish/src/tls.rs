@@ -11,8 +11,9 @@ use crate::error::PublishError;
 pub(crate) fn tls_config(file: Option<&Path>) -> Result<ClientConfig, PublishError> {
     let trusted = file
         .map_or_else(system_authorities, |file| authorities(file).map(Some))
-        .map_err(|error| PublishError::Tls(error.to_string()))?;
-    let none = || PublishError::Tls("this system has no certificate authorities".to_owned());
-    client_config(trusted.ok_or_else(none)?, None)
-        .map_err(|error| PublishError::Tls(error.to_string()))
+        .map_err(|error| PublishError::Tls(error.to_string()))?
+        .ok_or_else(|| {
+            PublishError::Tls("this system has no certificate authorities".to_owned())
+        })?;
+    client_config(trusted, None).map_err(|error| PublishError::Tls(error.to_string()))
 }

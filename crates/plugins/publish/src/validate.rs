@@ -65,8 +65,10 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnos
                     .find(|zone| others.contains(zone))
                     .map(Name::to_string),
             };
-            let shared = shared.filter(|_| other.url == publish.url);
-            if let Some(zone) = shared.filter(|_| other.plan.owner == publish.plan.owner) {
+            if let Some(zone) = shared
+                && other.url == publish.url
+                && other.plan.owner == publish.plan.owner
+            {
                 refuse(format!(
                     "the publisher at {} publishes to {zone} as the owner {}, too, and each would \
                      delete the names of the other: give one of them another owner",
@@ -111,8 +113,10 @@ fn warn_of_unread_domains(block: &ServerBlock, sink: &mut Diagnostics) {
         .collect();
     let own: Vec<&Name> = block.keys.iter().flat_map(|key| &key.zones).collect();
     for publish in publishers(block) {
-        let others = own.iter().filter(|_| publish.all_names);
-        let zones: Vec<&Name> = read.iter().chain(others).copied().collect();
+        let mut zones = read.clone();
+        if publish.all_names {
+            zones.extend(&own);
+        }
         let mut unread: Vec<&Name> = publish
             .plan
             .scope

@@ -303,8 +303,12 @@ impl DnsProvider for HttpProvider {
         if self.settings.ownership != RecordOwnershipMode::Txt {
             return;
         }
-        let all = self.memory.values_mut().map(|memory| &mut memory.sent);
-        for sent in all.filter(|sent| !sent.is_empty()) {
+        let pending = self
+            .memory
+            .values_mut()
+            .map(|memory| &mut memory.sent)
+            .filter(|sent| !sent.is_empty());
+        for sent in pending {
             for desired in wanted.values().flat_map(|records| records.iter()) {
                 for value in &desired.data {
                     if let Some(values) = sent.get_mut(&(desired.name.clone(), value.rtype())) {

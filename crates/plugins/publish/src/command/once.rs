@@ -47,7 +47,9 @@ pub(super) async fn run_cycles(
 ) -> anyhow::Result<PublishRunResult> {
     let services = host.for_plugins();
     let manager = <PublisherManager as Plugin>::new(services)?;
-    if let Some(wan) = config.wan_address.as_ref().filter(|_| !args.withdraw) {
+    if !args.withdraw
+        && let Some(wan) = &config.wan_address
+    {
         let mut public = services.wan.public();
         services.wan.configure(Some(&wan.settings), &services.tasks);
         // If the public address is not found, the names that point to it are left unchanged.
@@ -75,13 +77,15 @@ pub(super) async fn run_cycles(
             let mut directive = directive.value.clone();
             directive.dry_run |= args.dry_run;
             let is_meant = args.publisher.is_none_or(|it| it == directive.name);
-            let take_over = match desired.as_ref().filter(|_| is_meant) {
-                Some(desired) => wanted_among(&requested, desired, &directive),
-                None => BTreeSet::new(),
+            let take_over = match &desired {
+                Some(desired) if is_meant => wanted_among(&requested, desired, &directive),
+                _ => BTreeSet::new(),
             };
             unwanted.retain(|name| !take_over.contains(name));
-            let cycle = manager.run_once(&directive, desired.as_ref(), take_over);
-            worst = worst.max(Some(cycle.await));
+            let result = manager
+                .run_once(&directive, desired.as_ref(), take_over)
+                .await;
+            worst = worst.max(Some(result));
         }
     }
     let worst =

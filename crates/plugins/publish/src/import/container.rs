@@ -6,8 +6,9 @@ use super::node::YamlNode;
 
 /// Returns whether a container runs external-dns, and not one of its webhooks.
 pub(super) fn is_external_dns(container: YamlNode<'_>) -> anyhow::Result<bool> {
-    let is_provider = |it: &&str| it.split('=').next() == Some("--provider");
-    let mut has_provider = arguments(container)?.iter().any(is_provider);
+    let mut has_provider = arguments(container)?
+        .iter()
+        .any(|argument| argument.split('=').next() == Some("--provider"));
     for variable in container.at("env")?.items() {
         has_provider |= variable.at("name")?.text() == Some("EXTERNAL_DNS_PROVIDER");
     }
@@ -46,7 +47,7 @@ pub(super) fn read_variables(
         let is_indirect = variable.at("valueFrom")?.is_set()?;
         let value = variable.at("value")?.text().unwrap_or_default();
         if let Some(name) = variable.at("name")?.text() {
-            flags.add_variable(name, Some(value).filter(|_| !is_indirect));
+            flags.add_variable(name, (!is_indirect).then_some(value));
         }
     }
     Ok(())

@@ -80,8 +80,8 @@ impl CorefileDraft {
                 let line = text
                     .lines()
                     .zip(1..)
-                    .find(|it| it.1 == error.position().line)
-                    .map(|it| it.0.trim())
+                    .find(|(_, number)| *number == error.position().line)
+                    .map(|(line, _)| line.trim())
                     .unwrap_or_default();
                 format!(
                     "a flag translates to '{line}', which is invalid: {}",
@@ -144,9 +144,12 @@ impl CorefilePropertyLines {
 /// rejected values that cannot be quoted.
 fn words(words: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:/=".contains(c);
-    let quoted = words.into_iter().map(|word| match word.as_ref() {
-        word if !word.is_empty() && word.chars().all(is_plain) => word.to_owned(),
-        word => format!("\"{word}\""),
-    });
-    quoted.collect::<Vec<_>>().join(" ")
+    words
+        .into_iter()
+        .map(|word| match word.as_ref() {
+            word if !word.is_empty() && word.chars().all(is_plain) => word.to_owned(),
+            word => format!("\"{word}\""),
+        })
+        .collect::<Vec<_>>()
+        .join(" ")
 }

@@ -47,7 +47,7 @@ impl ExternalDnsFlags {
             .iter()
             .map(AsRef::as_ref)
             .zip(1_usize..)
-            .filter(|it| !it.0.is_empty())
+            .filter(|(argument, _)| !argument.is_empty())
             .peekable();
         while let Some((argument, number)) = arguments.next() {
             // The argument is not quoted, since it may be a secret.
@@ -58,8 +58,11 @@ impl ExternalDnsFlags {
                 self.add(name, Some("false"));
                 continue;
             }
-            let next = || arguments.next_if(|it| split(it.0).is_none()).map(|it| it.0);
-            self.add(name, value.or_else(next));
+            let value = value.or_else(|| {
+                let (next, _) = arguments.next_if(|(next, _)| split(next).is_none())?;
+                Some(next)
+            });
+            self.add(name, value);
         }
         Ok(())
     }
@@ -164,8 +167,8 @@ impl ExternalDnsFlags {
     pub(super) fn into_names(self) -> impl Iterator<Item = String> {
         self.given
             .into_iter()
-            .filter(|it| !it.1.is_empty())
-            .map(|it| it.0)
+            .filter(|(_, values)| !values.is_empty())
+            .map(|(name, _)| name)
     }
 
     /// Substitutes the variables in a value, and checks that a Corefile can hold it.

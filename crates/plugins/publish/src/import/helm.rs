@@ -154,8 +154,11 @@ fn add_extra_arguments(extra: YamlNode<'_>, flags: &mut ExternalDnsFlags) -> any
 fn report_other_values(values: YamlNode<'_>, draft: &mut CorefileDraft) -> anyhow::Result<()> {
     let mut others = Vec::new();
     for (key, value) in values.entries()? {
-        let is_its_path = |(path, _): &(&str, &str)| path.split('.').next() == Some(key);
-        if !value.is_set()? || OTHER_READ_VALUES.contains(&key) || FLAGS.iter().any(is_its_path) {
+        let is_read = OTHER_READ_VALUES.contains(&key)
+            || FLAGS
+                .iter()
+                .any(|(path, _)| path.split('.').next() == Some(key));
+        if !value.is_set()? || is_read {
             continue;
         }
         let lower = key.to_ascii_lowercase();

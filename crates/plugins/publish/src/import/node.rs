@@ -48,13 +48,16 @@ impl<'d> YamlNode<'d> {
 
     /// Returns the entries of a map.
     pub(super) fn entries(self) -> Result<Vec<(&'d str, Self)>, YamlTooComplexError> {
+        let Some(id) = self.id else {
+            return Ok(Vec::new());
+        };
         let entries = self
-            .id
-            .map(|id| self.document.entries(id))
-            .transpose()?
+            .document
+            .entries(id)?
             .into_iter()
-            .flatten();
-        Ok(entries.map(|(key, id)| (key, self.with_id(id))).collect())
+            .map(|(key, id)| (key, self.with_id(id)))
+            .collect();
+        Ok(entries)
     }
 
     /// Returns whether the node is true in a Helm template: not empty, null or `false`.

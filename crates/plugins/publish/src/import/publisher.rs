@@ -135,7 +135,9 @@ fn names(flags: &mut ExternalDnsFlags, draft: &mut CorefileDraft) -> anyhow::Res
     let excluded = flags.take_all("exclude-domains")?;
     let pattern = flags.take("regex-domain-filter")?;
     let exclusion = flags.take("regex-domain-exclusion")?;
-    if (pattern.is_some() || exclusion.is_some()) && !(domains.is_empty() && excluded.is_empty()) {
+    let has_expressions = pattern.is_some() || exclusion.is_some();
+    let has_domains = !domains.is_empty() || !excluded.is_empty();
+    if has_expressions && has_domains {
         draft.note(
             "Portolan filters names by 'domain', 'exclude' and the regular expressions. \
              external-dns used only the expressions: remove 'domain' and 'exclude' if names are \

@@ -60,7 +60,7 @@ pub(super) fn translate(
         .gateway
         .add("service_types", flags.take_all("service-type-filter")?);
 
-    let mut prefixes = Vec::from_iter(flags.take("annotation-prefix")?);
+    let mut prefixes: Vec<_> = flags.take("annotation-prefix")?.into_iter().collect();
     if flags.take_switch("enable-legacy-annotation-prefix")?
         && prefixes.first().is_some_and(|it| it != LEGACY_PREFIX)
     {

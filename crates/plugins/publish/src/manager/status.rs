@@ -124,7 +124,7 @@ impl PublisherManager {
         let reports = self.0.reports.all();
         let claimable = reports
             .iter()
-            .filter(|((it, _), _)| **it == *publisher)
+            .filter(|((author, _), _)| **author == *publisher)
             .filter_map(|(_, report)| report.names.get(name))
             .find(|entry| entry.is_claimable)?;
         claimable.remedy.as_deref().map(str::to_owned)
@@ -152,7 +152,7 @@ impl PublisherManager {
             .reports
             .all()
             .into_iter()
-            .filter(|((it, _), _)| **it == *publisher)
+            .filter(|((author, _), _)| **author == *publisher)
             .map(|((_, zone), report)| (zone, report))
             .collect();
         for zone in &directive.zones {
@@ -164,10 +164,11 @@ impl PublisherManager {
             .max_by_key(|(zone, _)| zone.label_count());
         // Names outside all zones are listed in the report of one of them.
         let listing = zones.values().find(|it| it.names.get(name).is_some());
-        let Some(report) = listing
-            .or_else(|| closest.map(|(_, it)| it))
-            .or_else(|| zones.values().next().filter(|_| is_wanted))
-        else {
+        let report = match listing.or_else(|| closest.map(|(_, report)| report)) {
+            None if is_wanted => zones.values().next(),
+            report => report,
+        };
+        let Some(report) = report else {
             return is_wanted.then_some(NamePublishState::Pending);
         };
         if let Some(member) = &report.elsewhere {

@@ -25,22 +25,25 @@ impl PublisherManager {
                     Some(_) => true,
                 }
         };
-        let handle = |it: &RunningPublisher| (it.directive.name.clone(), it.takeovers.clone());
         let meant: Vec<_> = self
             .0
             .running
             .lock()
             .iter()
             .filter(is_meant)
-            .map(handle)
+            .map(|running| (running.directive.name.clone(), running.takeovers.clone()))
             .collect();
+
         let deadline = Instant::now() + TIMEOUT;
         let mut publications = Vec::new();
         for (publisher, takeovers) in meant {
-            let request = timeout_at(deadline, takeovers.request(name.clone()));
-            if request.await.is_ok() {
-                let all = self.explain(name, &NamePublishState::Unwanted).into_iter();
-                publications.extend(all.filter(|it| it.publisher == publisher));
+            let reply = timeout_at(deadline, takeovers.request(name.clone())).await;
+            if reply.is_ok() {
+                let own = self
+                    .explain(name, &NamePublishState::Unwanted)
+                    .into_iter()
+                    .filter(|explanation| explanation.publisher == publisher);
+                publications.extend(own);
             } else {
                 publications.push(NamePublishExplanation {
                     text: format!("{publisher} has not finished within {TIMEOUT:?}."),

@@ -99,8 +99,11 @@ fn ownership_names_of_other_programs_match_their_schemes() {
             &["external-dns-docker-owner.app.example.org."],
         ),
     ] {
-        let names = program.ownership_names(&name(of), rtype);
-        let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+        let names: Vec<String> = program
+            .ownership_names(&name(of), rtype)
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         assert_eq!(names, expected, "{program:?}");
     }
 }

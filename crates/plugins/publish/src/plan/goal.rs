@@ -121,10 +121,11 @@ impl<'w> DesiredZoneNames<'w> {
             let ownership_name = settings.ownership_names.name_for(name, Rtype::CNAME);
             // With a suffix, the ownership record is a sibling of its name, so that of an apex lies
             // in another zone.
-            let fits = |it: Name| {
-                it.is_within(name)
-                    || name.is_wildcard()
-                    || it.is_within(zone.apex()) && zone.accepts(&it)
+            let fits = |candidate: Name| {
+                if candidate.is_within(name) || name.is_wildcard() {
+                    return true;
+                }
+                candidate.is_within(zone.apex()) && zone.accepts(&candidate)
             };
             if !ownership_name.is_some_and(fits) {
                 let why = "the name of its ownership record would be too long or outside the zone";
@@ -198,17 +199,18 @@ impl MergedDesiredRecords {
         let ttl = record.ttl.unwrap_or(settings.ttl);
         self.ttl = Some(self.ttl.map_or(ttl, |known| known.min(ttl)));
         self.proxied = self.proxied.max(record.proxied);
-        let properties = record
-            .provider_specific
-            .as_deref()
-            .filter(|_| settings.has_provider_specific);
-        for (name, value) in properties.into_iter().flatten() {
-            // The greater value wins, so that the order of the sources does not matter.
-            let known = self.provider_specific.entry(name.clone()).or_default();
-            if *known < *value {
-                known.clone_from(value);
+        if settings.has_provider_specific
+            && let Some(properties) = record.provider_specific.as_deref()
+        {
+            for (name, value) in properties {
+                // The greater value wins, so that the order of the sources does not matter.
+                let known = self.provider_specific.entry(name.clone()).or_default();
+                if *known < *value {
+                    known.clone_from(value);
+                }
             }
         }
+
         for value in &record.data {
             let address = match value {
                 Rdata::A(v4) => IpAddr::V4(*v4),
@@ -265,8 +267,10 @@ impl MergedDesiredRecords {
             Rdata::Ptr(_) => false,
         };
         settings.proxied.as_ref().is_some_and(|domains| {
-            let by_default = || domains.iter().any(|domain| domain.contains(name));
-            self.proxied.unwrap_or_else(by_default) && self.data.iter().all(is_public)
+            let is_wanted = self
+                .proxied
+                .unwrap_or_else(|| domains.iter().any(|domain| domain.contains(name)));
+            is_wanted && self.data.iter().all(is_public)
         })
     }
 

@@ -31,9 +31,8 @@ impl AddressFilter {
         let address = address.to_canonical();
         let is_in =
             |networks: &[AddressRange]| networks.iter().any(|network| network.contains(address));
-        is_usable(address)
-            && (self.allowed.is_empty() || is_in(&self.allowed))
-            && !is_in(&self.excluded)
+        let is_allowed = self.allowed.is_empty() || is_in(&self.allowed);
+        is_usable(address) && is_allowed && !is_in(&self.excluded)
     }
 }
 

@@ -147,9 +147,9 @@ impl RandomZone {
         let ownership = ownership_name
             .and_then(|ownership_name| self.model.0.get(&(ownership_name, Rtype::TXT)));
         let is_owned_by = |owner: &str| {
-            let is_it =
+            let has_owner =
                 |rdata: &Vec<u8>| ownership::txt_text(rdata) == Some(ownership::text(owner));
-            ownership.is_some_and(|(_, data)| data.iter().any(is_it))
+            ownership.is_some_and(|(_, data)| data.iter().any(has_owner))
         };
         let is_wanted = desired.iter().any(|record| record.name == *name);
         match self.creators.get(&(name.clone(), rtype)) {

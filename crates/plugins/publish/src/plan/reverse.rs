@@ -72,10 +72,15 @@ pub(crate) fn waiting_names<'w>(
 /// Skips the deletion of PTR records that point to `waiting` names, since their address records are
 /// kept too.
 pub(crate) fn keep_pointers(plan: &mut ZoneChangePlan, waiting: &BTreeSet<&Name>) {
-    let waits = |value: &Rdata| matches!(value, Rdata::Ptr(name) if waiting.contains(name));
     plan.skip_changes(|change| {
-        let mut values = change.values().flat_map(|(_, set)| &set.data);
-        (change.op() == NameChangeKind::Delete && values.any(waits)).then(|| NameSkipReason {
+        if change.op() != NameChangeKind::Delete {
+            return None;
+        }
+        let is_waiting = change
+            .values()
+            .flat_map(|(_, set)| &set.data)
+            .any(|value| matches!(value, Rdata::Ptr(name) if waiting.contains(name)));
+        is_waiting.then(|| NameSkipReason {
             state: NamePublishStatusKind::Waiting,
             why: "the name that it points to has no address yet".to_owned(),
         })

@@ -18,17 +18,19 @@ impl NameChangePlanner<'_> {
     /// would help.
     pub(super) fn plan_wanted(&self, name: &Name, goal: &DesiredNameRecords) -> NamePlanOutcome {
         let mut verdict = self.compare(name, goal, &self.existing_rrsets(name, goal));
-        let blocked = verdict.skipped.as_mut();
-        let Some(skipped) = blocked.filter(|skipped| {
-            matches!(
-                skipped.state,
-                NamePublishStatusKind::Manual
-                    | NamePublishStatusKind::Foreign
-                    | NamePublishStatusKind::Conflict
-            )
-        }) else {
+        let Some(skipped) = &mut verdict.skipped else {
             return verdict;
         };
+        let is_blocked = matches!(
+            skipped.state,
+            NamePublishStatusKind::Manual
+                | NamePublishStatusKind::Foreign
+                | NamePublishStatusKind::Conflict
+        );
+        if !is_blocked {
+            return verdict;
+        }
+
         let takeover = self.compare(name, goal, &self.claim(name, goal));
         let Some(change) = &takeover.change else {
             return verdict;

@@ -132,7 +132,9 @@ fn rendered(model: &ModelZone, of: &Name) -> String {
         let ownership_name = default_ownership_names().name_for(of, rtype);
         let ownership =
             ownership_name.and_then(|ownership_name| model.0.get(&(ownership_name, Rtype::TXT)));
-        if set.is_none() && ownership.is_none() || *of == ModelZone::apex() && rtype == Rtype::NS {
+        let is_absent = set.is_none() && ownership.is_none();
+        let is_apex_ns = *of == ModelZone::apex() && rtype == Rtype::NS;
+        if is_absent || is_apex_ns {
             continue;
         }
         let mut text = rtype.to_string();

@@ -123,7 +123,9 @@ impl<'z> ZoneOwnershipIndex<'z> {
         let mut at = self.has_cuts.then(|| name.clone());
         while let Some(here) = at.filter(|here| here.is_within(self.apex)) {
             let has = |rtype| self.raw_rrset(&here, rtype).is_some();
-            if here != *self.apex && has(Rtype::NS) || here != *name && has(Rtype::DNAME) {
+            let is_delegated = here != *self.apex && has(Rtype::NS);
+            let is_redirected = here != *name && has(Rtype::DNAME);
+            if is_delegated || is_redirected {
                 return true;
             }
             at = here.parent();
@@ -174,8 +176,8 @@ impl<'z> ZoneOwnershipIndex<'z> {
             (None, None) if !is_free => unavailable(
                 NamePublishStatusKind::Manual,
                 format!(
-                    "{ownership_name}, where its ownership record belongs, already has an unrelated TXT \
-                     record"
+                    "{ownership_name}, where its ownership record belongs, already has an \
+                     unrelated TXT record"
                 ),
             ),
             (None, None) => RrsetOwner::Unowned,
@@ -254,8 +256,8 @@ impl<'z> ZoneOwnershipIndex<'z> {
         let mut proofs: Vec<OwnershipTxtRrset> = self
             .foreign_records(name, rtype)
             .into_iter()
-            .filter(|it| it.is_current || it.is_adopted)
-            .map(|it| it.proof)
+            .filter(|record| record.is_current || record.is_adopted)
+            .map(|record| record.proof)
             .collect();
         if let Some(set) = self.raw_rrset(ownership_name, Rtype::TXT) {
             let (_, proof) = OwnershipTxtRrset::find(ownership_name, set, parse_plain_owner)
@@ -285,20 +287,15 @@ impl<'z> ZoneOwnershipIndex<'z> {
 
     /// Returns the owner id of a record at `name` that would be adopted if the name were desired.
     pub(super) fn adoptable(&self, name: &Name) -> Option<String> {
-        let mut owners = self
-            .types(name)
+        self.types(name)
             .filter(|rtype| self.settings.types.contains(rtype))
-            .map(|rtype| {
-                self.owner_of(
-                    name,
-                    rtype,
-                    self.settings.ownership_names.name_for(name, rtype).as_ref(),
-                )
-            });
-        owners.find_map(|found| match found {
-            RrsetOwner::Adoptable(owner, _) => Some(owner),
-            _ => None,
-        })
+            .find_map(|rtype| {
+                let ownership_name = self.settings.ownership_names.name_for(name, rtype);
+                match self.owner_of(name, rtype, ownership_name.as_ref()) {
+                    RrsetOwner::Adoptable(owner, _) => Some(owner),
+                    _ => None,
+                }
+            })
     }
 }
 

@@ -21,10 +21,6 @@ pub(super) struct RrsetDiff {
 /// Returns the differences of all RRsets that a change affects.
 pub(super) fn diffs(change: &NameChange, settings: &PublishPlanSettings) -> Vec<RrsetDiff> {
     let only_retires_ownership = change.parts.iter().all(RrsetChange::is_unchanged);
-    let affected = change
-        .parts
-        .iter()
-        .filter(|part| only_retires_ownership || !part.is_unchanged());
     let diff = |part: &RrsetChange| {
         let before = part.before.as_ref();
         let after = part.after.as_ref();
@@ -41,7 +37,12 @@ pub(super) fn diffs(change: &NameChange, settings: &PublishPlanSettings) -> Vec<
             changes: changes(part),
         }
     };
-    affected.map(diff).collect()
+    change
+        .parts
+        .iter()
+        .filter(|part| only_retires_ownership || !part.is_unchanged())
+        .map(diff)
+        .collect()
 }
 
 fn targets(set: &PublishedRrset) -> String {
@@ -85,7 +86,7 @@ fn changes(part: &RrsetChange) -> String {
     aspects
         .into_iter()
         .filter(|(differs, _)| *differs)
-        .map(|(_, it)| it)
+        .map(|(_, aspect)| aspect)
         .collect::<Vec<_>>()
         .join(", ")
 }

@@ -114,6 +114,7 @@ impl<P: DnsProvider> Publisher<P> {
         if let Some(public) = &mut self.public {
             public.forget();
         }
+
         let publisher = &*self.config.name;
         let elsewhere = self.remote_leader();
         let is_active = self.is_active();
@@ -131,7 +132,12 @@ impl<P: DnsProvider> Publisher<P> {
                 "this member publishes for the cluster"
             );
         }
-        let discovery = self.discovery.as_mut().filter(|_| self.zones.is_empty());
+
+        let discovery = if self.zones.is_empty() {
+            self.discovery.as_mut()
+        } else {
+            None
+        };
         for zone in self.zones.iter_mut().chain(discovery) {
             // History from before the change of leader no longer applies.
             zone.history = NameChangeHistory::default();

@@ -41,8 +41,6 @@ impl<P: DnsProvider> Publisher<P> {
             .max()
             .unwrap_or(PublishRunResult::Empty);
         if result == PublishRunResult::Empty {
-            let publisher = &*self.config.name;
-            let owner = &self.config.plan.owner;
             let hint = match self.is_withdrawing {
                 true => "check 'owner', 'zone' and 'txt_prefix'",
                 false => {
@@ -52,8 +50,8 @@ impl<P: DnsProvider> Publisher<P> {
             };
             tracing::warn!(
                 plugin = "publish",
-                publisher,
-                owner,
+                publisher = &*self.config.name,
+                owner = &self.config.plan.owner,
                 hint,
                 "nothing was done: no record is ours"
             );
@@ -76,25 +74,20 @@ impl<P: DnsProvider> Publisher<P> {
 
 /// Derives the result of the run for one zone from its report.
 fn zone_result(zone: &ManagedZone, take_over: &BTreeSet<Name>) -> PublishRunResult {
-    let is_left = zone
-        .report
-        .names
-        .values()
-        .map(|entry| entry.state)
-        .any(|it| {
-            matches!(
-                it,
-                NamePublishStatusKind::Held
-                    | NamePublishStatusKind::Refused
-                    | NamePublishStatusKind::Waiting
-            )
-        });
+    let is_left = zone.report.names.values().any(|entry| {
+        matches!(
+            entry.state,
+            NamePublishStatusKind::Held
+                | NamePublishStatusKind::Refused
+                | NamePublishStatusKind::Waiting
+        )
+    });
     let is_blocked = take_over
         .iter()
-        .filter_map(|it| zone.report.names.get(it))
-        .any(|it| {
+        .filter_map(|name| zone.report.names.get(name))
+        .any(|entry| {
             matches!(
-                it.state,
+                entry.state,
                 NamePublishStatusKind::Manual
                     | NamePublishStatusKind::Foreign
                     | NamePublishStatusKind::Conflict

@@ -37,9 +37,11 @@ impl<P: DnsProvider> Publisher<P> {
             let names = desired
                 .iter()
                 .map(|record| &record.name)
-                .filter(|name| name.is_within(&zone.apex));
+                .filter(|name| name.is_within(&zone.apex))
+                .chain(&zone.owned_names)
+                .collect();
             let lookups = FallbackNameLookups {
-                names: names.chain(&zone.owned_names).collect(),
+                names,
                 settings: Some(&self.config.plan),
             };
             let content = self.provider.list(&zone.apex, &lookups).await?;
@@ -47,6 +49,7 @@ impl<P: DnsProvider> Publisher<P> {
             if self.is_withdrawing && !self.provider.finds_all(&zone.apex) {
                 return Err(PublishError::Unlisted);
             }
+
             let begin = Instant::now();
             let mut planned = plan(desired.iter().copied(), &*content, &self.config.plan);
             let planning = begin.elapsed();
@@ -64,9 +67,10 @@ impl<P: DnsProvider> Publisher<P> {
             let written = planned
                 .changes
                 .iter()
-                .filter(|it| it.op() != NameChangeKind::Delete);
-            zone.owned_names
-                .extend(written.map(|change| change.name.clone()));
+                .filter(|change| change.op() != NameChangeKind::Delete)
+                .map(|change| change.name.clone());
+            zone.owned_names.extend(written);
+
             let now = Instant::now();
             cycle.next = zone.history.linger(&mut planned, self.config.linger, now);
             zone.history.skip_futile_changes(&mut planned, now);
@@ -83,6 +87,7 @@ impl<P: DnsProvider> Publisher<P> {
                 cycle.skipped = planned.skipped;
                 return Ok(cycle);
             }
+
             let is_outdated = self.apply_plan(zone, &mut planned, planning).await?;
             cycle.skipped = planned.skipped;
             cycle.next = cycle
@@ -111,22 +116,32 @@ impl<P: DnsProvider> Publisher<P> {
         }
         let publisher = self.config.name.clone();
         let count = |op| planned.changes.iter().filter(|it| it.op() == op).count();
-        let create = count(NameChangeKind::Create);
-        let update = count(NameChangeKind::Update);
-        let delete = count(NameChangeKind::Delete);
-        tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, create, update, delete, plan_seconds = planning.as_secs_f64(), "reconcile: planned changes");
+        tracing::info!(
+            plugin = "publish",
+            publisher = &*publisher,
+            zone = %zone.apex,
+            create = count(NameChangeKind::Create),
+            update = count(NameChangeKind::Update),
+            delete = count(NameChangeKind::Delete),
+            plan_seconds = planning.as_secs_f64(),
+            "reconcile: planned changes"
+        );
+
         let mut changes = std::mem::take(&mut planned.changes);
         if zone.schedule.failures() > 0 {
             // A name that makes the provider fail must not block those after it in every cycle.
             let start = rand::random_range(0..changes.len());
             changes.rotate_left(start);
         }
-        let applied = self.provider.apply(&zone.apex, &changes, zone.is_known);
-        let ApplyChangesResult { outcomes, failure } = applied.await;
+        let ApplyChangesResult { outcomes, failure } = self
+            .provider
+            .apply(&zone.apex, &changes, zone.is_known)
+            .await;
         for change in changes.iter().skip(outcomes.len()) {
             zone.history.forget(&change.name);
             self.families.count_change(&publisher, change.op(), false);
         }
+
         let now = Instant::now();
         let mut made = Vec::new();
         let mut is_outdated = false;
@@ -168,10 +183,17 @@ impl<P: DnsProvider> Publisher<P> {
                 .skipped
                 .insert(change.name.clone(), NameSkipReason { state, why });
         }
+
         (self.on_change)(&zone.apex, &made);
         let changes = made.len();
         if changes > 0 {
-            tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, changes, "reconcile: changes applied");
+            tracing::info!(
+                plugin = "publish",
+                publisher = &*publisher,
+                zone = %zone.apex,
+                changes,
+                "reconcile: changes applied"
+            );
         }
         failure.map_or(Ok(is_outdated), Err)
     }

@@ -30,18 +30,23 @@ impl<P: DnsProvider> Publisher<P> {
     /// Logs a change that was applied.
     pub(super) fn log_applied(&self, zone: &Name, change: &NameChange) {
         let targets: Vec<String> = change.values().flat_map(|(_, set)| set.texts()).collect();
-        let publisher = &*self.config.name;
-        let op = change.op();
-        let targets = targets.join(" ");
-        let old_targets = change
+        let old_targets: Vec<String> = change
             .parts
             .iter()
             .filter_map(|part| part.before.as_ref())
             .flat_map(PublishedRrset::texts)
-            .collect::<Vec<_>>()
-            .join(" ");
-        let old_targets = (op == NameChangeKind::Update).then_some(&*old_targets);
-        tracing::info!(plugin = "publish", publisher, %zone, name = %change.name, %op, targets, old_targets, "published name changed");
+            .collect();
+        let op = change.op();
+        tracing::info!(
+            plugin = "publish",
+            publisher = &*self.config.name,
+            %zone,
+            name = %change.name,
+            %op,
+            targets = targets.join(" "),
+            old_targets = (op == NameChangeKind::Update).then(|| old_targets.join(" ")),
+            "published name changed"
+        );
     }
 
     /// Logs the changes that a dry run would make, unless they equal those logged last.
@@ -61,7 +66,18 @@ impl<P: DnsProvider> Publisher<P> {
                     changes,
                 } = diff;
                 let rtype = rtype.to_string();
-                tracing::info!(plugin = "publish", publisher, zone = %zone.apex, name = %change.name, "type" = rtype, targets, changes, old, new, "dry-run: would {op}");
+                tracing::info!(
+                    plugin = "publish",
+                    publisher,
+                    zone = %zone.apex,
+                    name = %change.name,
+                    "type" = rtype,
+                    targets,
+                    changes,
+                    old,
+                    new,
+                    "dry-run: would {op}"
+                );
             }
         }
         zone.dry_run_changes.clone_from(&planned.changes);
@@ -126,10 +142,15 @@ impl<P: DnsProvider> Publisher<P> {
                 is_claimable,
             };
             if mixed.contains(name) && before.is_none_or(|it| it.sources != entry.sources) {
-                let publisher = &*self.config.name;
-                let problem = problems::NOT_PUBLISHED.code;
-                let hint = problems::MIXED_REMEDY;
-                tracing::warn!(plugin = "publish", publisher, zone = %zone.apex, %name, problem, hint, "a name is wanted with addresses and as an alias: addresses come first");
+                tracing::warn!(
+                    plugin = "publish",
+                    publisher = &*self.config.name,
+                    zone = %zone.apex,
+                    %name,
+                    problem = problems::NOT_PUBLISHED.code,
+                    hint = problems::MIXED_REMEDY,
+                    "a name is wanted with addresses and as an alias: addresses come first"
+                );
             }
             entries.push((name.clone(), entry));
         }
@@ -145,16 +166,24 @@ impl<P: DnsProvider> Publisher<P> {
     ) {
         let publisher = &*self.config.name;
         let confirm = problems::confirm_remedy(publisher);
-        let problem = match state {
+        let advice = match state {
             NamePublishStatusKind::Held => Some((problems::HELD.code, &*confirm)),
             NamePublishStatusKind::Contested => {
                 Some((problems::CONTESTED.code, problems::CONTESTED_REMEDY))
             }
             _ => remedy.map(|remedy| (problems::NOT_PUBLISHED.code, remedy)),
         };
-        let (problem, hint) = problem.unzip();
-        let state = state.to_string();
-        tracing::warn!(plugin = "publish", publisher, %zone, %name, state, problem, hint, "name left alone: {why}");
+        let (problem, hint) = advice.unzip();
+        tracing::warn!(
+            plugin = "publish",
+            publisher,
+            %zone,
+            %name,
+            state = state.to_string(),
+            problem,
+            hint,
+            "name left alone: {why}"
+        );
     }
 
     /// Updates the publisher's Prometheus gauges from the status and the schedule of its zones.
@@ -167,8 +196,8 @@ impl<P: DnsProvider> Publisher<P> {
         };
         for state in NamePublishStatusKind::ALL {
             let count = gauge_value(names().filter(|entry| entry.state == state).count());
-            let gauge = &self.families.records;
-            gauge
+            self.families
+                .records
                 .with_label_values(&[publisher, &state.to_string()])
                 .set(count);
             if state == NamePublishStatusKind::Published {
@@ -179,8 +208,9 @@ impl<P: DnsProvider> Publisher<P> {
                 self.legacy_gauge_share = count;
             }
         }
-        let gauge = &self.families.active;
-        gauge
+
+        self.families
+            .active
             .with_label_values(&[publisher])
             .set(self.is_active().into());
         let failures = self
@@ -188,19 +218,25 @@ impl<P: DnsProvider> Publisher<P> {
             .map(|zone| zone.schedule.failures())
             .max()
             .unwrap_or(0);
-        let gauge = &self.families.failures;
-        gauge.with_label_values(&[publisher]).set(failures.into());
-        let oldest = self
+        self.families
+            .failures
+            .with_label_values(&[publisher])
+            .set(failures.into());
+
+        let oldest_success = self
             .zones
             .iter()
             .map(|zone| zone.report.success)
             .min()
-            .flatten()
-            .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-        if let Some(oldest) = oldest {
+            .flatten();
+        if let Some(time) = oldest_success
+            && let Ok(oldest) = time.duration_since(UNIX_EPOCH)
+        {
             let seconds = gauge_value(oldest.as_secs());
-            let gauge = &self.families.success;
-            gauge.with_label_values(&[publisher]).set(seconds);
+            self.families
+                .success
+                .with_label_values(&[publisher])
+                .set(seconds);
         } else {
             drop(self.families.success.remove_label_values(&[publisher]));
         }

@@ -72,11 +72,12 @@ impl<P: DnsProvider> Publisher<P> {
             return;
         }
         let mut zones = std::mem::take(&mut self.zones);
-        let above = zones
+        let closest = zones
             .iter_mut()
             .enumerate()
-            .filter(|(_, zone)| name.is_within(&zone.apex));
-        if let Some((index, zone)) = above.max_by_key(|(_, zone)| zone.apex.label_count()) {
+            .filter(|(_, zone)| name.is_within(&zone.apex))
+            .max_by_key(|(_, zone)| zone.apex.label_count());
+        if let Some((index, zone)) = closest {
             zone.history.forget(&name);
             self.take_over([name].into());
             self.cycle(zone, index == 0).await;

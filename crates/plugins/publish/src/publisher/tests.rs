@@ -45,8 +45,10 @@ impl FakeProvider {
     /// Returns those of `names` that have an address.
     fn has<'n>(&self, names: &'n [Name]) -> Vec<&'n Name> {
         let model = self.model.lock();
-        let has = |name: &&Name| model.0.contains_key(&((*name).clone(), Rtype::A));
-        names.iter().filter(has).collect()
+        names
+            .iter()
+            .filter(|&name| model.0.contains_key(&(name.clone(), Rtype::A)))
+            .collect()
     }
 }
 
@@ -77,17 +79,23 @@ impl DnsProvider for FakeProvider {
 
     async fn apply(&mut self, _: &Name, changes: &[NameChange], _: bool) -> ApplyChangesResult {
         let mut model = self.model.lock();
-        let outcomes = changes.iter().map(|change| {
-            let made = model.update(&DynamicUpdate::from_change(change, "home"));
-            made.map_or(RecordChangeOutcome::Outdated, |()| {
-                RecordChangeOutcome::Done
+        let outcomes = changes
+            .iter()
+            .map(|change| DynamicUpdate::from_change(change, "home"))
+            .map(|update| match model.update(&update) {
+                Ok(()) => RecordChangeOutcome::Done,
+                Err(_) => RecordChangeOutcome::Outdated,
             })
-        });
+            .collect();
+        if self.loses_responses {
+            return ApplyChangesResult {
+                outcomes: Vec::new(),
+                failure: Some(PublishError::Timeout(String::new(), Duration::ZERO)),
+            };
+        }
         ApplyChangesResult {
-            outcomes: outcomes.filter(|_| !self.loses_responses).collect(),
-            failure: self
-                .loses_responses
-                .then_some(PublishError::Timeout(String::new(), Duration::ZERO)),
+            outcomes,
+            failure: None,
         }
     }
 
@@ -123,8 +131,9 @@ fn start(server: &FakeProvider) -> (Publisher<FakeProvider>, ManagedZone) {
 }
 
 fn names(prefix: &str, count: usize) -> Vec<Name> {
-    let name = |n| format!("{prefix}{n}.example.org").parse().unwrap();
-    (0..count).map(name).collect()
+    (0..count)
+        .map(|n| format!("{prefix}{n}.example.org").parse().unwrap())
+        .collect()
 }
 
 /// Builds the desired state of this server.

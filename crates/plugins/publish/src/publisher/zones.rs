@@ -23,8 +23,10 @@ impl<P: DnsProvider> Publisher<P> {
         let begin = Instant::now();
         match self.provider.zones().await {
             Ok(found) => {
-                let is_gone = |zone: &mut ManagedZone| !found.contains(&zone.apex);
-                let gone = self.zones.extract_if(.., is_gone).map(|zone| zone.apex);
+                let gone = self
+                    .zones
+                    .extract_if(.., |zone| !found.contains(&zone.apex))
+                    .map(|zone| zone.apex);
                 for apex in gone.chain([discovery.apex.clone()]) {
                     self.reports
                         .forget(&(Arc::from(self.config.name.as_str()), apex));

@@ -252,8 +252,10 @@ fn not_published(publisher: &str, name: &Name, entry: &NamePublishStatus, remedy
             format!("The publisher {publisher} skips it: {why}."),
         ),
     };
-    let source = entry.sources.first();
-    let source = source.map(|source| format!(" The name comes from {source}."));
+    let source = entry
+        .sources
+        .first()
+        .map(|source| format!(" The name comes from {source}."));
     Problem::new(NOT_PUBLISHED, format!("{text} ({publisher})"), title)
         .with_plugin(PLUGIN)
         .with_zone(name)
@@ -271,8 +273,12 @@ fn in_zone(kind: ProblemKind, (publisher, zone): &PublishReportKey, title: Strin
 }
 
 fn count(report: &ZonePublishStatus, state: NamePublishStatusKind) -> Option<usize> {
-    let entries = report.names.values();
-    Some(entries.filter(|entry| entry.state == state).count()).filter(|count| *count > 0)
+    let count = report
+        .names
+        .values()
+        .filter(|entry| entry.state == state)
+        .count();
+    (count > 0).then_some(count)
 }
 
 /// Formats a zone for a message. The root represents the zones that have not been discovered yet.
@@ -289,11 +295,11 @@ pub(crate) fn without_final_dot(name: &Name) -> String {
 
 fn sentence(clause: &str) -> String {
     let mut letters = clause.chars();
-    letters
-        .next()
-        .into_iter()
-        .flat_map(char::to_uppercase)
-        .chain(letters)
-        .chain(['.'])
-        .collect()
+    let mut text = String::new();
+    if let Some(first) = letters.next() {
+        text.extend(first.to_uppercase());
+    }
+    text.extend(letters);
+    text.push('.');
+    text
 }

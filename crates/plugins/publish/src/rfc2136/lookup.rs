@@ -113,7 +113,7 @@ async fn query_records(
 
 /// Extracts the records of a name and type from the answer section.
 fn answer_records(message: &Message, name: &Name, rtype: Rtype) -> Vec<ReplyRecord> {
-    let records = message
+    message
         .records()
         .filter(|record| {
             record.section == Section::Answer
@@ -130,6 +130,6 @@ fn answer_records(message: &Message, name: &Name, rtype: Rtype) -> Vec<ReplyReco
                 ttl: record.ttl,
                 rdata: record.expanded_rdata()?,
             })
-        });
-    records.collect()
+        })
+        .collect()
 }

@@ -105,11 +105,11 @@ impl PackedZoneBuilder {
     fn ends(&mut self, owner: &Name, rtype: Rtype, rdata: &[u8]) -> Result<bool, TransferError> {
         let is_soa = rtype == Rtype::SOA && *owner == self.records.apex;
         // RFC 1035 §3.3.13: the serial is the first of five numbers at the end.
-        let numbers = rdata.last_chunk::<20>().filter(|_| is_soa);
-        match (
-            self.serial,
-            numbers.and_then(|it| it.first_chunk().copied()),
-        ) {
+        let serial = match rdata.last_chunk::<20>() {
+            Some(numbers) if is_soa => numbers.first_chunk().copied(),
+            _ => None,
+        };
+        match (self.serial, serial) {
             (None, None) => Err(TransferError::Malformed("it does not begin with the SOA")),
             (None, serial) => {
                 self.serial = serial;

@@ -161,8 +161,10 @@ impl DynamicUpdateSession {
     /// Signs a message and sends it.
     async fn send(&mut self, mut octets: Vec<u8>) -> Result<PendingDnsRequest, PublishError> {
         let id = octets.first_chunk().copied().unwrap_or_default();
-        let key = self.key.as_ref();
-        let exchange = key.map(|key| TsigExchange::begin(key, &mut octets, unix_time().as_secs()));
+        let exchange = self
+            .key
+            .as_ref()
+            .map(|key| TsigExchange::begin(key, &mut octets, unix_time().as_secs()));
         let length = u16::try_from(octets.len())
             .map_err(|_| PublishError::Malformed("the query is too long"))?;
         let framed = [&length.to_be_bytes(), &octets[..]].concat();
@@ -209,8 +211,7 @@ impl DynamicUpdateSession {
             return Ok(());
         };
         let now = unix_time().as_secs();
-        let rcode = octets.get(3).map_or(0, |octet| u16::from(octet & 15));
-        let rcode = Rcode(rcode);
+        let rcode = Rcode(octets.get(3).map_or(0, |octet| u16::from(octet & 15)));
         let clock = server_time(octets);
         let Err(error) = exchange.verify(octets, now) else {
             return Ok(());

@@ -81,6 +81,7 @@ impl DynamicUpdate {
                 _ => UpdateOperation::DeleteText(proof.name.clone(), proof.record.clone()),
             });
         }
+
         let alias = part_of(Rtype::CNAME).filter(|part| part.after.is_some());
         let addresses = change
             .parts
@@ -111,22 +112,24 @@ impl DynamicUpdate {
             let is_known = |rtype: &Rtype| {
                 part_of(*rtype).filter(exists).is_some() || change.untouched.contains(rtype)
             };
-            let free = ownership::publishable_types(name);
-            let none = free
+            let none = ownership::publishable_types(name)
                 .filter(|rtype| !is_known(rtype))
                 .map(|rtype| UpdatePrerequisite::NoSet(name.clone(), rtype));
             update.prerequisites.extend(none);
         }
+
         // Deletions come first, to make room for the additions.
         for part in change.parts.iter().filter(|part| part.after.is_none()) {
             if part.before.is_some() && !replaces_addresses {
                 let gone = UpdateOperation::DeleteSet(name.clone(), part.rtype);
                 update.edits.push(gone);
             }
-            let ownership_name = part.ownership_name.clone().filter(|_| part.is_owned);
-            let gone = ownership_name
-                .map(|ownership_name| UpdateOperation::DeleteSet(ownership_name, Rtype::TXT));
-            update.edits.extend(gone);
+            if part.is_owned
+                && let Some(ownership_name) = &part.ownership_name
+            {
+                let gone = UpdateOperation::DeleteSet(ownership_name.clone(), Rtype::TXT);
+                update.edits.push(gone);
+            }
         }
         for part in &change.parts {
             update.write_rrset(name, part, owner);
@@ -172,12 +175,13 @@ impl DynamicUpdate {
                 self.edits.push(add);
             }
         }
-        let ownership_name = part.ownership_name.clone().filter(|_| !part.is_owned);
-        let text = ownership::txt_rdata(&ownership::text(owner));
-        let ownership = ownership_name.map(|ownership_name| {
-            UpdateOperation::Add(ownership_name, Rtype::TXT, after.ttl, text)
-        });
-        self.edits.extend(ownership);
+        if !part.is_owned
+            && let Some(ownership_name) = &part.ownership_name
+        {
+            let text = ownership::txt_rdata(&ownership::text(owner));
+            let add = UpdateOperation::Add(ownership_name.clone(), Rtype::TXT, after.ttl, text);
+            self.edits.push(add);
+        }
     }
 
     /// Replaces the deletion of a whole name with deletions of only our RRsets, because a zone that
@@ -188,19 +192,26 @@ impl DynamicUpdate {
     /// signatures of the deleted records. The returned follow-up update creates the alias if the
     /// name is empty.
     pub(crate) fn narrow_deletion(&mut self, change: &NameChange) -> Option<Self> {
-        let is_whole = |edit: &UpdateOperation| matches!(edit, UpdateOperation::DeleteName(_));
-        let index = self.edits.iter().position(is_whole)?;
+        let index = self
+            .edits
+            .iter()
+            .position(|edit| matches!(edit, UpdateOperation::DeleteName(_)))?;
         let gone = change
             .parts
             .iter()
             .filter(|part| part.before.is_some())
             .map(|part| UpdateOperation::DeleteSet(change.name.clone(), part.rtype));
         self.edits.splice(index..=index, gone);
-        let is_alias =
-            |edit: &&UpdateOperation| matches!(edit, UpdateOperation::Add(_, Rtype::CNAME, ..));
+
+        let aliases = self
+            .edits
+            .iter()
+            .filter(|edit| matches!(edit, UpdateOperation::Add(_, Rtype::CNAME, ..)))
+            .cloned()
+            .collect();
         Some(Self {
             prerequisites: vec![UpdatePrerequisite::NoName(change.name.clone())],
-            edits: self.edits.iter().filter(is_alias).cloned().collect(),
+            edits: aliases,
         })
     }
 

@@ -213,6 +213,7 @@ fn build_publisher(
         owner,
     });
     publish.linger = Duration::ZERO;
+
     let timing = &mut publish.timing;
     timing.interval = all
         .duration("interval", "interval", values::INTERVAL_BOUNDS)?
@@ -228,19 +229,17 @@ fn build_publisher(
     timing.max_backoff = configured_max
         .unwrap_or(timing.max_backoff)
         .max(timing.backoff);
+
     if let Some(flag) = all.text("dry-run") {
         publish.dry_run =
             parse_go_bool(&flag).ok_or_else(|| all.invalid("dry-run", "expected true or false"))?;
     }
-    let port = all
-        .text("health-port")
-        .map(|port| {
-            port.parse()
-                .ok()
-                .ok_or_else(|| all.invalid("health-port", "expected a port, or 0 for none"))
-        })
-        .transpose()?
-        .unwrap_or(8080);
+    let port = match all.text("health-port") {
+        Some(text) => text
+            .parse()
+            .map_err(|_| all.invalid("health-port", "expected a port, or 0 for none"))?,
+        None => 8080,
+    };
     publish.health_port = Some(port).filter(|port| *port != 0);
     Ok(publish)
 }
@@ -277,8 +276,10 @@ fn read_key(one: &PrefixedEnvVars<'_>) -> Result<Option<PublisherTsigKey>, Strin
             let file = PathBuf::from(file);
             let key = secret::read_key_file(&file, Some(named))
                 .map_err(|error| one.invalid("tsig-secret-file", &error))?;
-            let file = Some(file);
-            Ok(Some(PublisherTsigKey { key, file }))
+            Ok(Some(PublisherTsigKey {
+                key,
+                file: Some(file),
+            }))
         }
     }
 }
@@ -374,8 +375,10 @@ impl PrefixedEnvVars<'_> {
             .ok()
             .and_then(SignedDuration::non_negative)
             .ok_or_else(|| self.invalid(flag, "expected a duration such as 30s"))?;
-        let time = bounds.check(what, time);
-        time.map(Some).map_err(|error| self.invalid(flag, &error))
+        bounds
+            .check(what, time)
+            .map(Some)
+            .map_err(|error| self.invalid(flag, &error))
     }
 
     /// Formats the error for an invalid variable. The value is left out because it may be a secret.

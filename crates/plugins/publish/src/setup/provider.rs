@@ -36,12 +36,16 @@ impl PublishProviderKind {
         let plan = &mut publish.plan;
         match self {
             Self::Cloudflare => {
-                (plan.min_ttl, plan.max_ttl) = cloudflare::TTL_LIMITS;
+                plan.min_ttl = cloudflare::MIN_TTL;
+                plan.max_ttl = cloudflare::MAX_TTL;
                 plan.ownership = RecordOwnershipMode::Comment;
                 plan.proxied = Some(Vec::new());
                 plan.has_apex_alias = true;
             }
-            Self::Gandi => (plan.min_ttl, plan.max_ttl) = gandi::TTL_LIMITS,
+            Self::Gandi => {
+                plan.min_ttl = gandi::MIN_TTL;
+                plan.max_ttl = gandi::MAX_TTL;
+            }
             Self::Webhook => plan.has_provider_specific = true,
             Self::Rfc2136 => {}
         }
@@ -95,13 +99,13 @@ pub(super) fn read_addresses(
         PublishProviderKind::Gandi => "https://api.gandi.net/v5/livedns",
         PublishProviderKind::Webhook => "http://127.0.0.1:8888",
     };
+    let text = words.take().map_or(default_url, |token| &token.text);
     // The error does not quote the URL, which may contain a password.
-    let url =
-        parse_url(words.take().map_or(default_url, |token| &token.text)).ok_or_else(|| {
-            words.error(format!(
-                "write a URL as in {default_url}, without user or query"
-            ))
-        })?;
+    let url = parse_url(text).ok_or_else(|| {
+        words.error(format!(
+            "write a URL as in {default_url}, without user or query"
+        ))
+    })?;
     let is_local = url
         .server
         .host
@@ -214,7 +218,7 @@ fn parse_txt_prefix(text: &str) -> Result<String, String> {
         .ok_or_else(|| {
             format!(
                 "write one label that contains the type placeholder and ends with a dot, as in \
-             portolan-{TYPE_PLACEHOLDER}."
+                 portolan-{TYPE_PLACEHOLDER}."
             )
         })
 }

@@ -121,12 +121,12 @@ pub(super) fn parse_domain(text: &str) -> Result<DomainFilter, String> {
 }
 
 pub(super) fn publishable_type(text: &str) -> Result<Rtype, String> {
-    let rtype = text.parse::<Rtype>().ok();
-    rtype.filter(|rtype| DEFAULT_TYPES.contains(rtype) || *rtype == Rtype::PTR).ok_or_else(|| {
-        format!(
+    match text.parse::<Rtype>() {
+        Ok(rtype) if DEFAULT_TYPES.contains(&rtype) || rtype == Rtype::PTR => Ok(rtype),
+        _ => Err(format!(
             "'{text}' records cannot be published: the supported types are A, AAAA, CNAME and PTR"
-        )
-    })
+        )),
+    }
 }
 
 pub(super) fn parse_network(text: &str) -> Result<AddressRange, String> {

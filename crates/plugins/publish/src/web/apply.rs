@@ -119,9 +119,9 @@ impl HttpProvider {
             let is_new = batch
                 .iter()
                 .any(|(change, _)| change.op() == NameChangeKind::Create);
-            let outcome = match full.clone().filter(|_| is_new) {
-                Some(refusal) => refusal,
-                None => self.send_batch(zone, batch, run).await?,
+            let outcome = match full.clone() {
+                Some(refusal) if is_new => refusal,
+                _ => self.send_batch(zone, batch, run).await?,
             };
             if outcome != RecordChangeOutcome::Done && batch.len() > 1 {
                 let (first, second) = batch.split_at(batch.len() / 2);
@@ -135,20 +135,24 @@ impl HttpProvider {
                 full = Some(outcome.clone());
             }
             run.outcomes.extend(batch.iter().map(|_| outcome.clone()));
-            let is_known =
-                |(change, _): &(&NameChange, _)| self.rejected.contains_key(&change.name);
             match outcome {
                 RecordChangeOutcome::Refused(message) | RecordChangeOutcome::Error(message)
                     if full.is_none() =>
                 {
-                    run.refused += usize::from(!batch.iter().any(is_known));
+                    let is_known = batch
+                        .iter()
+                        .any(|(change, _)| self.rejected.contains_key(&change.name));
+                    run.refused += usize::from(!is_known);
                     if (run.refused == MAX_CONSECUTIVE_REFUSALS || run.lost == MAX_LOST)
                         && !waiting.is_empty()
                     {
                         return Err(PublishError::RepeatedRejections(message));
                     }
                 }
-                _ => (run.refused, run.lost) = (0, 0),
+                _ => {
+                    run.refused = 0;
+                    run.lost = 0;
+                }
             }
         }
         Ok(())
@@ -206,8 +210,8 @@ impl HttpProvider {
             Some(records) => {
                 let left: Vec<RrsetWriteStep> = steps
                     .iter()
-                    .filter(|it| it.progress(records) != RrsetWriteProgress::Applied)
-                    .map(|it| it.rebased(records))
+                    .filter(|step| step.progress(records) != RrsetWriteProgress::Applied)
+                    .map(|step| step.rebased(records))
                     .collect();
                 let outcome = self.write(zone, &left).await?;
                 run.is_uncommitted &= left.is_empty() || outcome != RecordChangeOutcome::Done;
@@ -249,11 +253,10 @@ impl HttpProvider {
     }
 
     fn is_overtaken(&self, steps: &[RrsetWriteStep], records: &ProviderRecordMap) -> bool {
-        let progress =
-            |it: &RrsetWriteStep| it.progress_among(steps, records, &self.settings.ownership_names);
         steps
             .iter()
-            .any(|it| progress(it) == RrsetWriteProgress::Overtaken)
+            .map(|step| step.progress_among(steps, records, &self.settings.ownership_names))
+            .any(|progress| progress == RrsetWriteProgress::Overtaken)
     }
 
     /// Records the values that a change is about to send, since it may be applied even if the
@@ -267,7 +270,7 @@ impl HttpProvider {
                 RecordOwnershipMode::Comment => false,
                 RecordOwnershipMode::None => true,
             };
-            if let Some(after) = part.after.as_ref().filter(|_| is_unproven) {
+            if is_unproven && let Some(after) = &part.after {
                 let key = (change.name.clone(), part.rtype);
                 let values = memory.sent.entry(key).or_default();
                 values.extend(after.data.iter().cloned());

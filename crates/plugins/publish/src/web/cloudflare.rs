@@ -29,8 +29,11 @@ pub struct CloudflareApi {
     pub(super) is_full: bool,
 }
 
-/// The minimum and maximum TTL that Cloudflare accepts, in seconds.
-pub(crate) const TTL_LIMITS: (u32, u32) = (60, 86_400);
+/// The minimum TTL that Cloudflare accepts, in seconds.
+pub(crate) const MIN_TTL: u32 = 60;
+
+/// The maximum TTL that Cloudflare accepts, in seconds.
+pub(crate) const MAX_TTL: u32 = 86_400;
 
 /// Maximum number of operations per batch request on Cloudflare's free plan.
 pub(super) const MAX_OPERATIONS: usize = 200;
@@ -78,8 +81,11 @@ impl CloudflareApi {
             let path = format!("/zones?name={}&per_page=50", bare(apex));
             let zones = client.pages(&path, parse_page, parse_zone).await?;
             // Several accounts can have the same zone, but it is active in only one.
-            let named = zones.into_iter().filter(|(_, (name, _))| name == apex);
-            self.found.extend(named.max().map(|(_, zone)| zone));
+            let active = zones
+                .into_iter()
+                .filter(|(_, (name, _))| name == apex)
+                .max();
+            self.found.extend(active.map(|(_, zone)| zone));
         }
         let id = self
             .given
@@ -99,9 +105,10 @@ impl CloudflareApi {
             true => Err(PublishError::UnknownZone(bare(apex))),
             false => parse_page(answer),
         };
-        let listed = client.pages(&path, open, record).await;
-        // A zone that was recreated has a new id.
-        let listed = listed.inspect_err(|_| drop(self.found.remove(apex)))?;
+        let listed = client.pages(&path, open, record).await.inspect_err(|_| {
+            // A zone that was recreated has a new id.
+            self.found.remove(apex);
+        })?;
         // With the id of another zone, our names would be created below that zone.
         match listed.iter().all(|((name, _), _)| name.is_within(apex)) {
             true => Ok(listed),
@@ -139,7 +146,9 @@ impl CloudflareApi {
 /// additions reach Cloudflare's servers one by one. A patch keeps a record's tags and settings,
 /// which a put would reset.
 fn batch(steps: &[RrsetWriteStep], comment: impl Fn(&str) -> String) -> Value {
-    let [mut deletes, mut patches, mut posts] = [const { Vec::new() }; 3];
+    let mut deletes = Vec::new();
+    let mut patches = Vec::new();
+    let mut posts = Vec::new();
     for step in steps {
         let (name, rtype) = &step.key;
         let mut spare = step

@@ -27,8 +27,9 @@ impl PendingOwnershipRecords {
     pub(super) fn note(&mut self, change: &NameChange, is_accepted: bool) {
         for part in &change.parts {
             let key = (change.name.clone(), part.rtype);
+            let creates_ownership = is_accepted && !part.is_owned;
             if let Some(after) = &part.after
-                && (is_accepted && !part.is_owned || self.values.contains_key(&key))
+                && (creates_ownership || self.values.contains_key(&key))
             {
                 let values = self.values.entry(key).or_default();
                 values.extend(after.data.iter().cloned());

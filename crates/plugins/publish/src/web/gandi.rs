@@ -20,8 +20,11 @@ pub struct GandiApi {
     pub sharing_id: Option<String>,
 }
 
-/// The minimum and maximum TTL that Gandi accepts, in seconds.
-pub(crate) const TTL_LIMITS: (u32, u32) = (300, 2_592_000);
+/// The minimum TTL that Gandi accepts, in seconds.
+pub(crate) const MIN_TTL: u32 = 300;
+
+/// The maximum TTL that Gandi accepts, in seconds.
+pub(crate) const MAX_TTL: u32 = 2_592_000;
 
 impl GandiApi {
     /// Lists all zones that the token can see.
@@ -30,8 +33,10 @@ impl GandiApi {
         client: &mut ProviderApiClient,
     ) -> Result<BTreeSet<Name>, PublishError> {
         let path = format!("/domains?per_page=500{}", self.sharing('&'));
-        let zones = client.pages(&path, parse_page, |it| listing::name(it["fqdn"].as_str()?));
-        Ok(zones.await?.into_iter().collect())
+        let zones = client
+            .pages(&path, parse_page, |it| listing::name(it["fqdn"].as_str()?))
+            .await?;
+        Ok(zones.into_iter().collect())
     }
 
     pub(super) async fn list(
@@ -97,15 +102,19 @@ impl GandiApi {
         step: &RrsetWriteStep,
         is_new: bool,
     ) -> Result<RecordChangeOutcome, PublishError> {
-        let name = bare(&step.key.0);
-        let rtype = step.key.1;
         let zone = bare(apex);
+        let name = bare(&step.key.0);
         let name = name.strip_suffix(&format!(".{zone}")).unwrap_or("@");
-        let values = step.values.iter().map(|value| match rtype {
-            Rtype::CNAME | Rtype::PTR => format!("{}.", value.trim_end_matches('.')),
-            _ => value.clone(),
-        });
-        let mut body = json!({ "rrset_ttl": step.ttl, "rrset_values": values.collect::<Vec<_>>() });
+        let rtype = step.key.1;
+        let values: Vec<_> = step
+            .values
+            .iter()
+            .map(|value| match rtype {
+                Rtype::CNAME | Rtype::PTR => format!("{}.", value.trim_end_matches('.')),
+                _ => value.clone(),
+            })
+            .collect();
+        let mut body = json!({ "rrset_ttl": step.ttl, "rrset_values": values });
         let one = format!("/{}/{rtype}", escaped(name));
         let (method, rest, body) = if step.values.is_empty() {
             (Method::DELETE, one.as_str(), None)

@@ -46,8 +46,11 @@ impl SourceRrsetProperties {
     pub(super) fn note(&mut self, change: &NameChange) {
         for part in &change.parts {
             let key = (change.name.clone(), part.rtype);
-            let after = part.after.as_ref();
-            match after.and_then(|it| it.provider_specific.clone()) {
+            let properties = part
+                .after
+                .as_ref()
+                .and_then(|after| after.provider_specific.clone());
+            match properties {
                 Some(properties) => self.0.insert(key, properties),
                 None => self.0.remove(&key),
             };
@@ -105,6 +108,7 @@ fn has_all(record: &ProviderRecord, wanted: &ProviderProperties) -> bool {
 /// annotations give it.
 fn get<'p>(properties: &'p ProviderProperties, name: &str) -> Option<&'p String> {
     let bare = name.strip_prefix("webhook/").unwrap_or(name);
-    let prefixed = || properties.get(&format!("webhook/{bare}"));
-    properties.get(bare).or_else(prefixed)
+    properties
+        .get(bare)
+        .or_else(|| properties.get(&format!("webhook/{bare}")))
 }

@@ -57,7 +57,10 @@ impl RrsetWriteStep {
         records: &ProviderRecordMap,
         settings: &PublishPlanSettings,
     ) -> Vec<Self> {
-        let [mut ownership_steps, mut deletions, mut writes, mut last] = [const { Vec::new() }; 4];
+        let mut ownership_steps = Vec::new();
+        let mut deletions = Vec::new();
+        let mut writes = Vec::new();
+        let mut last = Vec::new();
         for part in &change.parts {
             let key = (change.name.clone(), part.rtype);
             let ownership_step = part
@@ -66,20 +69,22 @@ impl RrsetWriteStep {
                 .map(|it| Self::deletion((it, Rtype::TXT), records));
             let Some(after) = &part.after else {
                 deletions.push(Self::deletion(key, records));
-                last.extend(ownership_step.filter(|_| part.is_owned));
+                if part.is_owned {
+                    last.extend(ownership_step);
+                }
                 continue;
             };
             let needs = |ownership| !part.is_owned && settings.ownership == ownership;
-            ownership_steps.extend(
-                ownership_step
-                    .filter(|_| needs(RecordOwnershipMode::Txt))
-                    .map(|ownership_step| Self {
-                        values: vec![format!("\"{}\"", ownership::text(&settings.owner))],
-                        ttl: after.ttl,
-                        owned_name: Some(change.name.clone()),
-                        ..ownership_step
-                    }),
-            );
+            if needs(RecordOwnershipMode::Txt)
+                && let Some(ownership_step) = ownership_step
+            {
+                ownership_steps.push(Self {
+                    values: vec![format!("\"{}\"", ownership::text(&settings.owner))],
+                    ttl: after.ttl,
+                    owned_name: Some(change.name.clone()),
+                    ..ownership_step
+                });
+            }
             if part.before != part.after || needs(RecordOwnershipMode::Comment) {
                 let mut step = Self::deletion(key, records).with_values(after);
                 let given = part
@@ -90,11 +95,11 @@ impl RrsetWriteStep {
                 writes.push(step);
             }
         }
-        for proof in change.retired.iter().filter(|proof| {
-            ownership_steps
-                .iter()
-                .all(|ownership_step| ownership_step.key.0 != proof.name)
-        }) {
+
+        for proof in &change.retired {
+            if ownership_steps.iter().any(|step| step.key.0 == proof.name) {
+                continue;
+            }
             let mut step = Self::deletion((proof.name.clone(), Rtype::TXT), records);
             step.values = step
                 .before

@@ -186,12 +186,12 @@ impl WebhookApi {
         for step in steps {
             let mut listed = step.before.iter().filter_map(whole);
             if !step.values.is_empty() {
-                let mut new = self
-                    .adjusted
-                    .get(&step.key)
-                    .filter(|_| is_planned)
-                    .and_then(whole)
-                    .unwrap_or_else(|| endpoint(step));
+                let adjusted = if is_planned {
+                    self.adjusted.get(&step.key).and_then(whole)
+                } else {
+                    None
+                };
+                let mut new = adjusted.unwrap_or_else(|| endpoint(step));
                 properties::add(&mut new, &step.kept_properties);
                 new["labels"] = match &step.owned_name {
                     Some(name) => json!({ "ownedRecord": bare(name) }),
