@@ -84,7 +84,7 @@ impl Backups {
         let mut parts: Vec<_> = self
             .plugins
             .iter()
-            .filter_map(|it| it.backup_part(&config))
+            .filter_map(|plugin| plugin.backup_part(&config))
             .collect();
         parts.push(Box::new(CustomRecordsPart(config)));
         parts

@@ -128,15 +128,16 @@ const VERSION: u64 = 1;
 impl Backup {
     /// Creates a backup without zones. Of several settings with one key, the last counts.
     pub fn from_settings(settings: &[Setting]) -> Self {
-        let settings = settings
+        let by_key: std::collections::BTreeMap<_, _> = settings
             .iter()
-            .map(|setting| (setting.key(), setting.encode()));
-        let settings = std::collections::BTreeMap::from_iter(settings).into_iter();
+            .map(|setting| (setting.key(), setting.encode()))
+            .collect();
         Self {
             format: FORMAT.to_owned(),
             version: VERSION,
             created: None,
-            settings: settings
+            settings: by_key
+                .into_iter()
                 .map(|(key, value)| BackupSetting {
                     key,
                     value,

@@ -36,17 +36,17 @@ const MAX_EXAMPLES: usize = 10;
 impl RestoreReport {
     /// Counts the change of the entry `name`, which exists before it, after it, or both.
     pub fn count(&mut self, subject: &str, name: &str, exists_before: bool, exists_after: bool) {
-        let index = self
+        let known = self
             .changes
             .iter()
-            .rposition(|it| it.subject == subject)
-            .unwrap_or_else(|| {
-                self.changes.push(RestoreChange {
-                    subject: subject.to_owned(),
-                    ..RestoreChange::default()
-                });
-                self.changes.len() - 1
+            .rposition(|change| change.subject == subject);
+        let index = known.unwrap_or_else(|| {
+            self.changes.push(RestoreChange {
+                subject: subject.to_owned(),
+                ..RestoreChange::default()
             });
+            self.changes.len() - 1
+        });
         let change = &mut self.changes[index];
         let (verb, count) = match (exists_before, exists_after) {
             (false, _) => ("add", &mut change.added),
@@ -69,9 +69,12 @@ impl RestoreChange {
             (self.changed, "changed"),
             (self.removed, "removed"),
         ];
-        let counts = counts.iter().filter(|(count, _)| *count > 0);
-        let counts = Vec::from_iter(counts.map(|(count, verb)| format!("{count} {verb}")));
-        format!("{}: {}", self.subject, counts.join(", "))
+        let phrases: Vec<_> = counts
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, verb)| format!("{count} {verb}"))
+            .collect();
+        format!("{}: {}", self.subject, phrases.join(", "))
     }
 
     /// Returns the examples, and a line with the number of other changes.

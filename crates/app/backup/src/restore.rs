@@ -44,9 +44,15 @@ const WITHOUT_COREFILE: &str = "A backup does not contain the Corefile, which ha
 /// blocks.
 pub fn unfinished_restore(directory: &StateDirectory) -> StoredNotice {
     StoredNotice::new(directory, "restore-unfinished", |date| {
-        Problem::new(RESTORE_UNFINISHED, "", format!("The restore that began at {date} did not finish."))
-            .with_detail("Some dynamic records may be those of the backup, while others and the settings are not.")
-            .with_remedy("Restore the backup again. To keep what is there now, run portolan dismiss.")
+        let title = format!("The restore that began at {date} did not finish.");
+        Problem::new(RESTORE_UNFINISHED, "", title)
+            .with_detail(
+                "Some dynamic records may be those of the backup, while others and the settings \
+                 are not.",
+            )
+            .with_remedy(
+                "Restore the backup again. To keep what is there now, run portolan dismiss.",
+            )
     })
 }
 
@@ -68,7 +74,7 @@ impl Backups {
             }
         };
         let plugins = self.converters.clone();
-        let read = blocking(move || match Backup::from_json(&file) {
+        let converted = blocking(move || match Backup::from_json(&file) {
             Ok(backup) => Ok(ConvertedBackup {
                 backup,
                 notes: Vec::new(),
@@ -79,8 +85,9 @@ impl Backups {
                 .ok_or(BackupError::Foreign)?
                 .map_err(|cause| failure(400, cause)),
             Err(error) => Err(error.into()),
-        });
-        read.await.map(Arc::new)
+        })
+        .await?;
+        Ok(Arc::new(converted))
     }
 
     /// Restores a file or, in a dry run, only reports what would change. Once it has its turn, it
@@ -262,7 +269,7 @@ impl Backups {
             .report
             .changes
             .iter()
-            .map(|it| it.summary())
+            .map(|change| change.summary())
             .collect::<Vec<_>>()
             .join("; ");
         let client = request.identity.client();

@@ -210,11 +210,9 @@ impl RestoredSettings {
                 key: &setting.key,
                 value: &setting.value,
                 ends,
-            });
-        self.corrections.apply(
-            settings.filter(|setting| self.is_running(setting.ends)),
-            self.checked_at,
-        )
+            })
+            .filter(|setting| self.is_running(setting.ends));
+        self.corrections.apply(settings, self.checked_at)
     }
 
     fn contains(&self, key: &str) -> bool {
