@@ -293,8 +293,12 @@ fn health_endpoint(origin: &ConfigOrigin, port: Option<u16>) -> (Option<String>,
         let source = format!("the default, because {origin} cannot be used");
         return (None, source);
     };
-    let mut blocks = loaded.config.blocks.iter();
-    match blocks.find_map(|block| block.value.health.as_ref()) {
+    let health = loaded
+        .config
+        .blocks
+        .iter()
+        .find_map(|block| block.value.health.as_ref());
+    match health {
         Some(health) => (
             Some(health.value.address.to_string()),
             format!("the address of `health` in {origin}"),

@@ -53,7 +53,9 @@ pub(crate) fn fetch_items<T: DeserializeOwned>(
     let text = search_text(options, server, text, &path(text, None))?;
     let body = fetch(options, server, &path(text.as_ref(), after))?;
     let mut list: ListPage<T> = parse_response(&body)?;
-    while let Some(next) = list.next.take().filter(|_| !server.json) {
+    while let Some(next) = list.next.take()
+        && !server.json
+    {
         let body = fetch(options, server, &path(text.as_ref(), Some(&next)))?;
         let more: ListPage<T> = parse_response(&body)?;
         list.items.extend(more.items);

@@ -127,8 +127,8 @@ pub fn definition(plugins: &[PluginDefinition]) -> clap::Command {
     let configured: Vec<_> = plugins
         .iter()
         .flat_map(|plugin| plugin.commands)
-        .filter(|it| it.reads_config)
-        .map(|it| (it.define)())
+        .filter(|command| command.reads_config)
+        .map(|command| (command.define)())
         .collect();
     let globals: Vec<Arg> = root
         .get_arguments()
@@ -177,7 +177,7 @@ impl Cli {
         plugins: &[PluginDefinition],
     ) -> Result<Self, clap::Error> {
         let root = definition(plugins);
-        let mut args = Vec::from_iter(go_flags::normalize(args));
+        let mut args: Vec<_> = go_flags::normalize(args).collect();
         spellings::remove_list_word(&mut args, &root, plugins);
         let matches = root.try_get_matches_from(args)?;
         let cli = Self::from_arg_matches(&matches)?;

@@ -90,10 +90,12 @@ pub fn show_member_problems(status: &ServerStatus) -> Vec<String> {
         .filter(|problem| !problem.duplicate)
         .collect();
     problems.sort_by_key(|problem| {
-        (
-            problem.remote,
-            problem.members.first().filter(|_| problem.remote),
-        )
+        let host = if problem.remote {
+            problem.members.first()
+        } else {
+            None
+        };
+        (problem.remote, host)
     });
     problems
         .into_iter()

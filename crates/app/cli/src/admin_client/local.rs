@@ -106,11 +106,11 @@ fn required_port(options: &ServerOptions, port: Option<u16>) -> Option<u16> {
 
 fn first_port_with(options: &ServerOptions, default: Option<u16>) -> Option<u16> {
     let loaded = ConfigOrigin::find(options).ok()?.load(default).ok()?;
-    loaded
+    let first_key = loaded
         .config
         .blocks
         .iter()
-        .flat_map(|it| &it.value.keys)
-        .next()
-        .map(|key| key.value.port)
+        .flat_map(|block| &block.value.keys)
+        .next()?;
+    Some(first_key.value.port)
 }

@@ -38,8 +38,9 @@ impl LocalServers {
                 names = visible;
             }
         }
-        let (running, starting): (Vec<_>, Vec<_>) =
-            (names.into_iter()).partition(|name| name.starts_with(SOCKET_PREFIX));
+        let (running, starting): (Vec<_>, Vec<_>) = names
+            .into_iter()
+            .partition(|name| name.starts_with(SOCKET_PREFIX));
         Self {
             running,
             is_any_starting: !starting.is_empty(),
@@ -78,7 +79,10 @@ impl LocalServers {
             .running
             .iter()
             .filter(|name| directory(name).as_ref() == Some(&own));
-        here.next().filter(|_| here.next().is_none()).cloned()
+        match (here.next(), here.next()) {
+            (Some(only), None) => Some(only.clone()),
+            _ => None,
+        }
     }
 }
 

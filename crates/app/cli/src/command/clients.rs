@@ -20,9 +20,14 @@ pub(super) struct ClientsArgs {
 
 /// Runs `portolan clients`.
 pub(super) fn run(options: &ServerOptions, args: &ClientsArgs) -> anyhow::Result<()> {
-    let text = args.text.as_ref();
-    let after = args.after.as_ref();
-    let (list, body) = fetch_items(options, &args.server, "clients", text, after, &[])?;
+    let (list, body) = fetch_items(
+        options,
+        &args.server,
+        "clients",
+        args.text.as_ref(),
+        args.after.as_ref(),
+        &[],
+    )?;
     show(&args.server, &body, show_clients(&list.items));
     if list.items.is_empty() && !args.server.json {
         print_error(

@@ -31,12 +31,9 @@ pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Res
         "PORTS",
     ]
     .map(str::to_owned);
-    let mut lines = table(
-        &[head]
-            .into_iter()
-            .chain(items.iter().map(cells))
-            .collect::<Vec<_>>(),
-    );
+    let rows: Vec<_> = [head].into_iter().chain(items.iter().map(cells)).collect();
+    let mut lines = table(&rows);
+
     let hints = items.iter().filter_map(describe_hint);
     for remark in items
         .iter()

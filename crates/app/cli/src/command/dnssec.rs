@@ -38,9 +38,10 @@ fn ds(options: &ServerOptions, zone: &str) -> anyhow::Result<String> {
         .blocks
         .iter()
         .filter(|block| block.may_have_zone(&apex))
-        .filter_map(|block| block.dnssec.as_ref());
+        .filter_map(|block| block.dnssec.as_ref())
+        .filter(|dnssec| dnssec.covers(&apex));
     let mut lines = BTreeSet::new();
-    for dnssec in directives.filter(|dnssec| dnssec.covers(&apex)) {
+    for dnssec in directives {
         let mut keys = Vec::new();
         for source in &dnssec.keys {
             keys.push(LoadedDnssecKey::read(source, dnssec)?.key);

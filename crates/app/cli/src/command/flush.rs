@@ -50,11 +50,12 @@ fn format_report(report: &CacheFlushReport) -> String {
         1 => "1 cache entry removed".to_owned(),
         _ => format!("{entries} cache entries removed"),
     };
-    let others = report
+    let others: String = report
         .members
         .iter()
-        .map(|(member, entries)| format!("\n{} on {member}", removed(*entries)));
-    removed(report.flushed) + &String::from_iter(others)
+        .map(|(member, entries)| format!("\n{} on {member}", removed(*entries)))
+        .collect();
+    removed(report.flushed) + &others
 }
 
 #[cfg(test)]

@@ -36,9 +36,14 @@ pub(super) fn run(options: &ServerOptions, args: &RecordsArgs) -> anyhow::Result
         ("host", args.host.as_ref()),
         ("state", state.as_ref()),
     ];
-    let text = args.text.as_ref();
-    let after = args.after.as_ref();
-    let (list, body) = fetch_items(options, &args.server, "records", text, after, &filters)?;
+    let (list, body) = fetch_items(
+        options,
+        &args.server,
+        "records",
+        args.text.as_ref(),
+        args.after.as_ref(),
+        &filters,
+    )?;
     show(&args.server, &body, show_records(&list));
     if list.items.is_empty() && !args.server.json {
         print_error("No records found. Run portolan explain NAME to see why a name has none.");

@@ -27,11 +27,11 @@ pub(super) struct RestoreArgs {
 /// Runs `portolan restore`.
 pub(super) fn run(options: &ServerOptions, args: &RestoreArgs) -> anyhow::Result<()> {
     let is_piped = args.file == Path::new("-");
-    let file = match is_piped {
+    let contents = match is_piped {
         true => read(io::stdin()),
         false => File::open(&args.file).and_then(read),
     };
-    let file = file.with_context(|| format!("cannot read {}", args.file.display()))?;
+    let file = contents.with_context(|| format!("cannot read {}", args.file.display()))?;
     ensure!(file.len() <= MAX_FILE_BYTES, BackupError::TooLarge);
     ensure!(
         !(is_piped && file.is_empty()),

@@ -85,11 +85,12 @@ fn list(options: &ServerOptions, server: &ServerConnectionArgs) -> anyhow::Resul
     });
     let lines = match tokens.total {
         0 => vec!["There are no tokens. Make one with: portolan token add NAME".to_owned()],
-        _ => table(
-            &once(["NAME", "ACCESS"].map(str::to_owned))
+        _ => {
+            let with_head: Vec<_> = once(["NAME", "ACCESS"].map(str::to_owned))
                 .chain(rows)
-                .collect::<Vec<_>>(),
-        ),
+                .collect();
+            table(&with_head)
+        }
     };
     show(server, &body, lines);
     Ok(())

@@ -14,12 +14,8 @@ pub(super) fn run(options: &ServerOptions, server: &ServerConnectionArgs) -> any
     let body = fetch(options, server, &path)?;
     let list: ListPage<UpstreamItem> = parse_response(&body)?;
     show(server, &body, show_upstreams(&list));
-    let is_down = |upstream: &UpstreamItem| upstream.state == "down";
-    Ok(if list.items.iter().any(is_down) {
-        EXIT_DEGRADED
-    } else {
-        0
-    })
+    let is_any_down = list.items.iter().any(|upstream| upstream.state == "down");
+    Ok(if is_any_down { EXIT_DEGRADED } else { 0 })
 }
 
 /// Formats the upstreams as a table.

@@ -13,8 +13,10 @@ const MAX_SHOWN_ADDRESSES: usize = 3;
 /// Formats clients as a table for a terminal.
 pub(crate) fn show_clients(clients: &[ClientItem]) -> Vec<String> {
     let head = ["NAME", "ADDRESSES", "MAC", "SOURCE", "LAST QUERY"].map(str::to_owned);
-    let rows = std::iter::once(head).chain(clients.iter().map(cells));
-    table(&rows.collect::<Vec<_>>())
+    let rows: Vec<_> = std::iter::once(head)
+        .chain(clients.iter().map(cells))
+        .collect();
+    table(&rows)
 }
 
 /// Returns the name, addresses, MAC address, source and last query as the cells of a table.

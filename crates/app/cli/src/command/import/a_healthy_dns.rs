@@ -55,13 +55,11 @@ pub(super) fn corefile(flags: &ImportAHealthyDnsArgs) -> anyhow::Result<String> 
     ensure!(!servers.is_empty(), "--ns: list at least one name server");
     ensure!(flags.test_timeout > 0, "--test-timeout: write 1 or more");
 
-    let keys = std::iter::once(&zone)
+    let keys: String = std::iter::once(&zone)
         .chain(&aliases)
-        .map(|zone| format!("{zone}:{} ", flags.listen));
-    let mut lines = vec![
-        format!("{}{{", keys.collect::<String>()),
-        format!("    zone {zone} {{"),
-    ];
+        .map(|zone| format!("{zone}:{} ", flags.listen))
+        .collect();
+    let mut lines = vec![format!("{keys}{{"), format!("    zone {zone} {{")];
     lines.extend(servers.iter().map(|server| format!("        ns {server}")));
     lines.extend(aliases.iter().map(|alias| format!("        alias {alias}")));
     lines.push("    }".to_owned());
@@ -111,7 +109,7 @@ impl ImportAHealthyDnsArgs {
         let algorithm = self
             .priv_key_alg
             .as_deref()
-            .filter(|it| !it.is_empty())
+            .filter(|name| !name.is_empty())
             .unwrap_or("RSASHA256");
         if DnssecKey::algorithm(algorithm).is_none() {
             print_error(&format!(
@@ -137,9 +135,9 @@ impl ImportAHealthyDnsArgs {
         let is_pem = portolan_text::file::read(path, MAX_KEY_FILE_BYTES)
             .is_ok_and(|key| key.trim_ascii_start().starts_with(b"-----"));
         let stem = path.strip_suffix(".private").filter(is_pair);
-        let key = match stem.filter(|_| !is_pem) {
-            Some(stem) => format!("key file \"{stem}\""),
-            None => format!("pem_key \"{path}\" {algorithm}"),
+        let key = match stem {
+            Some(stem) if !is_pem => format!("key file \"{stem}\""),
+            _ => format!("pem_key \"{path}\" {algorithm}"),
         };
         Ok(vec![
             "    dnssec {".to_owned(),
