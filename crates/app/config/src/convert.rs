@@ -126,16 +126,19 @@ fn verify_round_trip(
 /// Returns whether two configurations are equivalent.
 fn is_equal(one: &ValidatedConfig, other: &ValidatedConfig) -> bool {
     let blocks = |config: &ValidatedConfig| -> Vec<ServerBlock> {
-        let comparable = config.blocks.iter().map(|block| {
-            let mut block = comparable(&block.value);
-            // These directives are process-wide, so the block that has them does not matter.
-            block.reload = None;
-            block.clients = None;
-            block.console = None;
-            block.wan_address = None;
-            block
-        });
-        comparable.collect()
+        config
+            .blocks
+            .iter()
+            .map(|block| {
+                let mut block = comparable(&block.value);
+                // These directives are process-wide, so the block that has them does not matter.
+                block.reload = None;
+                block.clients = None;
+                block.console = None;
+                block.wan_address = None;
+                block
+            })
+            .collect()
     };
     one.reload == other.reload
         && one.clients == other.clients

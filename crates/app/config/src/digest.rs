@@ -84,15 +84,20 @@ impl ConfigHasher {
             self.mark(b'S');
             self.0.update(PROCESS_KEY.hash_one(&secrets).to_be_bytes());
         }
+
+        let hashes = blocks
+            .iter()
+            .flat_map(|block| block.plugins.iter())
+            .filter_map(|directive| directive.effects.secret_hash);
+        for hash in hashes {
+            self.mark(b'P');
+            self.0.update(hash.to_be_bytes());
+        }
+
         let keys = blocks
             .iter()
             .filter_map(|block| block.tsig.as_ref())
             .flat_map(|tsig| &tsig.keys);
-        let plugins = blocks.iter().flat_map(|block| block.plugins.iter());
-        for hash in plugins.filter_map(|directive| directive.effects.secret_hash) {
-            self.mark(b'P');
-            self.0.update(hash.to_be_bytes());
-        }
         for key in keys {
             self.mark(b'K');
             self.0

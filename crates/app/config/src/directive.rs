@@ -165,7 +165,10 @@ macro_rules! directives {
 
         impl ServerBlock {
             /// Builds a block by running the `setup` of every directive.
-            pub(crate) fn read(keys: Vec<Located<ServerBlockKey>>, setup: &mut ServerBlockSetup<'_>) -> Self {
+            pub(crate) fn read(
+                keys: Vec<Located<ServerBlockKey>>,
+                setup: &mut ServerBlockSetup<'_>,
+            ) -> Self {
                 let mut block = Self { keys, ..Self::default() };
                 $(
                     block.$module = setup.run(&$module::FORM, $module::setup);
@@ -189,12 +192,14 @@ macro_rules! directives {
                         let role = DirectiveRole::$group_role;
                         found.push(DirectiveOccurrence { name, role, position, note });
                     });)?
-                    $(found.extend(self.plugins.at(DirectivePlace::$place).map(|it| DirectiveOccurrence {
-                        name: it.name,
-                        role: DirectiveRole::$place_role,
-                        position: it.position,
-                        note: it.note,
-                    }));)*
+                    $(for directive in self.plugins.at(DirectivePlace::$place) {
+                        found.push(DirectiveOccurrence {
+                            name: directive.name,
+                            role: DirectiveRole::$place_role,
+                            position: directive.position,
+                            note: directive.note,
+                        });
+                    })*
                 )+
                 found
             }

@@ -64,8 +64,10 @@ fn is_mergeable(block: &RawServerBlock) -> bool {
             .iter()
             .map(|key| ZoneSpec::split(&key.text).map_or("", |it| it.zone))
     };
-    let is_shared = |it: &&RawDirective| SHARED_DIRECTIVES.contains(&it.name.text.as_str());
-    let mut others = block.directives.iter().filter(|it| !is_shared(it));
+    let mut others = block
+        .directives
+        .iter()
+        .filter(|directive| !SHARED_DIRECTIVES.contains(&directive.name.text.as_str()));
     let (Some(forward), None) = (others.next(), others.next()) else {
         return false;
     };
@@ -90,10 +92,10 @@ fn words(directive: &RawDirective) -> DirectiveWords {
         .block
         .iter()
         .flatten()
-        .map(|it| (&it.name, &it.arguments));
+        .map(|property| (&property.name, &property.arguments));
     once((&directive.name, &directive.arguments))
         .chain(properties)
         .map(|(name, arguments)| once(name).chain(arguments))
-        .map(|line| line.map(|it| it.text.clone()).collect())
+        .map(|line| line.map(|word| word.text.clone()).collect())
         .collect()
 }

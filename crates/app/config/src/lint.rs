@@ -33,22 +33,24 @@ fn lint_directive(directive: &mut RawDirective, sink: &mut Diagnostics) {
     let name = directive.name.text.as_str();
     let warns = !NON_COREDNS_DIRECTIVES.contains(&name);
     let kind_of = |property: &str| {
-        let list =
-            |(of, list, _): &&(&str, &str, ArgumentListKind)| (*of, *list) == (name, property);
-        catalog()
+        let declared = catalog()
             .plugins
             .iter()
-            .filter(|it| it.syntax.name() == name)
+            .filter(|plugin| plugin.syntax.name() == name)
             .flat_map(|plugin| plugin.lists)
             .find(|(list, _)| *list == property)
-            .map(|(_, kind)| *kind)
-            .or_else(|| LISTS.iter().find(list).map(|(_, _, kind)| *kind))
+            .map(|(_, kind)| *kind);
+        declared.or_else(|| {
+            LISTS
+                .iter()
+                .find(|(of, list, _)| *of == name && *list == property)
+                .map(|(_, _, kind)| *kind)
+        })
     };
     if let Some(kind) = kind_of("") {
         // The arguments after the names of `log` are a format string.
         let is_text = |token: &Token| {
-            let has_blanks = || token.text.contains(char::is_whitespace);
-            token.text.contains('{') || name == "log" && has_blanks()
+            token.text.contains('{') || (name == "log" && token.text.contains(char::is_whitespace))
         };
         let end = directive.arguments.iter().position(is_text);
         let text = directive
@@ -94,8 +96,12 @@ fn lint_list(words: &mut Vec<Token>, kind: ArgumentListKind, warns: bool, sink: 
 /// Splits a TOML value into zone names, because an environment variable in it may expand to several
 /// zones.
 pub(crate) fn split_zones(word: Token) -> Vec<Token> {
-    let is_separator = |c: char| c == ',' || c.is_whitespace();
-    split_token(word, is_separator, false, &mut Diagnostics::default())
+    split_token(
+        word,
+        |c| c == ',' || c.is_whitespace(),
+        false,
+        &mut Diagnostics::default(),
+    )
 }
 
 /// Splits a token at separator characters. If `warns` is set, also warns about commas in an
@@ -173,12 +179,15 @@ fn warn_of_property(directive: &RawDirective, sink: &mut Diagnostics) {
     // Skip the zone and the first upstream, which is required and may have any name.
     let first = if name == "forward" { 2 } else { 0 };
     let Some(form) = form_of(name) else { return };
-    let is_property = |word: &&Token| !word.literal && form.has_property(&word.text);
-    let words = directive.arguments.iter().skip(first);
-    if let Some(word) = words
-        .filter(|_| !NON_COREDNS_DIRECTIVES.contains(&name))
-        .find(is_property)
-    {
+    if NON_COREDNS_DIRECTIVES.contains(&name) {
+        return;
+    }
+    let misplaced = directive
+        .arguments
+        .iter()
+        .skip(first)
+        .find(|word| !word.literal && form.has_property(&word.text));
+    if let Some(word) = misplaced {
         let message = format!(
             "'{}' is a property of '{name}', but is used here as an argument: {MISPLACED_PROPERTY_HINT}",
             word.text,

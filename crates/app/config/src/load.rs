@@ -132,9 +132,11 @@ fn build_and_validate(
     budget::count_written_zones(&raw, &mut sink);
     let default_port = options.default_port.unwrap_or(DEFAULT_PORT);
     let blocks: Vec<_> = portolan_expression::with_regex_budget(|| {
-        let build =
-            |block| (!sink.has_stopped()).then(|| build(block, default_port, &env, &mut sink));
-        raw.iter().map_while(build).collect()
+        raw.iter()
+            .map_while(|block| {
+                (!sink.has_stopped()).then(|| build(block, default_port, &env, &mut sink))
+            })
+            .collect()
     });
     let mut config = ValidatedConfig {
         log_level: None,

@@ -77,8 +77,7 @@ fn detect_wrong_format(
     if let Some((number, _)) = lines().find(|(_, line)| is_fence(line)) {
         return Some((number, CODE_FENCE_ERROR));
     }
-    let is_text = |line: &str| !line.is_empty() && !line.starts_with('#');
-    let (number, line) = lines().find(|(_, line)| is_text(line))?;
+    let (number, line) = lines().find(|(_, line)| !line.is_empty() && !line.starts_with('#'))?;
     match form {
         _ if is_dnsmasq(line) => Some((
             number,

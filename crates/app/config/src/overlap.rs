@@ -138,9 +138,9 @@ fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) -> BTr
         schemes.entry((key.port, key.scheme)).or_insert(key);
         let first = schemes
             .range((key.port, ServerBlockScheme::Dns)..)
-            .map(|(_, it)| it)
-            .take_while(|it| it.port == key.port)
-            .find(|it| !it.scheme.shares_port(key.scheme));
+            .map(|(_, other)| other)
+            .take_while(|other| other.port == key.port)
+            .find(|other| !other.scheme.shares_port(key.scheme));
         if let Some(first) = first
             && mixed.insert(key.port)
         {

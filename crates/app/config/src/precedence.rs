@@ -52,12 +52,13 @@ impl<T: PartialEq> ZonePrecedence<T> {
             let mut free = Vec::new();
             for zone in (self.zones)(later) {
                 let depth = if self.hides_subzones { usize::MAX } else { 1 };
-                let mut earlier = zone
+                let hiding = zone
                     .ancestors()
                     .take(depth)
-                    .filter_map(|it| owners.get(&it))
-                    .flatten();
-                match earlier.find(|earlier| (self.hides)(earlier, later)) {
+                    .filter_map(|enclosing| owners.get(&enclosing))
+                    .flatten()
+                    .find(|earlier| (self.hides)(earlier, later));
+                match hiding {
                     Some(&earlier) => _ = hidden.get_or_insert((zone, earlier)),
                     None => free.push(zone),
                 }
@@ -117,9 +118,10 @@ pub(crate) fn check(block: &ServerBlock, sink: &mut Diagnostics) {
         zones: |template| &template.zones,
         hides_subzones: true,
         hides: |earlier, later| {
-            (earlier.class.is_none() || earlier.class == later.class)
-                && (earlier.rtype.is_none() || earlier.rtype == later.rtype)
-                && (earlier.patterns.is_empty() || earlier.fallthrough.is_none())
+            let covers_class = earlier.class.is_none() || earlier.class == later.class;
+            let covers_type = earlier.rtype.is_none() || earlier.rtype == later.rtype;
+            let is_final = earlier.patterns.is_empty() || earlier.fallthrough.is_none();
+            covers_class && covers_type && is_final
         },
         remedy: "merge them, put the more specific one first, or give the earlier one 'match' and \
                  'fallthrough'",

@@ -5,8 +5,11 @@ use portolan_corefile::token::{RawDirective, RawProperty, RawServerBlock};
 
 /// Rewrites every `proxy` directive to `forward`, with a warning.
 pub(crate) fn translate_to_forward(blocks: &mut [RawServerBlock], sink: &mut Diagnostics) {
-    let directives = blocks.iter_mut().flat_map(|block| &mut block.directives);
-    for directive in directives.filter(|directive| directive.name.text == "proxy") {
+    let directives = blocks
+        .iter_mut()
+        .flat_map(|block| &mut block.directives)
+        .filter(|directive| directive.name.text == "proxy");
+    for directive in directives {
         "forward".clone_into(&mut directive.name.text);
         let arguments = directive
             .arguments

@@ -70,8 +70,8 @@ impl ServerBlock {
     /// Returns the names of the block's directives that CoreDNS would count as handlers.
     pub fn handlers(&self) -> BTreeSet<&'static str> {
         let is_off = |name| name == "traefik-externals" && !has_traefik(self);
-        let found = self.occurrences().into_iter();
-        found
+        self.occurrences()
+            .into_iter()
             .filter(|found| found.role != DirectiveRole::Setting)
             .map(|found| found.name)
             .filter(|name| !is_off(*name))
@@ -99,8 +99,8 @@ impl ServerBlock {
     /// Returns the name and file position of each directive that is not a stage of query
     /// processing, such as `bind`, `rrl` or `publish`.
     pub fn settings(&self) -> Vec<(&'static str, &SourcePosition)> {
-        let found = self.occurrences().into_iter();
-        found
+        self.occurrences()
+            .into_iter()
             .filter(|found| found.role == DirectiveRole::Setting)
             .map(|found| (found.name, found.position))
             .collect()

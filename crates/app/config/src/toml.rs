@@ -59,9 +59,10 @@ pub(crate) fn parse_as_written(
 }
 
 fn count_comments(text: &str) -> usize {
-    let tokens = toml_parser::Source::new(text).lex();
-    let is_comment = |token: &toml_parser::lexer::Token| token.kind() == TokenKind::Comment;
-    tokens.filter(is_comment).count()
+    toml_parser::Source::new(text)
+        .lex()
+        .filter(|token| token.kind() == TokenKind::Comment)
+        .count()
 }
 
 fn read(text: &str, mut source: TomlSource<'_>) -> Vec<RawServerBlock> {
@@ -83,8 +84,9 @@ fn read(text: &str, mut source: TomlSource<'_>) -> Vec<RawServerBlock> {
         let at = key.span().start;
         match node.get_ref() {
             DeValue::Array(servers) if name == "server" => {
-                let servers = servers.iter();
-                blocks.extend(servers.filter_map(|node| server::block(node, &mut source)));
+                for node in servers {
+                    blocks.extend(server::block(node, &mut source));
+                }
             }
             _ if name == "server" => {
                 source.error(at, "`server` must be an array of tables: write [[server]]");

@@ -47,8 +47,7 @@ impl<'a> DirectiveGroup<'a> {
                 group
                     .replaced
                     .iter()
-                    .map(|one| &one.name.text)
-                    .any(|name| *name == meant.name.text)
+                    .any(|one| one.name.text == meant.name.text)
             };
             match groups.iter_mut().find(same) {
                 Some(group) => {
@@ -103,8 +102,8 @@ impl<'a> DirectiveGroup<'a> {
                 .collect::<Option<Vec<_>>>()?;
             Some(TomlDirective { form, tables })
         };
-        let merged = merge_occurrences(&self.written);
-        let merged: Vec<&RawDirective> = merged.iter().collect();
+        let as_one = merge_occurrences(&self.written);
+        let merged: Vec<&RawDirective> = as_one.iter().collect();
         let last: Vec<&RawDirective> = self.written.last().copied().into_iter().collect();
         let counted = match form.shape {
             DirectiveTomlShape::Tables | DirectiveTomlShape::Lines => vec![self.written.clone()],
@@ -214,8 +213,10 @@ pub(super) fn comparable(block: &ServerBlock) -> ServerBlock {
     if let Some(view) = &mut block.view
         && let [first, others @ ..] = &*view.conditions
     {
-        let join = |all: String, one: &String| view::join_conditions([all.as_str(), one]);
-        view.value.conditions = vec![others.iter().fold(first.clone(), join)];
+        let joined = others.iter().fold(first.clone(), |all, one| {
+            view::join_conditions([all.as_str(), one])
+        });
+        view.value.conditions = vec![joined];
     }
     block
 }
@@ -238,6 +239,8 @@ fn merge_binds(written: &[Located<BindDirective>]) -> Option<Located<BindDirecti
         let is_other = |own: &BindTarget| matches!(own, BindTarget::Address { .. }) && own != out;
         bind.except.contains(out) || bind.addresses.iter().all(is_other)
     };
-    let is_same = |bind| all.except.iter().all(|out| is_clear(bind, out));
-    written.iter().all(is_same).then_some(all.clone())
+    let is_same = written
+        .iter()
+        .all(|bind| all.except.iter().all(|out| is_clear(bind, out)));
+    is_same.then_some(all)
 }

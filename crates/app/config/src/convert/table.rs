@@ -94,8 +94,9 @@ impl TomlTableBuilder<'_> {
                     Some((first, others)) => (Some(first), others),
                     None => (None, words),
                 };
-                let is_file = |word: &&Token| hosts::is_further_file(&self.expanded(word));
-                let (files, zones): (Vec<&Token>, Vec<&Token>) = others.iter().partition(is_file);
+                let (files, zones): (Vec<&Token>, Vec<&Token>) = others
+                    .iter()
+                    .partition(|word| hosts::is_further_file(&self.expanded(word)));
                 let files = texts(first.into_iter().chain(files));
                 let lists = [("files", files), ("zones", texts(zones))];
                 lists
@@ -106,8 +107,10 @@ impl TomlTableBuilder<'_> {
             }
             // The format begins with the first word that has a brace.
             "log" => {
-                let begins = |word: &Token| self.expanded(word).contains('{');
-                let end = words.iter().position(begins).unwrap_or(words.len());
+                let end = words
+                    .iter()
+                    .position(|word| self.expanded(word).contains('{'))
+                    .unwrap_or(words.len());
                 let (names, format) = words.split_at(end);
                 let mut table = TomlTable::new();
                 if !names.is_empty() {
@@ -132,12 +135,12 @@ impl TomlTableBuilder<'_> {
         let mut name = &line.name;
         let mut rest = &line.arguments[..];
         loop {
-            let mut own = self
+            let own = self
                 .form
                 .properties
                 .iter()
-                .filter(|property| property.name() == name.text);
-            rest = match own.next() {
+                .find(|property| property.name() == name.text);
+            rest = match own {
                 Some(property) if !matches!(property.value, Kind::None | Kind::Lines) => {
                     self.property(property, rest)?
                 }
@@ -159,8 +162,12 @@ impl TomlTableBuilder<'_> {
         name: &Token,
         rest: &'w [Token],
     ) -> Option<&'w [Token]> {
-        let mut properties = self.form.properties.iter();
-        if let Some(lines) = properties.find(|one| matches!(one.value, Kind::Lines)) {
+        if let Some(lines) = self
+            .form
+            .properties
+            .iter()
+            .find(|one| matches!(one.value, Kind::Lines))
+        {
             let line = line_of(std::iter::once(name).chain(rest))?;
             self.put(lines.key?, TomlValue::Lines(vec![line]));
             return Some(&[]);
@@ -199,8 +206,7 @@ impl TomlTableBuilder<'_> {
             Kind::Switch | Kind::Word => {
                 let (word, others) = words.split_first()?;
                 rest = others;
-                let mut choices = property.choices();
-                let choice = choices.position(|choice| choice == word.text);
+                let choice = property.choices().position(|choice| choice == word.text);
                 match (property.value, choice) {
                     (Kind::Switch, Some(at)) => TomlValue::Flag(at == 0),
                     _ => TomlValue::Word(word.text.clone()),
@@ -213,8 +219,7 @@ impl TomlTableBuilder<'_> {
                     .collect::<Vec<_>>()
                     .join(" ");
                 // Repeated conditions must all be true.
-                let mut before = self.table.iter().filter(|(own, _)| own == key);
-                match before.next() {
+                match self.table.iter().find(|(own, _)| own == key) {
                     Some((_, TomlValue::Word(other))) => {
                         TomlValue::Word(view::join_conditions([other.as_str(), &condition]))
                     }
@@ -313,8 +318,7 @@ impl TomlTableBuilder<'_> {
 
     /// Inserts a value, or merges it into the existing value of `key`.
     fn put(&mut self, key: &str, value: TomlValue) {
-        let same = |(own, _): &&mut (String, TomlValue)| own == key;
-        let Some((_, there)) = self.table.iter_mut().find(same) else {
+        let Some((_, there)) = self.table.iter_mut().find(|(own, _)| own == key) else {
             self.table.push((key.to_owned(), value));
             return;
         };
@@ -340,7 +344,7 @@ fn texts<'t>(words: impl IntoIterator<Item = &'t Token>) -> Vec<String> {
 
 /// Joins words into one line. Returns `None` if a word needs quoting but contains a quote.
 fn line_of<'t>(words: impl Iterator<Item = &'t Token>) -> Option<String> {
-    let words: Option<Vec<String>> = words
+    let quoted = words
         .map(|word| {
             let text = &word.text;
             if !word.literal || !(text.is_empty() || text.contains(char::is_whitespace)) {
@@ -351,6 +355,6 @@ fn line_of<'t>(words: impl Iterator<Item = &'t Token>) -> Option<String> {
                 Some(format!("\"{text}\""))
             }
         })
-        .collect();
-    Some(words?.join(" "))
+        .collect::<Option<Vec<_>>>()?;
+    Some(quoted.join(" "))
 }

@@ -74,8 +74,9 @@ impl TomlDirective {
                     .filter_map(|(_, value)| match value {
                         TomlValue::Word(line) => Some(line.clone()),
                         _ => None,
-                    });
-                key(name, &TomlValue::Lines(lines.collect()), into);
+                    })
+                    .collect();
+                key(name, &TomlValue::Lines(lines), into);
             }
             DirectiveTomlShape::Arguments => {
                 for (own, value) in self.tables.iter().flatten() {
@@ -161,8 +162,8 @@ fn format_value(value: &TomlValue, before: usize) -> String {
     let is_long = before + line(&items).len() > MAX_WIDTH;
     let is_by_line = items.len() > 1 && matches!(value, TomlValue::Lines(_) | TomlValue::Tables(_));
     if is_long || is_by_line {
-        let items = items.iter().map(|item| format!("    {item},\n"));
-        return format!("[\n{}]", items.collect::<String>());
+        let lines: String = items.iter().map(|item| format!("    {item},\n")).collect();
+        return format!("[\n{lines}]");
     }
     format!("[{}]", line(&items))
 }
@@ -173,10 +174,11 @@ fn line(items: &[String]) -> String {
 
 /// Formats a table as an inline table.
 fn inline(table: &TomlTable) -> String {
-    let pairs = table
+    let pairs: Vec<_> = table
         .iter()
-        .map(|(key, value)| format!("{key} = {}", format_value(value, 0)));
-    format!("{{ {} }}", pairs.collect::<Vec<_>>().join(", "))
+        .map(|(key, value)| format!("{key} = {}", format_value(value, 0)))
+        .collect();
+    format!("{{ {} }}", pairs.join(", "))
 }
 
 /// Returns `word` if it is an integer in canonical form, which needs no quotes.

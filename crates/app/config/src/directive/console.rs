@@ -81,16 +81,17 @@ pub(crate) fn setup(
             "allow_from" => read_allow_from(words, &mut console.allow_from)?,
             "host" => {
                 for token in words.expect_rest()? {
-                    let name = Name::from_ascii_or_idn(&token.text);
-                    let wrong = |error| words.error_at(token, format!("'{}': {error}", token.text));
-                    console.hosts.push(name.map_err(wrong)?);
+                    let name = Name::from_ascii_or_idn(&token.text).map_err(|error| {
+                        words.error_at(token, format!("'{}': {error}", token.text))
+                    })?;
+                    console.hosts.push(name);
                 }
             }
             "token_file" => {
                 let token = words.expect()?;
-                let read = read_token(&scope.path(&token.text));
-                let wrong = |error| words.error_at(token, format!("{}: {error}", token.text));
-                console.token = Some(read.map_err(wrong)?);
+                let secret = read_token(&scope.path(&token.text))
+                    .map_err(|error| words.error_at(token, format!("{}: {error}", token.text)))?;
+                console.token = Some(secret);
                 words.end()?;
             }
             "tls" => {

@@ -159,12 +159,11 @@ impl DirectiveDefinition {
 impl PluginDirectives {
     /// Returns the occurrences of one directive, in the order of the file.
     pub fn get<D: Directive>(&self) -> &[Located<D>] {
-        let found = self
-            .0
+        self.0
             .iter()
             .map(|any| &**any as &dyn Any)
-            .find_map(|any| any.downcast_ref::<Vec<Located<D>>>());
-        found.map_or(&[], Vec::as_slice)
+            .find_map(|any| any.downcast_ref::<Vec<Located<D>>>())
+            .map_or(&[], Vec::as_slice)
     }
 
     /// Sets the occurrences of a directive, replacing any that the block has.
@@ -198,8 +197,8 @@ impl PluginDirectives {
 
     /// Iterates over the zones that the directives provide.
     pub fn zones(&self) -> impl Iterator<Item = &Name> {
-        let effects = self.iter().map(|directive| directive.effects);
-        effects
+        self.iter()
+            .map(|directive| directive.effects)
             .filter(|effects| effects.provides_zones)
             .flat_map(|effects| effects.zones)
     }
@@ -228,14 +227,15 @@ impl Eq for PluginDirectives {}
 
 impl<D: Directive> AnyOccurrences for Vec<Located<D>> {
     fn describe(&self) -> Vec<PluginDirective<'_>> {
-        let described = self.iter().map(|directive| PluginDirective {
-            name: D::SYNTAX.name(),
-            place: D::PLACE,
-            position: &directive.position,
-            effects: directive.effects(),
-            note: directive.note(),
-        });
-        described.collect()
+        self.iter()
+            .map(|directive| PluginDirective {
+                name: D::SYNTAX.name(),
+                place: D::PLACE,
+                position: &directive.position,
+                effects: directive.effects(),
+                note: directive.note(),
+            })
+            .collect()
     }
 
     fn check(&self) -> Vec<ConfigWarning> {

@@ -148,14 +148,9 @@ impl CorefileParser<'_> {
     fn directory_of(&self, position: &SourcePosition) -> PathBuf {
         let path = Path::new(&*position.file);
         let is_stream = STDIN_NAMES.contains(&&*position.file);
-        let directory = path
-            .parent()
-            .filter(|_| !is_stream)
-            .unwrap_or_else(|| Path::new(""));
-        let directory = if directory.as_os_str().is_empty() {
-            Path::new(".")
-        } else {
-            directory
+        let directory = match path.parent() {
+            Some(parent) if !is_stream && !parent.as_os_str().is_empty() => parent,
+            _ => Path::new("."),
         };
         std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned())
     }

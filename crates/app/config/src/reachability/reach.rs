@@ -75,7 +75,7 @@ impl<'a> StageReachabilityModel<'a> {
                 .iter()
                 .enumerate()
                 .rev()
-                .filter(|(_, it)| it.except.is_empty() && !may_try_next_forward(it));
+                .filter(|(_, forward)| forward.except.is_empty() && !may_try_next_forward(forward));
             let mut first = BTreeMap::new();
             first.extend(keepers.flat_map(|(index, it)| it.zones().map(move |zone| (zone, index))));
             return Self {
@@ -139,8 +139,11 @@ impl<'a> StageReachabilityModel<'a> {
             return reached(name, position, note);
         }
         let stage = self.check_arrival(reached(name, position, note), &handles);
-        let arrives = |name: &&Name| handles(name) && self.final_template(name).is_none();
-        let taken: Vec<&Name> = self.samples.iter().filter(arrives).collect();
+        let taken: Vec<&Name> = self
+            .samples
+            .iter()
+            .filter(|name| handles(name) && self.final_template(name).is_none())
+            .collect();
         if taken
             .iter()
             .any(|name| self.blockers(name).next().is_none())
@@ -217,12 +220,15 @@ impl<'a> StageReachabilityModel<'a> {
                 .min()
                 .and_then(|index| earlier.get(index))
         } else {
-            let taker = self
+            let first_taker = self
                 .samples
                 .iter()
                 .filter(|name| forward.covers(name))
                 .find_map(|name| earlier.iter().find(|it| keeps(it, name)));
-            taker.filter(|_| !self.samples.iter().any(left))
+            match first_taker {
+                Some(taker) if !self.samples.iter().any(left) => Some(taker),
+                _ => None,
+            }
         };
         if let Some(taker) = taker {
             let (from, at) = match taker.merged_zone_of(&forward.from) {
@@ -238,9 +244,8 @@ impl<'a> StageReachabilityModel<'a> {
             return never_reached(stage, cause, remedy);
         }
         let mut stage = self.check_stage("forward", &forward.position, note, left);
-        if let Some(zone) = self
-            .zone_in_the_way(forward, &left)
-            .filter(|_| stage.remedy.is_none())
+        if stage.remedy.is_none()
+            && let Some(zone) = self.zone_in_the_way(forward, &left)
         {
             stage.remedy = Some(format!(
                 "Remove this forward, or give the zone of {} at {} another name. To add single \
@@ -283,8 +288,11 @@ impl<'a> StageReachabilityModel<'a> {
         let forwards = &self.block.forward;
         let is_left = |name: &Name| !forwards.iter().any(|forward| forward.covers(name));
         let stage = self.check_stage(found.name, found.position, found.note.clone(), is_left);
-        let mut samples = self.samples.iter();
-        match samples.find_map(|name| forwards.iter().find(|it| it.covers(name))) {
+        let taker = self
+            .samples
+            .iter()
+            .find_map(|name| forwards.iter().find(|forward| forward.covers(name)));
+        match taker {
             Some(forward) if self.large.is_none() && !self.samples.iter().any(is_left) => {
                 let at = &forward.position;
                 let remedy = format!("Remove {}, or narrow the forward at {at}.", found.name);
@@ -342,10 +350,10 @@ impl<'a> StageReachabilityModel<'a> {
             return None;
         }
         templates.iter().find(|template| {
-            template.rtype.is_none()
-                && template.class.is_none_or(|class| class == Class::IN)
-                && template.zones.iter().any(|zone| name.is_within(zone))
-                && (template.patterns.is_empty() || template.fallthrough.is_none())
+            let is_for_all_queries =
+                template.rtype.is_none() && template.class.is_none_or(|class| class == Class::IN);
+            let is_final = template.patterns.is_empty() || template.fallthrough.is_none();
+            is_for_all_queries && is_final && template.zones.iter().any(|zone| name.is_within(zone))
         })
     }
 
@@ -368,7 +376,7 @@ impl<'a> StageReachabilityModel<'a> {
         let locations: Vec<String> = name
             .into_iter()
             .flat_map(|name| self.blockers(name))
-            .map(|it| format!("{} at {}", it.name, it.position))
+            .map(|blocker| format!("{} at {}", blocker.name, blocker.position))
             .collect();
         format!(
             "Add fallthrough to {}, or remove {directive}.",

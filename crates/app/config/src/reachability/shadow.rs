@@ -81,13 +81,13 @@ impl<'a> BlockRoutingTable<'a> {
                 for address in addresses(block) {
                     let mut closer = ancestors(name).take_while(|other| other.is_within(&zone));
                     winner = Some(closer.find_map(|other_zone| {
-                        let (_, other) = self.0.get(&other_zone)?.get(port)?.iter().find(
-                            |(other_index, other)| {
-                                *other_index != index
-                                    && (other_zone != zone || *other_index < index)
-                                    && (other.bind == block.bind || listens_on(other, address))
-                            },
-                        )?;
+                        let others = self.0.get(&other_zone)?.get(port)?;
+                        let (_, other) = others.iter().find(|(other_index, other)| {
+                            let takes_precedence = other_zone != zone || *other_index < index;
+                            let shares_address =
+                                other.bind == block.bind || listens_on(other, address);
+                            *other_index != index && takes_precedence && shares_address
+                        })?;
                         Some(&other.position)
                     })?);
                 }

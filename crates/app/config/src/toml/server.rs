@@ -164,7 +164,8 @@ fn zones(server: &DeTable<'_>, source: &mut TomlSource<'_>) -> Option<Vec<Token>
     for zone in &mut zones {
         let written = source.replaced(zone);
         let has_port = ZoneSpec::split(&written).is_ok_and(|parts| parts.port.is_some());
-        if let Some(port) = port.as_ref().filter(|_| !has_port)
+        if !has_port
+            && let Some(port) = &port
             && source.count_bytes(port.text.len(), port)
         {
             zone.text = format!("{}:{}", zone.text, port.text);

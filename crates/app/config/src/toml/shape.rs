@@ -45,7 +45,7 @@ pub(super) fn explain_tables(
         }
         DeValue::Boolean(true) if is_valid_when_empty(form) => format!("write {name} = [{{}}]"),
         DeValue::Array(_) | DeValue::String(_) if likely_list_key(form).is_some() => {
-            let before = form
+            let before: String = form
                 .arguments
                 .iter()
                 .filter_map(|part| match part.missing {
@@ -54,7 +54,7 @@ pub(super) fn explain_tables(
                     }
                     _ => None,
                 })
-                .collect::<String>();
+                .collect();
             let key = likely_list_key(form).unwrap_or_default();
             let written = source.source_text(node);
             format!("write {name} = [{{ {before}{key} = {written} }}]")
@@ -91,8 +91,11 @@ pub(super) fn keys() -> Vec<String> {
     {
         keys.push(form.name().to_owned());
         if form.shape == DirectiveTomlShape::Arguments {
-            let properties = form.properties.iter();
-            keys.extend(properties.map(|property| format!("{}-{}", form.name(), property.name())));
+            keys.extend(
+                form.properties
+                    .iter()
+                    .map(|property| format!("{}-{}", form.name(), property.name())),
+            );
         }
     }
     keys
@@ -104,23 +107,28 @@ fn likely_list_key(form: &DirectiveSyntax) -> Option<&'static str> {
     let lines = form
         .properties
         .iter()
-        .filter(|property| matches!(property.value, TomlValueKind::Lines));
+        .filter(|property| matches!(property.value, TomlValueKind::Lines))
+        .filter_map(|property| property.key);
     let arguments = form
         .arguments
         .iter()
-        .filter(|part| part.word == TomlArgumentKind::Several);
-    lines
-        .filter_map(|property| property.key)
-        .chain(arguments.map(|part| part.key))
-        .next()
+        .filter(|part| part.word == TomlArgumentKind::Several)
+        .map(|part| part.key);
+    lines.chain(arguments).next()
 }
 
 /// Returns whether a directive is valid without arguments or properties.
 fn is_valid_when_empty(form: &DirectiveSyntax) -> bool {
-    let is_optional = |word: &str| word.starts_with('[');
-    let is_line = |value| matches!(value, TomlValueKind::Lines | TomlValueKind::None);
-    form.syntax.split(' ').skip(1).all(is_optional)
-        && !form.properties.iter().any(|p| is_line(p.value))
+    let has_lines = form
+        .properties
+        .iter()
+        .any(|property| matches!(property.value, TomlValueKind::Lines | TomlValueKind::None));
+    let are_arguments_optional = form
+        .syntax
+        .split(' ')
+        .skip(1)
+        .all(|word| word.starts_with('['));
+    are_arguments_optional && !has_lines
 }
 
 /// Returns whether the key at byte offset `at` is part of a table header.

@@ -156,14 +156,14 @@ impl<'a> TomlSource<'a> {
     /// Splits a string token into words, each of which keeps the file position of the original
     /// token.
     pub(super) fn split(&self, token: &Token) -> Vec<Token> {
-        let split = split_words(&token.text)
+        split_words(&token.text)
             .into_iter()
             .map(|(text, literal)| Token {
                 // As in a Corefile, a variable may expand to several tokens here.
                 literal: literal || self.references == EnvExpansion::Replaced,
                 ..token.with_text(text)
-            });
-        split.collect()
+            })
+            .collect()
     }
 
     /// Returns a token's text with environment variable references expanded.

@@ -69,9 +69,9 @@ fn listens_on(block: &ServerBlock, host: &str) -> bool {
         || bind_targets(block).iter().any(|target| match (target, ip) {
             (None, _) => true,
             (Some(BindTarget::Address { address, .. }), Some(ip)) => {
-                *address == ip
-                    || address.is_ipv4() == ip.is_ipv4()
-                        && (address.is_unspecified() || ip.is_unspecified())
+                let is_same_family = address.is_ipv4() == ip.is_ipv4();
+                let has_wildcard = address.is_unspecified() || ip.is_unspecified();
+                *address == ip || (is_same_family && has_wildcard)
             }
             _ => false,
         })

@@ -12,8 +12,8 @@ impl ValidatedConfig {
         self.blocks
             .iter()
             .filter_map(|block| block.tls.as_ref())
-            .map(|it| &it.value)
-            .find(|it| !it.is_off())
+            .map(|tls| &tls.value)
+            .find(|tls| !tls.is_off())
     }
 }
 

@@ -35,8 +35,13 @@ pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
     };
     for zone in &dnssec.zones {
         if !block.may_have_zone(zone) && !block.configured_zones().any(|it| it.is_within(zone)) {
-            let effects = block.plugins.iter().map(|directive| directive.effects);
-            let fix = effects.filter(|it| it.zones.iter().any(|own| zone.is_within(own))).find_map(|effects| effects.zone_advice).unwrap_or(
+            let advice = block
+                .plugins
+                .iter()
+                .map(|directive| directive.effects)
+                .filter(|effects| effects.zones.iter().any(|own| zone.is_within(own)))
+                .find_map(|effects| effects.zone_advice);
+            let fix = advice.unwrap_or(
                 "write 'zone' for local names, 'file' for a zone file, or 'secondary' in place of \
                  'forward'",
             );

@@ -17,8 +17,9 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnos
     let mut members: Vec<&Located<DockerClusterSettings>> = Vec::new();
     let directives = blocks
         .iter()
-        .filter_map(|block| block.docker_cluster.as_ref());
-    for directive in directives.filter(|directive| directive.cluster.enabled) {
+        .filter_map(|block| block.docker_cluster.as_ref())
+        .filter(|directive| directive.cluster.enabled);
+    for directive in directives {
         if members.contains(&directive) {
             continue;
         }

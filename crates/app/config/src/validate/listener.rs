@@ -46,8 +46,11 @@ fn compare<T: PartialEq>(
             continue;
         };
         let targets = bind_targets(block);
-        let keys = block.keys.iter();
-        for key in keys.filter(|key| scheme.is_none_or(|it| it == key.scheme)) {
+        let keys = block
+            .keys
+            .iter()
+            .filter(|key| scheme.is_none_or(|wanted| wanted == key.scheme));
+        for key in keys {
             for target in &targets {
                 let listener = (key.scheme, key.port, target.clone());
                 let first = *used.entry(listener).or_insert(own);

@@ -24,7 +24,11 @@ pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Diagnostics) {
         let is_within = |apex: &&Name| transfer.zones.iter().any(|zone| apex.is_within(zone));
         // The zones of `auto` are unknown until its directory is scanned.
         if block.auto.is_empty() && !served.iter().any(is_within) {
-            let fix = block.plugins.iter().find_map(|it| it.effects.zone_advice).unwrap_or(
+            let advice = block
+                .plugins
+                .iter()
+                .find_map(|plugin| plugin.effects.zone_advice);
+            let fix = advice.unwrap_or(
                 "add 'zone' to build a zone from the local names, or 'file' to load a zone file",
             );
             let message = format!(

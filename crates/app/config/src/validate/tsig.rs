@@ -20,8 +20,11 @@ impl ServerBlock {
     fn tsig_key_references(
         &self,
     ) -> impl Iterator<Item = (&'static str, &'static str, &Located<Name>)> {
-        let to = self.transfer.iter().flat_map(|transfer| &transfer.to);
-        let to = to.filter_map(|to| Some(("transfer", "key", to.key.as_ref()?)));
+        let to = self
+            .transfer
+            .iter()
+            .flat_map(|transfer| &transfer.to)
+            .filter_map(|to| Some(("transfer", "key", to.key.as_ref()?)));
         let from = self
             .secondary
             .iter()
@@ -41,8 +44,11 @@ impl ServerBlock {
 /// Checks that each key name has only one secret, and that every referenced key is defined.
 pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let mut known: BTreeMap<&Name, &Located<TsigKey>> = BTreeMap::new();
-    let directives = blocks.iter().filter_map(|block| block.tsig.as_ref());
-    for key in directives.flat_map(|tsig| &tsig.keys) {
+    let keys = blocks
+        .iter()
+        .filter_map(|block| block.tsig.as_ref())
+        .flat_map(|tsig| &tsig.keys);
+    for key in keys {
         let first = known.entry(key.name()).or_insert(key);
         if **first != *key {
             let message = format!(
