@@ -62,11 +62,9 @@ impl ConsoleAccess {
     ) {
         let console = config.console.as_ref().map(|console| &console.value);
         let hosts = config.blocks.iter().flat_map(|block| {
-            block
-                .docker_cluster
-                .iter()
-                .map(|it| &it.docker.host)
-                .chain(block.traefik_externals.iter().map(|it| &it.host))
+            let docker = block.docker_cluster.iter().map(|it| &it.docker.host);
+            let traefik = block.traefik_externals.iter().map(|it| &it.host);
+            docker.chain(traefik)
         });
         let allowed = console.and_then(|console| console.allow_from.as_ref());
         let token = console.and_then(|console| console.token.clone());
@@ -117,8 +115,8 @@ impl ConsoleAccess {
             networks: Arc::new(move |client| networks.rules.load().clients.contains(client)),
             is_restricted: Arc::new(move |client| acls.rules.load().restricts(client)),
             names: Arc::new(move |name| {
-                let name = name.parse::<Name>();
-                name.is_ok_and(|name| names.rules.load().is_own_host_name(&name, &server))
+                name.parse::<Name>()
+                    .is_ok_and(|name| names.rules.load().is_own_host_name(&name, &server))
             }),
             credentials: self.accounts.credentials().clone(),
         }

@@ -67,10 +67,11 @@ impl ActiveCaches {
         requests.register(TOPIC, move |request| {
             let caches = caches.clone();
             async move {
-                let flush = move || caches.flush(&String::from_utf8_lossy(&request.body));
-                let report = tokio::task::spawn_blocking(flush)
-                    .await
-                    .map_err(|error| error.to_string())??;
+                let report = tokio::task::spawn_blocking(move || {
+                    caches.flush(&String::from_utf8_lossy(&request.body))
+                })
+                .await
+                .map_err(|error| error.to_string())??;
                 Ok(json(&report.flushed).into_bytes())
             }
         });
@@ -86,9 +87,10 @@ impl ActiveCaches {
         let outcome = requests
             .send(TOPIC, query.as_bytes(), MEMBER_TRAVEL_TIME)
             .await;
-        let replies = outcome.replies.into_iter();
         Ok(CacheFlushReport {
-            members: replies
+            members: outcome
+                .replies
+                .into_iter()
                 .filter_map(|reply| {
                     Some((reply.member.name, serde_json::from_slice(&reply.body).ok()?))
                 })

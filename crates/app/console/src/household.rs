@@ -74,10 +74,13 @@ pub(crate) async fn report_lost_changes(settings: SharedSettings) {
 fn problem(lost: usize) -> Problem {
     let title = format!("{} of the settings had no effect.", count(lost, "change"));
     Problem::new(CHANGE_LOST, "", title)
-        .with_detail("Two changes contradict each other, usually from different members, and only the later one applies.")
+        .with_detail(
+            "Two changes contradict each other, usually from different members, and only the \
+             later one applies.",
+        )
         .with_remedy(
-            "Repeat what you still want, and then dismiss the list in the console or with portolan dismiss. \
-             Only root and users who have logged in see it.",
+            "Repeat what you still want, and then dismiss the list in the console or with portolan \
+             dismiss. Only root and users who have logged in see it.",
         )
 }
 

@@ -145,7 +145,11 @@ pub(crate) fn home_page(frame: PageLayout, status: &ServerStatus, home: &HomePag
         unlisted: status.unlisted(),
         infos,
         lost_changes: &status.lost_changes,
-        label: home.label.as_deref().filter(|_| status.title == NO_NAMES),
+        label: if status.title == NO_NAMES {
+            home.label.as_deref()
+        } else {
+            None
+        },
         history: history.map_or("", |history| &history.html),
         chart: history
             .is_none_or(|history| !history.has_chart)

@@ -114,15 +114,14 @@ pub(crate) fn event_kinds(
         return Ok(public.into());
     };
     let all = [&public, of_plugins].concat();
-    let kinds = only.split(',').map(|name| {
-        all.iter()
-            .find(|kind| **kind == name)
-            .copied()
-            .ok_or_else(|| {
+    only.split(',')
+        .map(|name| {
+            let known = all.iter().find(|kind| **kind == name).copied();
+            known.ok_or_else(|| {
                 UrlParameterError::new("only", format!("{name:?} is not one of {}", all.join(", ")))
             })
-    });
-    kinds.collect()
+        })
+        .collect()
 }
 
 /// Returns the error for an `after` cursor whose item no longer exists.
@@ -205,8 +204,8 @@ impl FromStr for Limit {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let limit = text.parse().ok();
-        limit
+        text.parse()
+            .ok()
             .filter(|limit| (1..=MAX_LIMIT).contains(limit))
             .map(Self)
             .ok_or_else(|| format!("{text:?} is not a number from 1 to {MAX_LIMIT}"))

@@ -51,7 +51,8 @@ impl Console {
         let url = local_page(next);
         let (path, query) = url.split_once('?').unwrap_or((&url, ""));
         let path = path.trim_start_matches('.').to_owned();
-        let (viewer, mut pending) = (viewer(request), self.notices.0.lock());
+        let viewer = viewer(request);
+        let mut pending = self.notices.0.lock();
         pending.retain(|earlier| earlier.viewer != viewer || earlier.path != path);
         pending.truncate(MAX_PENDING - 1);
         pending.push_front(PendingNotice {
@@ -71,7 +72,8 @@ impl Console {
 impl PendingNotices {
     pub(super) fn take(&self, request: &AdminRequest) -> Option<Notice> {
         request.identity.author()?;
-        let (viewer, mut pending) = (viewer(request), self.0.lock());
+        let viewer = viewer(request);
+        let mut pending = self.0.lock();
         pending.retain(|entry| now() < entry.expires);
         let index = pending
             .iter()

@@ -94,26 +94,27 @@ impl<'l> CustomRecords<'l> {
         let rtype = edit.rtype;
         let request = edit.clone();
         let version = self.stores.members.settings_version();
-        let update = change_household(&self.stores.view.settings, &edit.author, move |draft| {
-            let before = draft.household().rrset(&request.name, request.rtype);
-            if !request
-                .condition
-                .holds(before.and_then(as_dynamic).as_ref())
-            {
-                let detail = "the records have changed since they were read";
-                return Err(ChangeFailure(failure(412, detail)));
-            }
-            let after = edited(before.map(|stored| &stored.value), &request);
-            let has_changed = match before {
-                Some(before) => (before.ttl, &before.values) != (after.ttl, &after.values),
-                None => !after.values.is_empty(),
-            };
-            if has_changed {
-                draft.set_records(after)?;
-            }
-            Ok(has_changed)
-        });
-        let has_changed = update.await?;
+        let has_changed =
+            change_household(&self.stores.view.settings, &edit.author, move |draft| {
+                let before = draft.household().rrset(&request.name, request.rtype);
+                if !request
+                    .condition
+                    .holds(before.and_then(as_dynamic).as_ref())
+                {
+                    let detail = "the records have changed since they were read";
+                    return Err(ChangeFailure(failure(412, detail)));
+                }
+                let after = edited(before.map(|stored| &stored.value), &request);
+                let has_changed = match before {
+                    Some(before) => (before.ttl, &before.values) != (after.ttl, &after.values),
+                    None => !after.values.is_empty(),
+                };
+                if has_changed {
+                    draft.set_records(after)?;
+                }
+                Ok(has_changed)
+            })
+            .await?;
         for source in self.config.custom_records() {
             source.catch_up().await;
         }
@@ -123,17 +124,15 @@ impl<'l> CustomRecords<'l> {
             .unzip();
         let mut report = RecordChangeReport::new(name, rtype, has_changed, item);
         if has_changed {
-            let author = &edit.author;
-            let client = edit.client.map(tracing::field::display);
             tracing::info!(
                 plugin = PLUGIN,
-                author,
-                client,
+                author = &edit.author,
+                client = edit.client.map(tracing::field::display),
                 changes = report.text,
                 "records changed"
             );
         }
-        let mut obstacles = Vec::from_iter(obstacle.flatten());
+        let mut obstacles: Vec<_> = obstacle.into_iter().flatten().collect();
         if has_changed {
             obstacles.extend(
                 self.stores

@@ -27,11 +27,11 @@ pub(crate) fn name_and_type(name: &str, rtype: &str) -> Result<(Name, Rtype), Ur
         );
         UrlParameterError::new("type", detail)
     })?;
-    let name = match name.trim().parse::<IpAddr>() {
+    let parsed = match name.trim().parse::<IpAddr>() {
         Ok(address) if rtype == Rtype::PTR => Ok(Name::reverse(address)),
         _ => domain_name(name),
     };
-    let name = name.map_err(|detail| UrlParameterError::new("name", detail))?;
+    let name = parsed.map_err(|detail| UrlParameterError::new("name", detail))?;
     Ok((name, rtype))
 }
 

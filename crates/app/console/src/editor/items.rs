@@ -121,10 +121,10 @@ pub fn describe_change(origin: &ChangeOrigin, action: &str, is_authorized: bool)
     };
     let timestamp = format_timestamp(origin.time);
     let (date, time) = timestamp.split_once('T').unwrap_or_default();
-    let client = origin
-        .client
-        .filter(|_| is_authorized)
-        .map_or_else(String::new, |address| format!(" from {address}"));
+    let client = match origin.client {
+        Some(address) if is_authorized => format!(" from {address}"),
+        _ => String::new(),
+    };
     format!("{author} {action} at {time:.5} UTC on {date}{client}")
 }
 

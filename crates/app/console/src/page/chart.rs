@@ -125,8 +125,8 @@ impl ChartPlot {
         let magnitude = 10_f64.powf((peak / 5.0).log10().floor());
         let tick = [1.0, 2.0, 5.0]
             .into_iter()
-            .map(|it| it * magnitude)
-            .find(|it| it * 5.0 >= peak)
+            .map(|step| step * magnitude)
+            .find(|step| step * 5.0 >= peak)
             .unwrap_or(10.0 * magnitude);
         let ticks = (1..5).find(|it| f64::from(*it) * tick >= peak).unwrap_or(5);
         Self {

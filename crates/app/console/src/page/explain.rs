@@ -107,10 +107,11 @@ pub(crate) fn explain_page(
         ([], Some(rcode)) => vec![format!("{rcode}, no records")],
         (records, _) => records.to_vec(),
     };
-    let blocking = explanation
-        .blocking
-        .as_ref()
-        .filter(|_| frame.rights.is_authorized());
+    let blocking = if frame.rights.is_authorized() {
+        explanation.blocking.as_ref()
+    } else {
+        None
+    };
     let remedy = blocking
         .and_then(|blocking| blocking.page_remedy.as_ref())
         .or(explanation.remedy.as_ref());

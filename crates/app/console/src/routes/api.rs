@@ -151,9 +151,12 @@ pub(crate) async fn status_with_details(
         Some(request) => lost_changes(console, request).await,
         None => Vec::new(),
     };
-    let problems = || console.members.all_problems(is_authorized);
-    let (mut status, name_counts, upstreams) =
-        console.status.collect(is_authorized, problems).await;
+    let (mut status, name_counts, upstreams) = console
+        .status
+        .collect(is_authorized, || {
+            console.members.all_problems(is_authorized)
+        })
+        .await;
     status.not_reporting = console.members.reports.not_reporting();
     status.lost_changes = lost_changes;
     if request.is_some_and(|request| request.identity.is_read_only()) {
@@ -244,7 +247,8 @@ fn list_clients(
 ) -> Result<ListPage<ClientItem>, UrlParameterError> {
     let summaries = console.view.clients.list();
     let household = console.view.household();
-    let items = (summaries.iter())
+    let items = summaries
+        .iter()
         .map(|summary| ClientItem::new(summary, &household))
         .filter(|item| item.contains(&params.text))
         .collect();

@@ -98,10 +98,12 @@ pub async fn clients_page(console: &Console, request: &AdminRequest) -> AdminRes
         .with_labels(Device::all(directory, &report.clients));
     let known = Device::all(directory, &known.unwrap_or_default().clients);
     let new = new_devices(&devices, &known);
-    let viewer = request
-        .client
-        .filter(|_| !request.is_proxied)
-        .map(|address| durable_client(&directory.by_address(address)));
+    let viewer = match request.client {
+        Some(address) if !request.is_proxied => {
+            Some(durable_client(&directory.by_address(address)))
+        }
+        _ => None,
+    };
     devices.retain(|device| device.contains(&params.text));
     order.sort(&mut devices, &new);
     let Some(list) = ListPage::paginate(devices, &params.page, |device| device.key.clone()) else {
@@ -254,11 +256,14 @@ fn new_devices(recent: &[Device], longer: &[Device]) -> BTreeSet<String> {
         .filter(has_older)
         .map(|device| &device.key)
         .collect();
-    let new = recent.iter().filter(|device| {
-        let is_unknown = !device.identity.is_name_trusted && !old.contains(&device.key);
-        is_unknown && device.queries > 0 && !old.is_empty()
-    });
-    new.map(|device| device.key.clone()).collect()
+    recent
+        .iter()
+        .filter(|device| {
+            let is_unknown = !device.identity.is_name_trusted && !old.contains(&device.key);
+            is_unknown && device.queries > 0 && !old.is_empty()
+        })
+        .map(|device| device.key.clone())
+        .collect()
 }
 
 #[cfg(test)]
@@ -270,13 +275,16 @@ mod tests {
 
     /// Returns a device for each last byte of an address, with its number of queries.
     fn devices(counts: &[(u8, u64)]) -> Vec<Device> {
-        let activity = counts.iter().map(|&(host, queries)| ClientActivity {
-            client: ClientIdentity::unnamed([192, 0, 2, host].into()),
-            queries,
-            blocked: 0,
-            idle: Duration::ZERO,
-        });
-        Device::active(&ClientDirectory::default(), &Vec::from_iter(activity))
+        let activity: Vec<_> = counts
+            .iter()
+            .map(|&(host, queries)| ClientActivity {
+                client: ClientIdentity::unnamed([192, 0, 2, host].into()),
+                queries,
+                blocked: 0,
+                idle: Duration::ZERO,
+            })
+            .collect();
+        Device::active(&ClientDirectory::default(), &activity)
     }
 
     #[test]

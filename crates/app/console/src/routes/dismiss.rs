@@ -91,13 +91,11 @@ async fn dismiss(
         number => format!("Dismissed {}.", count(number, "lost change")),
     };
     if !dismissed.is_empty() {
-        let client = request.identity.client();
-        let changes = dismissed.join(" ");
         tracing::info!(
             plugin = "console",
             author,
-            client,
-            changes,
+            client = request.identity.client(),
+            changes = dismissed.join(" "),
             "lost changes dismissed"
         );
     }

@@ -39,8 +39,10 @@ pub(crate) async fn events(
     request: &AdminRequest,
 ) -> Result<AdminResponse, RequestError> {
     let (events, receiver) = mpsc::channel(MAX_QUEUED_EVENTS);
-    let plugins = console.plugins.events.iter();
-    let offers: Vec<_> = plugins
+    let offers: Vec<_> = console
+        .plugins
+        .events
+        .iter()
         .filter_map(|plugin| plugin.events(request, &events))
         .collect();
     let plugin_kinds: Vec<_> = offers.iter().map(|offer| offer.kind).collect();

@@ -116,8 +116,10 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
     let (problems, _) = console
         .members
         .all_problems(request.identity.author().is_some());
-    let all = console.view.clusters.hosts();
-    let mut rows: Vec<_> = all
+    let mut rows: Vec<_> = console
+        .view
+        .clusters
+        .hosts()
         .into_iter()
         .map(|member| MemberLine {
             fault: fault(&member, &problems),
@@ -212,12 +214,16 @@ impl MemberActivity {
 }
 
 fn count_names(member: &MemberStatus, counts: &NameCounts) -> usize {
-    let origins = counts.origins.iter().filter(|(origin, _)| match origin {
-        RecordSourceGroup::Engine(_) => member.state == MemberState::Local,
-        RecordSourceGroup::Member(id) => **id == member.id,
-        _ => false,
-    });
-    origins.map(|(_, names)| names).sum()
+    counts
+        .origins
+        .iter()
+        .filter(|(origin, _)| match origin {
+            RecordSourceGroup::Engine(_) => member.state == MemberState::Local,
+            RecordSourceGroup::Member(id) => **id == member.id,
+            _ => false,
+        })
+        .map(|(_, names)| names)
+        .sum()
 }
 
 fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'static str> {

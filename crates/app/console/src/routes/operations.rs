@@ -38,22 +38,37 @@ fn built_in() -> Vec<Operation> {
         .with_body::<NewPassword>()
         .authorized(),
         Operation::list::<TokenItem>("/tokens", "The named tokens").authorized(),
-        Operation::new::<TokenChange>("post", "/tokens/add", "Makes a token, and returns its secret")
-            .parameters::<NewTokenParameters>()
-            .authorized(),
+        Operation::new::<TokenChange>(
+            "post",
+            "/tokens/add",
+            "Makes a token, and returns its secret",
+        )
+        .parameters::<NewTokenParameters>()
+        .authorized(),
         Operation::new::<TokenChange>("post", "/tokens/remove", "Removes a token on all members")
             .parameters::<TokenParameters>()
             .authorized(),
-        Operation::new::<Backup>("get", "/backup", "A backup of the settings and the dynamic zones").authorized(),
+        Operation::new::<Backup>(
+            "get",
+            "/backup",
+            "A backup of the settings and the dynamic zones",
+        )
+        .authorized(),
         Operation::new::<RestoreReport>(
             "post",
             "/restore",
-            "Restores a backup; the body may also be a Teleporter archive of Pi-hole or AdGuardHome.yaml",
+            "Restores a backup; the body may also be a Teleporter archive of Pi-hole or \
+             AdGuardHome.yaml",
         )
         .typed_query("dry_run", "Whether to only report the changes", &flag)
         .with_body::<Backup>()
         .authorized(),
-        Operation::new::<DismissalReport>("post", "/dismiss", "Dismisses the changes of the settings that have lost").authorized(),
+        Operation::new::<DismissalReport>(
+            "post",
+            "/dismiss",
+            "Dismisses the changes of the settings that have lost",
+        )
+        .authorized(),
         Operation::list::<NameChangeItem>(
             "/changes",
             "The names that were added or removed most recently",
@@ -76,7 +91,8 @@ fn built_in() -> Vec<Operation> {
         Operation::new::<CacheFlushReport>(
             "post",
             "/flush",
-            "Removes a name from the caches of all members; from the host itself, or with the token",
+            "Removes a name from the caches of all members; from the host itself, or with the \
+             token",
         )
         .query("name", "The name")
         .required()

@@ -164,7 +164,7 @@ pub(crate) async fn show_explain(console: &Console, request: &AdminRequest) -> A
                 .plugins
                 .controls
                 .iter()
-                .filter_map(|it| it.explain_actions(&explanation, request))
+                .filter_map(|plugin| plugin.explain_actions(&explanation, request))
                 .collect();
             let frame = console.page_layout(request);
             let clients = match frame.rights.is_authorized() && console.view.clients.is_maintained()
@@ -253,8 +253,9 @@ fn source_lines(
             .map_or_else(|| count(zone.records, "record"), str::to_owned);
         (format!("Zone {}", zone.apex), summary)
     }));
-    let copies = status.etcd.iter();
-    others.extend(copies.map(|it| (format!("etcd {}", it.name), it.brief())));
+    for etcd in &status.etcd {
+        others.push((format!("etcd {}", etcd.name), etcd.brief()));
+    }
     if others.len() > MAX_SOURCE_LINES {
         let more = others.split_off(MAX_SOURCE_LINES - 1).len();
         others.push((count(more, "more source"), String::new()));

@@ -44,8 +44,8 @@ pub(crate) async fn set_password(
     };
     let password = password::read_password(&request.body)?;
     let author = author.to_string();
-    let stored = store_password(console, password, &author, request, false);
-    Ok(stored.await?.1)
+    let (_, change) = store_password(console, password, &author, request, false).await?;
+    Ok(change)
 }
 
 /// Stores a password, and adds to the report what the other members say.

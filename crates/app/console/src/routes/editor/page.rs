@@ -81,8 +81,12 @@ fn record_edit_page(
         ..wanted.clone()
     };
     let commands = (!rights.is_authorized()).then(|| {
-        let values = set.rrset.borrowed().rdata();
-        let values = Vec::from_iter(values.map(|it| exact_value(set.rtype(), it)));
+        let values: Vec<_> = set
+            .rrset
+            .borrowed()
+            .rdata()
+            .map(|rdata| exact_value(set.rtype(), rdata))
+            .collect();
         let ttl = &form.ttl;
         let own = std::slice::from_ref(&form.value);
         [
@@ -223,7 +227,7 @@ fn record_failure_page(
         summary: summary.unwrap_or_default(),
         notice: detail,
         // A form with an old version would only fail again.
-        form: form.filter(|_| status != 412),
+        form: if status == 412 { None } else { form },
         commands: None,
         back: "records".to_owned(),
     });
@@ -249,11 +253,12 @@ impl RecordForm {
         &self,
         target: &RrsetTarget<'_>,
     ) -> Result<(EditAction, VersionCondition), RequestError> {
-        let ttl = Some(self.ttl.trim())
+        let typed_ttl = Some(self.ttl.trim())
             .filter(|text| !text.is_empty())
             .map(str::parse)
-            .transpose();
-        let ttl = input::ttl(ttl.map_err(|_| input::invalid_ttl())?)?;
+            .transpose()
+            .map_err(|_| input::invalid_ttl())?;
+        let ttl = input::ttl(typed_ttl)?;
         let new = || input::values("value", target.rtype, std::slice::from_ref(&self.value));
         let old = || target.find_value(&self.id).map(|(_, rdata)| vec![rdata]);
         let unchanged = VersionCondition::OneOf(vec![self.version.clone()]);
@@ -262,12 +267,12 @@ impl RecordForm {
                 (new()?, Vec::new(), VersionCondition::None)
             }
             RecordFormAction::Replace => {
-                let all = |set: DynamicRrset| set.rrset.borrowed().rdata().map(Vec::from).collect();
-                (
-                    new()?,
-                    target.rrset()?.map(all).unwrap_or_default(),
-                    unchanged,
-                )
+                let add = new()?;
+                let remove = match target.rrset()? {
+                    Some(set) => set.rrset.borrowed().rdata().map(Vec::from).collect(),
+                    None => Vec::new(),
+                };
+                (add, remove, unchanged)
             }
             RecordFormAction::Save => (new()?, old()?, unchanged),
             RecordFormAction::Delete => (Vec::new(), old()?, VersionCondition::None),
@@ -303,8 +308,12 @@ impl RrsetTarget<'_> {
     /// Returns the RRset, and its value with the given [`value_id`].
     fn find_value(&self, id: &str) -> Result<(DynamicRrset, Vec<u8>), RequestError> {
         let found = self.rrset()?.and_then(|set| {
-            let is_wanted = |rdata: &&[u8]| value_id(&value_text(self.rtype, rdata)) == id;
-            let rdata = set.rrset.borrowed().rdata().find(is_wanted)?.to_vec();
+            let rdata = set
+                .rrset
+                .borrowed()
+                .rdata()
+                .find(|rdata| value_id(&value_text(self.rtype, rdata)) == id)?
+                .to_vec();
             Some((set, rdata))
         });
         found.ok_or_else(|| RequestError::Server {
@@ -316,10 +325,11 @@ impl RrsetTarget<'_> {
 
 /// Returns a `portolan record` command that is safe to paste into a shell.
 fn command(action: &str, name: &str, rtype: &str, values: &[String]) -> String {
-    let words = [name, rtype]
+    let words: Vec<_> = [name, rtype]
         .into_iter()
-        .chain(values.iter().map(String::as_str));
-    let words = Vec::from_iter(words.map(shell_word));
+        .chain(values.iter().map(String::as_str))
+        .map(shell_word)
+        .collect();
     let has_dash = name.starts_with('-') || values.iter().any(|it| it.starts_with('-'));
     let separator = if has_dash { " --" } else { "" };
     format!("portolan record {action}{separator} {}", words.join(" "))

@@ -53,8 +53,10 @@ pub(super) fn get_rrset(
         let name = display_name(&target.name);
         let rtype = type_name(target.rtype);
         let detail = format!("{name} has no dynamic {rtype} records");
-        let status = 404;
-        return Err(RequestError::Server { status, detail });
+        return Err(RequestError::Server {
+            status: 404,
+            detail,
+        });
     };
     let is_authorized = request.identity.author().is_some();
     let item = target.item(&set, is_authorized);
@@ -109,8 +111,10 @@ fn replacement(target: &RrsetTarget<'_>, body: &str) -> Result<EditAction, UrlPa
         let detail = "is empty; use DELETE to remove all records";
         return Err(UrlParameterError::predicate("values", detail));
     }
-    let current = || target.rrset().ok()?;
-    let ttl = input::ttl(body.ttl)?.or_else(|| Some(current()?.rrset.ttl()));
+    let ttl = input::ttl(body.ttl)?.or_else(|| {
+        let current = target.rrset().ok().flatten()?;
+        Some(current.rrset.ttl())
+    });
     Ok(EditAction::Set {
         ttl: ttl.unwrap_or(input::DEFAULT_TTL),
         values: input::values("values", target.rtype, &body.values)?,
