@@ -46,9 +46,18 @@ impl BindAddressWatcher {
     /// Starts watching the host's addresses for the `bind` directives of `config`, which has just
     /// been applied.
     pub(crate) fn follow(&mut self, config: &ValidatedConfig) {
-        let can_change = config.blocks.iter().flat_map(|block| &block.bind).flat_map(|bind| &bind.addresses).any(|target| {
-            !matches!(target, BindTarget::Address { address, scope: None } if address.is_unspecified())
-        });
+        let can_change = config
+            .blocks
+            .iter()
+            .flat_map(|block| &block.bind)
+            .flat_map(|bind| &bind.addresses)
+            .any(|target| match target {
+                BindTarget::Address {
+                    address,
+                    scope: None,
+                } => !address.is_unspecified(),
+                _ => true,
+            });
         self.config = can_change.then(|| Arc::new(config.clone()));
         self.due = next_tick(now(), CHECK_INTERVAL);
         self.reporter.clear(problems::BIND_FAILED, "");
@@ -152,7 +161,12 @@ pub(crate) fn warnings(bind: &[Located<BindDirective>]) -> Vec<String> {
     inspect(bind, &interfaces)
         .into_iter()
         .filter(|problem| problem.kind != problems::NO_LISTENER)
-        .map(|it| format!("the server would wait for {}. {}", it.subject, it.title))
+        .map(|problem| {
+            format!(
+                "the server would wait for {}. {}",
+                problem.subject, problem.title
+            )
+        })
         .collect()
 }
 
@@ -191,7 +205,7 @@ fn inspect(bind: &[Located<BindDirective>], interfaces: &[HostInterfaceAddress])
             found.extend(problem);
         }
     }
-    if let Some(first) = bind.first().filter(|_| !is_reachable) {
+    if !is_reachable && let Some(first) = bind.first() {
         let missing: Vec<_> = found.iter().map(|it| it.subject.clone()).collect();
         found.push(problems::no_listener(&missing, &first.position));
     }

@@ -71,15 +71,16 @@ async fn run(
     let problems = ProblemReporter::new();
     loop {
         // The cache must learn of a suspend even if nothing is stored.
-        let (time, is_needed) = (time_of_day(), *need.borrow());
-        let problem = in_doubt(time).filter(|_| is_needed);
+        let time = time_of_day();
+        let is_needed = *need.borrow();
+        let problem = if is_needed { in_doubt(time) } else { None };
         for kind in [CLOCK_BEHIND, CLOCK_AHEAD] {
             problems.replace(kind, problem.clone().filter(|problem| problem.kind == kind));
         }
         let has_doubt_ended =
             std::mem::replace(&mut was_in_doubt, problem.is_some()) && problem.is_none();
         let is_due = is_needed && (has_doubt_ended || next_save <= now());
-        if let Some(trusted) = trusted_time().filter(|_| is_due) {
+        if is_due && let Some(trusted) = trusted_time() {
             next_save = now() + SAVE_INTERVAL;
             let file = Arc::clone(&file);
             // The stores report a disk that cannot be written, and an older time is still a lower bound.
@@ -98,11 +99,19 @@ fn in_doubt(time: TimeOfDay) -> Option<Problem> {
     let problem = match time.clock < remembered {
         true => Problem::new(CLOCK_BEHIND, "", "The clock of this host is behind.")
             .with_remedy("Set the clock, or check that the host reaches a time server."),
-        false => Problem::new(CLOCK_AHEAD, "", "The clock of this host has skipped more than a day.")
-            .with_remedy("If it is right, as after a long stop, do nothing: it is believed once a time server or another member confirms it, or after an hour. Otherwise set it."),
+        false => Problem::new(
+            CLOCK_AHEAD,
+            "",
+            "The clock of this host has skipped more than a day.",
+        )
+        .with_remedy(
+            "If it is right, as after a long stop, do nothing: it is believed once a time server \
+             or another member confirms it, or after an hour. Otherwise set it.",
+        ),
     };
     Some(problem.with_detail(format!(
-        "It shows {clock}, and the latest time that the server trusts is {known}. Until they agree, a group \
-         is offline if either time says so, and the query log expires by the earlier one."
+        "It shows {clock}, and the latest time that the server trusts is {known}. Until they \
+         agree, a group is offline if either time says so, and the query log expires by the \
+         earlier one."
     )))
 }

@@ -134,8 +134,8 @@ impl MemberSetup {
         let is_member = config
             .blocks
             .iter()
-            .flat_map(|it| &it.docker_cluster)
-            .any(|it| crate::clusters::identity(it).is_some());
+            .flat_map(|block| &block.docker_cluster)
+            .any(|directive| crate::clusters::identity(directive).is_some());
         if !is_member || config.blocks.iter().all(|it| it.forward.is_empty()) {
             return None;
         }
@@ -186,16 +186,17 @@ impl MemberSetup {
         };
         let is_compared: Vec<bool> = listing.sources().map(is_compared).collect();
         listing.for_each(|name, rows| {
-            let addresses = rows
+            // Several blocks may read the same file.
+            let addresses: BTreeSet<_> = rows
                 .values()
                 .filter(|(source, _)| is_compared.get(*source) == Some(&true))
                 .filter_map(|(_, value)| match value {
                     Rdata::A(address) => Some(address.to_string()),
                     Rdata::Aaaa(address) => Some(address.to_string()),
                     _ => None,
-                });
-            // Several blocks may read the same file.
-            for address in addresses.collect::<BTreeSet<_>>() {
+                })
+                .collect();
+            for address in addresses {
                 if let Ok(name) = Name::from_wire(name) {
                     self.hosts.insert(hosts_entry(&name.to_string(), &address));
                 }

@@ -41,10 +41,14 @@ pub(crate) fn note_start(directory: &StateDirectory) -> Option<Problem> {
     let count = crashes.restarts.len();
     (count >= MIN_CRASHES).then(|| {
         Problem::new(REPEATED_CRASHES, "", "The server keeps crashing.")
-            .with_detail(format!("It has ended {count} times without a clean stop, in the hour before this start."))
+            .with_detail(format!(
+                "It has ended {count} times without a clean stop, in the hour before this \
+                 start."
+            ))
             .with_remedy(
-                "Read the end of each run in the log. If there is no error, the kernel has probably killed it: \
-                 check dmesg, and raise the memory limit. A clean restart clears this problem.",
+                "Read the end of each run in the log. If there is no error, the kernel has \
+                 probably killed it: check dmesg, and raise the memory limit. A clean restart \
+                 clears this problem.",
             )
             .with_lifetime(PERIOD)
     })

@@ -103,9 +103,8 @@ impl ConfigGeneration {
             // A source that misses the deadline is served once it has loaded.
             drop(timeout_at(deadline, source.loaded()).await);
             // The new source may replace one that still serves the file.
-            if let Some(path) = source
-                .oversized_file()
-                .filter(|_| !self.retained.sources.all().is_empty())
+            if let Some(path) = source.oversized_file()
+                && !self.retained.sources.all().is_empty()
             {
                 anyhow::bail!(
                     "not enough memory to load {path} beside the running configuration: raise the memory limit, or restart the server"
@@ -170,8 +169,9 @@ impl ConfigGeneration {
             .sources
             .all()
             .iter()
-            .map(RunningRecordSource::info);
-        services.active_config.replace(blocks, sources.collect());
+            .map(RunningRecordSource::info)
+            .collect();
+        services.active_config.replace(blocks, sources);
         clients.start(services, &self.tasks);
         comparison::start(setup, services, &self.tasks);
         pools::hand_over(
@@ -203,10 +203,8 @@ impl ConfigGeneration {
         if settings.is_none() {
             return wan.update_records("", &[]);
         }
-        let (table, layout) = (
-            Arc::clone(&services.table),
-            Arc::clone(&services.active_config.load()),
-        );
+        let table = Arc::clone(&services.table);
+        let layout = Arc::clone(&services.active_config.load());
         let work = wan::track_records(wan.clone(), table, services.sources.builder.clone(), layout);
         self.tasks.spawn(work);
     }

@@ -83,9 +83,11 @@ impl RuleBasedQueryLogger {
 impl QueryLog for RuleBasedQueryLogger {
     fn log(&self, event: &QueryEvent<'_>) {
         let qname = &event.query.qname;
-        let is_match =
-            |rule: &&CompiledQueryLogRule| rule.names.iter().any(|name| qname.is_within(name));
-        let Some(rule) = self.rules.iter().find(is_match) else {
+        let matching = self
+            .rules
+            .iter()
+            .find(|rule| rule.names.iter().any(|name| qname.is_within(name)));
+        let Some(rule) = matching else {
             return;
         };
         let response = response_type(event);

@@ -106,8 +106,9 @@ impl NetworkMonitor {
             .filter_map(|target| match target {
                 BindTarget::Address { address, .. } => Some(*address),
                 BindTarget::Interface(_) => None,
-            });
-        self.bound.send_replace(bound.collect());
+            })
+            .collect();
+        self.bound.send_replace(bound);
     }
 
     /// Returns the set of clients that share a network with this host.

@@ -62,9 +62,11 @@ pub(crate) fn dns_error(
         return locations.inherited_socket_error(error, bound);
     }
     let is_taken = error.source.kind() == ErrorKind::AddrInUse && error.addr.port == DNS_PORT;
-    let sockets = || std::fs::read_to_string(PROC_NET_UDP).unwrap_or_default();
-    if is_taken && only_resolved_listens(&sockets()) {
-        return locations.resolved_error(error, RESOLVED_STUB_ADDRS[0]);
+    if is_taken {
+        let sockets = std::fs::read_to_string(PROC_NET_UDP).unwrap_or_default();
+        if only_resolved_listens(&sockets) {
+            return locations.resolved_error(error, RESOLVED_STUB_ADDRS[0]);
+        }
     }
     locations.dns_error(error)
 }

@@ -183,8 +183,12 @@ pub fn serve(options: &ServerOptions, plugins: &[PluginFactory]) -> anyhow::Resu
 /// Returns the DNS ports in the order of their blocks, or 0 if there is none. The command socket
 /// and the default state directory are named after one.
 fn dns_ports(config: &ValidatedConfig) -> Vec<u16> {
-    let keys = config.blocks.iter().flat_map(|block| &block.value.keys);
-    let mut ports = Vec::from_iter(keys.map(|key| key.value.port));
+    let mut ports: Vec<_> = config
+        .blocks
+        .iter()
+        .flat_map(|block| &block.value.keys)
+        .map(|key| key.value.port)
+        .collect();
     ports.dedup();
     if ports.is_empty() { vec![0] } else { ports }
 }
@@ -350,11 +354,10 @@ impl Supervisor {
             .map_err(|error| locations.admin_error(error))
             .and_then(|admin| {
                 let server = &self.services.server;
-                let dns = server.prepare(routings);
-                Ok((
-                    dns.map_err(|error| port_conflict::dns_error(server, locations, &error))?,
-                    admin,
-                ))
+                let dns = server
+                    .prepare(routings)
+                    .map_err(|error| port_conflict::dns_error(server, locations, &error))?;
+                Ok((dns, admin))
             });
         let (dns, mut admin) = match bound {
             Ok(bound) => bound,
@@ -417,7 +420,8 @@ impl Supervisor {
             PrivilegeDropResult::Dropped if self.was_file => self.check_access().await,
             PrivilegeDropResult::Dropped => {}
             PrivilegeDropResult::StillRoot { error, user } => {
-                self.problems.raise_with(problems::running_as_root(&error, &user), |problem| {
+                let problem = problems::running_as_root(&error, &user);
+                self.problems.raise_with(problem, |problem| {
                     tracing::warn!(
                         problem = problem.kind.code,
                         "staying root: {error:#} (in a container: cap_add SETUID and SETGID, or \
@@ -467,7 +471,8 @@ impl Supervisor {
                     }
                     () = &mut inspection => {
                         let mut interval = inspect::MIN_INTERVAL;
-                        waiting = signals.until_stop(async { interval = self.inspect().await }).await;
+                        let checks = async { interval = self.inspect().await };
+                        waiting = signals.until_stop(checks).await;
                         inspection.set(tick(interval));
                         continue;
                     }
@@ -528,10 +533,16 @@ impl Supervisor {
         let Some(limit) = self.shutdown_timeout else {
             return stopping.await;
         };
-        tokio::time::timeout(limit, stopping).await.unwrap_or_else(|_| {
-            tracing::warn!(timeout = %GoDuration(limit), "shutdown timeout exceeded, forcing exit");
-            ExitCode::SUCCESS
-        })
+        match tokio::time::timeout(limit, stopping).await {
+            Ok(code) => code,
+            Err(_) => {
+                tracing::warn!(
+                    timeout = %GoDuration(limit),
+                    "shutdown timeout exceeded, forcing exit"
+                );
+                ExitCode::SUCCESS
+            }
+        }
     }
 
     /// Shuts down in order: reports not ready, waits for the lame-duck time, then drains the

@@ -43,8 +43,9 @@ impl AwaitedRecordSources {
 
     /// Returns the block's startup state, and spawns a task that advances it as the sources load.
     pub(crate) fn track(mut self, tasks: &Tasks) -> BlockStartup {
-        let Some(began) = self.began.filter(|_| !self.have_listed()) else {
-            return BlockStartup::default();
+        let began = match self.began {
+            Some(began) if !self.have_listed() => began,
+            _ => return BlockStartup::default(),
         };
         let progress = SourceStartupProgress::begin(began + FIRST_LOAD_TIMEOUT);
         let startup = BlockStartup {

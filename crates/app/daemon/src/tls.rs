@@ -26,8 +26,9 @@ pub(crate) fn serve(
     let stores = directive
         .certificates
         .iter()
-        .map(|it| watcher.watch(it.clone(), is_running));
-    let mut tls = ServerTls::new(stores.collect::<Result<_, _>>()?, client_auth(directive)?)?;
+        .map(|files| watcher.watch(files.clone(), is_running))
+        .collect::<Result<_, _>>()?;
+    let mut tls = ServerTls::new(stores, client_auth(directive)?)?;
     if let Some(path) = &directive.keylog {
         let file = watcher.key_file(path);
         tls.log_keys(file.with_context(|| format!("keylog {}", path.display()))?);

@@ -45,10 +45,11 @@ pub(crate) async fn track_records(
     builder
         .add_observer(Arc::<TableChangeNotifier>::downgrade(&changes))
         .await;
-    let mut before = None::<Arc<TableSnapshot>>;
-    let mut records = Vec::<PublicAddressRecord>::new();
+    let mut before: Option<Arc<TableSnapshot>> = None;
+    let mut records: Vec<PublicAddressRecord> = Vec::new();
     loop {
-        let (now, public) = (table.load_full(), *wan.public().borrow());
+        let now = table.load_full();
+        let public = *wan.public().borrow();
         now.changes_since(before.as_deref(), |name| {
             records.retain(|it| it.name.as_wire() != name);
             if records.len() < MAX_RECORDS
@@ -73,8 +74,12 @@ fn find(
     let entries = snapshot.find(name.as_wire());
     let mut records = Vec::new();
     for block in &layout.blocks {
-        let sets = block.layers.iter().flat_map(|it| entries.rrsets(it.layer));
-        for set in sets.filter(|set| matches!(set.rtype(), Rtype::A | Rtype::AAAA)) {
+        let sets = block
+            .layers
+            .iter()
+            .flat_map(|local| entries.rrsets(local.layer))
+            .filter(|set| matches!(set.rtype(), Rtype::A | Rtype::AAAA));
+        for set in sets {
             let address = set
                 .rdata()
                 .filter_map(address_from_rdata)

@@ -30,8 +30,8 @@ pub(super) fn interface_missing(name: &str, bind: &SourcePosition) -> Problem {
     )
     .with_detail("Queries are answered on the interface as soon as it exists and has an address.")
     .with_remedy(format!(
-        "Unless the interface is still to come, replace {name} with a name from `ip -brief link`, in \
-         the variable BIND or else in the bind directive at {bind}."
+        "Unless the interface is still to come, replace {name} with a name from `ip -brief link`, \
+         in the variable BIND or else in the bind directive at {bind}."
     ))
     .with_plugin("bind")
     .with_zone(&".")

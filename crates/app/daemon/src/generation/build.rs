@@ -129,8 +129,8 @@ impl<'a> ConfigGenerationBuilder<'a> {
         let sources = local.running(&before.sources, &self.next.retained.sources);
         let gateways = sources
             .iter()
-            .filter_map(|it| it.kubernetes().cloned())
-            .filter(|it| !it.config().publish_only)
+            .filter_map(|source| source.kubernetes().cloned())
+            .filter(|gateway| !gateway.config().publish_only)
             .collect();
         let pools = sources
             .iter()
@@ -171,7 +171,9 @@ impl<'a> ConfigGenerationBuilder<'a> {
         let tasks = &self.next.tasks;
         let mut pipeline =
             ServerBlockPipeline::new(block, counters, &zone_context, names, tasks).await?;
-        (self.services.plugins).connect(&mut for_plugins, &pipeline.active_zones);
+        self.services
+            .plugins
+            .connect(&mut for_plugins, &pipeline.active_zones);
         let mut added = for_plugins.additions;
         pipeline
             .handlers
@@ -273,7 +275,11 @@ impl<'a> ConfigGenerationBuilder<'a> {
         plugin_logs: Vec<Box<dyn QueryLog>>,
     ) -> ServerBlockTelemetry {
         let errors = block.errors.as_ref().map(|it| self.error_reporter(it));
-        let clients = Some(&self.services.clients).filter(|_| self.next.clients.observes(block));
+        let clients = self
+            .next
+            .clients
+            .observes(block)
+            .then_some(&self.services.clients);
         let log = QueryLogs::new(block, clients, plugin_logs);
         ServerBlockTelemetry {
             log: log.map(|log| Arc::new(log) as Arc<_>),
@@ -286,14 +292,11 @@ impl<'a> ConfigGenerationBuilder<'a> {
     }
 
     async fn resolver(&mut self, block: &ServerBlock) -> anyhow::Result<Option<Resolver>> {
-        let before = &self.before.caches;
-        let next = &mut self.next.retained.caches;
-        let previous = Arc::clone(&self.predecessors);
         upstreams::resolver(
             block,
-            previous,
-            before,
-            next,
+            Arc::clone(&self.predecessors),
+            &self.before.caches,
+            &mut self.next.retained.caches,
             self.services,
             &self.next.tasks,
         )
@@ -327,8 +330,11 @@ impl<'a> ConfigGenerationBuilder<'a> {
             let location = ConfigLocation::directive("prometheus", prometheus);
             add(&prometheus.value.address, EndpointKind::Metrics, location);
         }
-        let mut plugins = block.plugins.iter();
-        if let Some((port, directive)) = plugins.find_map(|it| Some((it.effects.admin_port?, it))) {
+        let admin_port = block
+            .plugins
+            .iter()
+            .find_map(|plugin| Some((plugin.effects.admin_port?, plugin)));
+        if let Some((port, directive)) = admin_port {
             let address = config::ListenAddress::any(port);
             for serves in [
                 EndpointKind::Health,

@@ -57,9 +57,9 @@ impl ClientDirectoryPlan {
     ) {
         let is_reverse = |zone: &&Name| zone.labels().last().is_none_or(|top| top == b"arpa");
         let keys: Vec<Name> = block.zones().filter(is_reverse).cloned().collect();
-        if let Some(instance) = instances
-            .first()
-            .filter(|_| self.is_needed && !keys.is_empty())
+        if self.is_needed
+            && !keys.is_empty()
+            && let Some(instance) = instances.first()
         {
             self.blocks.push(ReverseLookupBlock {
                 instance: Arc::clone(instance),
@@ -101,9 +101,9 @@ impl ClientDirectoryPlan {
         let engines = active
             .engines()
             .map(|engine| engine.watcher.clone())
-            .filter(|engine| engine.config.is_local());
-        let follow = containers::follow(directory.clone(), engines.collect());
-        tasks.spawn(follow);
+            .filter(|engine| engine.config.is_local())
+            .collect();
+        tasks.spawn(containers::follow(directory.clone(), engines));
     }
 }
 

@@ -53,13 +53,13 @@ impl ListenerSetup {
                          to one of them"
                     )
                 })?;
-                let location = || ConfigLocation::directive("tls", directive).to_string();
                 settings.tls = tls::serve(directive, watcher, running.contains(&addr))
-                    .with_context(location)?;
-                let tls = settings.tls.as_ref().filter(|_| serves_root(addr, &blocks));
-                designated.extend(
-                    tls.and_then(|tls| DesignatedResolver::advertised(directive, addr, tls)),
-                );
+                    .with_context(|| ConfigLocation::directive("tls", directive).to_string())?;
+                if let Some(tls) = &settings.tls
+                    && serves_root(addr, &blocks)
+                {
+                    designated.extend(DesignatedResolver::advertised(directive, addr, tls));
+                }
             }
             let sockets = first(&blocks, |block| &block.multisocket)
                 .map(|it| it.value)
@@ -82,13 +82,14 @@ impl ListenerSetup {
         zones: &[Name],
         stages: &[Arc<dyn QueryStage>],
     ) -> Vec<Arc<dyn QueryStage>> {
-        self.discovery
-            .clone()
-            .filter(|_| zones.iter().any(Name::is_root))
-            .map(|stage| stage as Arc<dyn QueryStage>)
-            .into_iter()
-            .chain(stages.iter().cloned())
-            .collect()
+        let mut all = Vec::new();
+        if let Some(discovery) = &self.discovery
+            && zones.iter().any(Name::is_root)
+        {
+            all.push(Arc::clone(discovery) as Arc<dyn QueryStage>);
+        }
+        all.extend_from_slice(stages);
+        all
     }
 
     /// Applies a listener's socket options and settings to its routing.
@@ -155,12 +156,13 @@ fn settings(scheme: ServerBlockScheme, blocks: &[&ServerBlock]) -> ListenerSetti
 }
 
 fn rate_limiter(blocks: &[&ServerBlock], services: &SharedServices) -> Arc<RateLimiter> {
-    let blocks = blocks
+    let limits: Vec<_> = blocks
         .iter()
-        .map(|block| (block.zones().collect(), &block.rrl[..]));
+        .map(|block| (block.zones().collect(), &block.rrl[..]))
+        .collect();
     Arc::new(RateLimiter::new(
         AllowedClients::local(services.sources.network.neighbors()),
-        &blocks.collect::<Vec<_>>(),
+        &limits,
         services.server_families.clone(),
     ))
 }

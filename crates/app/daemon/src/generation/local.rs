@@ -56,9 +56,8 @@ impl ServerBlockSources {
                 next,
                 services,
             )
-            .await;
-            let location = || ConfigLocation::at(config.plugin(), config.position()).to_string();
-            let layer = layer.with_context(location)?;
+            .await
+            .with_context(|| ConfigLocation::at(config.plugin(), config.position()).to_string())?;
             let network = &services.sources.network;
             all.push(layer);
             next.retained.layers.insert(key, layer);
@@ -86,9 +85,10 @@ impl ServerBlockSources {
         kept: &'s RecordSourceSet,
         new: &'s RecordSourceSet,
     ) -> Vec<&'s RunningRecordSource> {
-        let find =
-            |layer: &TableLayerId| kept.with_layer(*layer).or_else(|| new.with_layer(*layer));
-        self.sources.iter().filter_map(find).collect()
+        self.sources
+            .iter()
+            .filter_map(|layer| kept.with_layer(*layer).or_else(|| new.with_layer(*layer)))
+            .collect()
     }
 }
 

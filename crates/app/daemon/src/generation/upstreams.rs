@@ -39,7 +39,7 @@ impl RetainedCaches {
         self.0
             .values()
             .flatten()
-            .map(|it| Arc::clone(&it.cache))
+            .map(|kept| Arc::clone(&kept.cache))
             .collect()
     }
 
@@ -58,8 +58,14 @@ impl RetainedCaches {
 /// new configuration may inherit.
 pub(super) fn predecessors(services: &SharedServices) -> Arc<forward::PreviousForwardStanzas> {
     let layout = services.active_config.load();
-    let resolvers = layout.blocks.iter().flat_map(|block| &block.resolver);
-    Arc::new(resolvers.flat_map(|it| it.stanzas()).cloned().collect())
+    let stanzas = layout
+        .blocks
+        .iter()
+        .flat_map(|block| &block.resolver)
+        .flat_map(|resolver| resolver.stanzas())
+        .cloned()
+        .collect();
+    Arc::new(stanzas)
 }
 
 /// Builds the cache and upstreams of a block, which run until `tasks` are cancelled. The cache is
@@ -100,12 +106,15 @@ pub(super) async fn resolver(
     let starting = async move { forward::UnstartedForwardStanza::start(stanzas, &previous).await };
     let stanzas = services.queries.spawn(starting).await?;
     let cache = block.cache.as_ref().map(|directive| {
-        let forwards = block.forward.iter();
         let key = CacheIdentity {
             zones,
             view: block.view_name().to_owned(),
             directive: directive.value.clone(),
-            forwards: forwards.map(|forward| forward.value.clone()).collect(),
+            forwards: block
+                .forward
+                .iter()
+                .map(|forward| forward.value.clone())
+                .collect(),
         };
         let cache = cache(&key, block, before, &context);
         next.insert(key, Arc::clone(&cache));
@@ -122,7 +131,9 @@ fn cache(
     before: &RetainedCaches,
     context: &forward::ForwardContext,
 ) -> Arc<forward::ResponseCache> {
-    if let Some(kept) = before.get(key).filter(|_| !key.directive.flush_on_reload) {
+    if !key.directive.flush_on_reload
+        && let Some(kept) = before.get(key)
+    {
         return Arc::clone(kept);
     }
     let port = block.keys.first().map_or(0, |key| key.value.port);

@@ -13,8 +13,10 @@ pub(crate) fn keys(config: &ValidatedConfig) -> Arc<TsigKeyring> {
         .blocks
         .iter()
         .filter_map(|block| block.tsig.as_ref())
-        .flat_map(|tsig| &tsig.keys);
-    Arc::new(keys.map(|key| key.value.clone()).collect())
+        .flat_map(|tsig| &tsig.keys)
+        .map(|key| key.value.clone())
+        .collect();
+    Arc::new(keys)
 }
 
 /// Returns the TSIG verifier of a block that contains the directive or refers to a key, otherwise

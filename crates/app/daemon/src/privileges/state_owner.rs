@@ -27,7 +27,8 @@ const HANDLE: OFlags = OFlags::PATH.union(OFlags::NOFOLLOW).union(OFlags::CLOEXE
 /// directory reports what is left.
 pub(super) fn take_over(path: &Path, subdirectories: &[&str]) {
     // A trailing slash would make the system follow a link.
-    let result = take_directory(&PathBuf::from_iter(path.components()), subdirectories);
+    let normalized: PathBuf = path.components().collect();
+    let result = take_directory(&normalized, subdirectories);
     let path = path.display();
     match result {
         Ok(0) => {}

@@ -171,9 +171,8 @@ impl Supervisor {
             let problem = problems::admin_port_unavailable(&address, &error);
             self.problems.raise_with(problem, |problem| {
                 let error = error.to_string().replace('\n', "; ");
-                let problem = problem.kind.code;
                 tracing::error!(
-                    problem,
+                    problem = problem.kind.code,
                     "{error}; trying again every {ADMIN_RETRY_INTERVAL:?}"
                 );
             });
@@ -183,7 +182,8 @@ impl Supervisor {
             self.problems
                 .raise_with(problems::no_version_endpoint(&addr, &cause), |problem| {
                     let is_default = problem.kind == problems::VERSION_PORT_TAKEN;
-                    let (problem, hint) = (problem.kind.code, &problem.remedy);
+                    let hint = &problem.remedy;
+                    let problem = problem.kind.code;
                     let message = "version endpoint cannot listen";
                     match is_default {
                         true => tracing::info!(addr, cause, problem, hint, "{message}"),

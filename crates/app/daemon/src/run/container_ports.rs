@@ -63,18 +63,20 @@ const PAUSE: Duration = Duration::from_millis(100);
 impl ReservedPorts {
     /// Reads the stored ports. This blocks.
     pub(super) fn read(directory: &StateDirectory, now: Instant) -> Self {
-        let stored = file(directory).read().unwrap_or_default().into_iter();
-        let ports = stored.map(|(address, StoredPort { container, hours })| {
-            let used_until = now + Duration::from_hours(hours.into()).min(USE_TIME);
-            (
-                address,
-                Reservation {
-                    container,
-                    used_until,
-                    expires: now,
-                },
-            )
-        });
+        let stored = file(directory).read().unwrap_or_default();
+        let ports = stored
+            .into_iter()
+            .map(|(address, StoredPort { container, hours })| {
+                let used_until = now + Duration::from_hours(hours.into()).min(USE_TIME);
+                (
+                    address,
+                    Reservation {
+                        container,
+                        used_until,
+                        expires: now,
+                    },
+                )
+            });
         Self {
             ports: ports.collect(),
             is_known: false,
@@ -112,7 +114,7 @@ impl ReservedPorts {
             sleep(RELOAD_PAUSE).await;
         }
         let mut stored = self.stored(now());
-        let uptime_of_engines = uptime().filter(|_| !engines.is_empty());
+        let uptime_of_engines = if engines.is_empty() { None } else { uptime() };
         let expires =
             now() + RESERVATION_TIME.saturating_sub(uptime_of_engines.unwrap_or(Duration::MAX));
         self.ports
@@ -178,9 +180,10 @@ impl ReservedPorts {
                 known.map_or(now, |port| port.used_until)
             };
             // Of several containers with the port, the one that uses it is named.
-            let container = known
-                .filter(|port| !is_running && port.used_until > now)
-                .map_or_else(|| container.to_string(), |port| port.container.clone());
+            let container = match known {
+                Some(port) if !is_running && port.used_until > now => port.container.clone(),
+                _ => container.to_string(),
+            };
             self.ports.insert(
                 address,
                 Reservation {
@@ -195,8 +198,7 @@ impl ReservedPorts {
     }
 
     fn stored(&self, now: Instant) -> StoredPorts {
-        let stored = self
-            .ports
+        self.ports
             .iter()
             .filter(|(_, port)| port.used_until > now)
             .map(|(address, port)| {
@@ -212,8 +214,8 @@ impl ReservedPorts {
                         hours,
                     },
                 )
-            });
-        stored.collect()
+            })
+            .collect()
     }
 }
 

@@ -47,9 +47,13 @@ impl Supervisor {
             Err(error) => {
                 let problem = problems::pid_file_unwritable(path, &error);
                 self.problems.raise_with(problem, |problem| {
-                    let (path, problem, hint) =
-                        (path.display(), problem.kind.code, &problem.remedy);
-                    tracing::error!(%path, %error, problem, hint, "cannot write the pid file");
+                    tracing::error!(
+                        path = %path.display(),
+                        %error,
+                        problem = problem.kind.code,
+                        hint = &problem.remedy,
+                        "cannot write the pid file"
+                    );
                 });
             }
         }
@@ -65,14 +69,18 @@ impl Supervisor {
                 self.pending_command_socket = None;
                 self.problems.replace(problems::NO_COMMAND_SOCKET, None);
             }
-            Err(error) => self.problems.raise_with(problems::no_command_socket(&error), |problem| {
-                tracing::warn!(
-                    %error,
-                    problem = problem.kind.code,
-                    hint = problem.remedy,
-                    "no socket for the commands of this program: they need the address of `health`"
-                );
-            }),
+            Err(error) => {
+                let problem = problems::no_command_socket(&error);
+                self.problems.raise_with(problem, |problem| {
+                    tracing::warn!(
+                        %error,
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "no socket for the commands of this program: they need the address of \
+                         `health`"
+                    );
+                });
+            }
         }
     }
 

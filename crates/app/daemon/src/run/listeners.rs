@@ -21,8 +21,9 @@ impl LoggedListeners {
         let mut dns = BTreeSet::new();
         for listener in &listeners {
             let inherited = server.inherited_addresses(listener.port);
-            let places = places(*listener, &listeners, &inherited).into_iter();
-            dns.extend(places.map(|place| (place, protocol(listener.scheme))));
+            for place in places(*listener, &listeners, &inherited) {
+                dns.insert((place, protocol(listener.scheme)));
+            }
         }
         for (place, protocol) in dns.difference(&self.dns) {
             tracing::info!("DNS is listening on {place} ({protocol})");

@@ -121,8 +121,11 @@ pub(super) fn directive_ignored(ignored: &IgnoredDirective) -> Problem {
 /// Returns a problem report for the configuration warnings that have no problem of their
 /// own, or `None` if there are none.
 pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Problem> {
-    let stages = loaded.config.blocks.iter().flat_map(|block| block.stages());
-    let mut covered: Vec<_> = stages
+    let mut covered: Vec<_> = loaded
+        .config
+        .blocks
+        .iter()
+        .flat_map(|block| block.stages())
         .filter_map(|stage| stage.remedy.and(Some(stage.position)))
         .collect();
     covered.extend(
@@ -141,16 +144,14 @@ pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Probl
         1 => format!("There is one warning, at {first}."),
         count => format!("There are {count} warnings; the first is at {first}."),
     };
-    let problem = Problem::new(CONFIG_WARNINGS, file, "The configuration has warnings.");
-    Some(
-        problem
-            .with_detail(detail)
-            .with_private_detail(format!("It says: {}", warning.message))
-            .with_remedy(
-                "Correct the Corefile or the variable. Run portolan check with the server's variables \
-                 to see all warnings.",
-            ),
-    )
+    let problem = Problem::new(CONFIG_WARNINGS, file, "The configuration has warnings.")
+        .with_detail(detail)
+        .with_private_detail(format!("It says: {}", warning.message))
+        .with_remedy(
+            "Correct the Corefile or the variable. Run portolan check with the server's variables \
+             to see all warnings.",
+        );
+    Some(problem)
 }
 
 /// Describes an admin endpoint that is retried until its address is available.

@@ -84,9 +84,11 @@ impl Supervisor {
         tracing::info!("{cause}: Reloading");
         let failed = format!("{cause}: the old configuration stays");
         self.look_for_corefile();
-        let loaded = self.load().await.map_err(anyhow::Error::from);
-        let loaded =
-            loaded.inspect_err(|error| self.report_failure(&failed, error.to_string(), error))?;
+        let loaded = self
+            .load()
+            .await
+            .map_err(anyhow::Error::from)
+            .inspect_err(|error| self.report_failure(&failed, error.to_string(), error))?;
         self.reload(&loaded, &failed).await?;
         let text = match &self.origin {
             ConfigOrigin::BuiltIn => {

@@ -218,11 +218,13 @@ impl DockerSourceConfig {
             .as_ref()
             .map(cluster::TableAttachment::desired)
             .or_else(|| self.publishes.then(DesiredRecordStore::default));
-        let collected = desired.clone().filter(|_| !self.all_names.is_empty());
-        let publish_input = collected.map(|collected| PublishedRecordSource {
-            collected,
-            ..PublishedRecordSource::default()
-        });
+        let publish_input = match &desired {
+            Some(collected) if !self.all_names.is_empty() => Some(PublishedRecordSource {
+                collected: collected.clone(),
+                ..PublishedRecordSource::default()
+            }),
+            _ => None,
+        };
         let desired = publish_input.as_ref().map(|it| it.own.clone()).or(desired);
         let mut loads = Vec::new();
         let mut gates = Vec::new();

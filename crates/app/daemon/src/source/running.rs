@@ -109,7 +109,7 @@ impl RunningRecordSource {
     /// `None` if the block publishes nothing.
     pub fn desired(&self) -> Option<&DesiredRecordStore> {
         self.publish_input()
-            .map(|it| &it.collected)
+            .map(|input| &input.collected)
             .or(self.handles.desired.as_ref())
     }
 
