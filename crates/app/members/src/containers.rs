@@ -52,15 +52,15 @@ impl MemberReporter {
         let failures = others
             .failures
             .iter()
-            .map(|failure| (&*failure.member.name, &failure.reason));
-        notes.extend(describe_failures(
-            failures.filter(|(name, _)| engines.iter().all(|engine| engine.host != *name)),
-            note_prefix,
-        ));
-        let silent = engines.iter().filter(|engine| engine.containers.is_none());
-        notes.extend(BTreeSet::from_iter(silent.map(|engine| {
-            format!("{} (no reply from its engine).", note_prefix(&engine.host))
-        })));
+            .map(|failure| (&*failure.member.name, &failure.reason))
+            .filter(|(name, _)| engines.iter().all(|engine| engine.host != *name));
+        notes.extend(describe_failures(failures, note_prefix));
+        let silent: BTreeSet<_> = engines
+            .iter()
+            .filter(|engine| engine.containers.is_none())
+            .map(|engine| format!("{} (no reply from its engine).", note_prefix(&engine.host)))
+            .collect();
+        notes.extend(silent);
         engines
     }
 

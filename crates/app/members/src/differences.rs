@@ -35,7 +35,7 @@ pub(crate) struct ComparedMember<'a> {
 
 /// Returns the differences between this member and another one.
 pub(crate) fn between(own: ComparedMember<'_>, other: ComparedMember<'_>) -> Vec<Problem> {
-    let mut found = Vec::from_iter(clocks(own, other));
+    let mut found: Vec<_> = clocks(own, other).into_iter().collect();
     // A member that does not forward is no client's server.
     if own.facts.is_resolver && other.facts.is_resolver {
         for (has, lacks) in [(own, other), (other, own)] {
@@ -51,11 +51,11 @@ pub(crate) fn between(own: ComparedMember<'_>, other: ComparedMember<'_>) -> Vec
 
 /// Raises the first of the `found` problems about each subject, and clears all others.
 pub(crate) fn report(reporter: &ProblemReporter, found: Vec<Problem>) {
-    let by_subject = found
+    let by_subject: BTreeMap<_, _> = found
         .into_iter()
         .rev()
-        .map(|problem| ((problem.kind, problem.subject.clone()), problem));
-    let by_subject = BTreeMap::from_iter(by_subject);
+        .map(|problem| ((problem.kind, problem.subject.clone()), problem))
+        .collect();
     for kind in [
         CLOCKS_DIFFER,
         LACKS_BLOCKING,
@@ -85,12 +85,15 @@ fn clocks(own: ComparedMember<'_>, other: ComparedMember<'_>) -> Option<Problem>
         let own = own.name;
         let other = other.name;
         let difference = age(difference);
-        Problem::new(CLOCKS_DIFFER, other, format!("The clocks of {own} and {other} differ."))
+        let title = format!("The clocks of {own} and {other} differ.");
+        Problem::new(CLOCKS_DIFFER, other, title)
             .with_detail(format!(
-                "That of {other} is {difference} {direction} the other. Offline times begin and end at different \
-                 moments, and an earlier change can win against a later one."
+                "That of {other} is {difference} {direction} the other. Offline times begin and \
+                 end at different moments, and an earlier change can win against a later one."
             ))
-            .with_remedy("Run date on both hosts, and let the one that is wrong reach a time server.")
+            .with_remedy(
+                "Run date on both hosts, and let the one that is wrong reach a time server.",
+            )
     })
 }
 
@@ -98,11 +101,12 @@ fn blocking(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Proble
     (has.facts.blocking.as_ref()?.is_in_use && lacks.facts.blocking.is_none()).then(|| {
         let has = has.name;
         let lacks = lacks.name;
-        Problem::new(LACKS_BLOCKING, lacks, format!("{lacks} blocks nothing, unlike {has}."))
+        let title = format!("{lacks} blocks nothing, unlike {has}.");
+        Problem::new(LACKS_BLOCKING, lacks, title)
             .with_detail("No list, rule or offline time applies to a device that asks it.")
             .with_remedy(format!(
-                "Add blocklist to the configuration of {lacks}. If its clients should get no lists, exempt them \
-                 there with except_clients."
+                "Add blocklist to the configuration of {lacks}. If its clients should get no \
+                 lists, exempt them there with except_clients."
             ))
     })
 }
@@ -128,10 +132,9 @@ fn records(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem
 
 fn zones(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> {
     let routes = lacks.facts.zones.as_ref()?;
-    let missing =
-        has.facts
-            .zones
-            .as_ref()?
+    let reported = has.facts.zones.as_ref()?;
+    let missing: Vec<_> =
+        reported
             .iter()
             .filter_map(|ZoneReport { zone, upstreams }| {
                 let zone: Name = zone.parse().ok()?;
@@ -150,14 +153,18 @@ fn zones(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> 
                     upstreams.iter().any(|upstream| upstream.ip() == address)
                 });
                 (!is_its_upstream && !routes.iter().any(resolves_it)).then(|| display_name(&zone))
-            });
-    let missing = Vec::from_iter(missing);
+            })
+            .collect();
     (!missing.is_empty()).then(|| {
         let has = has.name;
         let lacks = lacks.name;
         let zones = join_abridged(&missing, MAX_NAMED_ZONES);
-        Problem::new(LACKS_ZONE, lacks, format!("{lacks} has no forward directive for {zones}, unlike {has}."))
-            .with_detail("A device gets different answers for those names, depending on the server that it asks.")
+        let title = format!("{lacks} has no forward directive for {zones}, unlike {has}.");
+        Problem::new(LACKS_ZONE, lacks, title)
+            .with_detail(
+                "A device gets different answers for those names, depending on the server that it \
+                 asks.",
+            )
             .with_remedy(format!("Copy the forward directive from {has} to {lacks}."))
     })
 }

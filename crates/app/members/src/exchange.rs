@@ -56,7 +56,8 @@ pub(crate) async fn run(reporter: Arc<MemberReporter>) {
         if !own.has_same_facts_and_titles(&revised.0)
             || own.clock.abs_diff(clock_now(&revised.0, revised.1)) >= MIN_CLOCK_STEP
         {
-            (revision, revised) = (revision + 1, (own.clone(), now()));
+            revision += 1;
+            revised = (own.clone(), now());
         }
         reporter.compare_reports(&own);
         let members = ids.into_iter().map(|id| (id, revision)).collect();
@@ -111,8 +112,10 @@ impl MemberReporter {
                 facts: &report.facts,
             })
         });
-        let found = others.flat_map(|other| differences::between(own, other));
-        differences::report(&self.reports.differences, found.collect());
+        let found = others
+            .flat_map(|other| differences::between(own, other))
+            .collect();
+        differences::report(&self.reports.differences, found);
     }
 }
 

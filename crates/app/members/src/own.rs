@@ -51,10 +51,8 @@ impl MemberReporter {
     }
 
     pub(crate) fn own_facts(&self) -> MemberFacts {
-        let (config, settings) = (
-            self.view.active_config.load(),
-            self.view.settings.snapshot(),
-        );
+        let config = self.view.active_config.load();
+        let settings = self.view.settings.snapshot();
         let mut blocking = self
             .plugins
             .iter()
@@ -66,16 +64,17 @@ impl MemberReporter {
             lists.sort_by_key(|list| list.rules.is_some());
             lists.truncate(MAX_LISTS);
         }
-        let address = self
+        let own = self
             .view
             .clusters
             .members()
             .into_iter()
-            .find(|member| member.state == MemberState::Local)
+            .find(|member| member.state == MemberState::Local);
+        let address = own
             .and_then(|member| member.address?.parse().ok())
             .as_ref()
             .map(SocketAddr::ip);
-        let listeners = self.view.server.listeners().into_iter();
+        let listeners = self.view.server.listeners();
         MemberFacts {
             is_resolver: config
                 .resolvers()
@@ -91,6 +90,7 @@ impl MemberReporter {
             address,
             is_address_local: address.is_some_and(|address| UdpSocket::bind((address, 0)).is_ok()),
             listeners: listeners
+                .into_iter()
                 .filter(|listener| listener.port == DNS_PORT)
                 .map(|listener| listener.ip)
                 .take(MAX_LISTENERS)
@@ -108,11 +108,12 @@ fn zones(config: &ActiveConfigSnapshot) -> Option<Vec<ZoneReport>> {
             .iter()
             .flat_map(|resolver| resolver.stanzas())
             .flat_map(|stanza| {
-                let addresses = stanza
+                let upstreams: BTreeSet<_> = stanza
                     .states()
                     .into_iter()
-                    .filter_map(|upstream| upstream.address.parse().ok());
-                let upstreams: BTreeSet<_> = addresses.take(MAX_UPSTREAMS).collect();
+                    .filter_map(|upstream| upstream.address.parse().ok())
+                    .take(MAX_UPSTREAMS)
+                    .collect();
                 stanza
                     .forwarded_zones()
                     .iter()

@@ -37,7 +37,7 @@ const PROBE: [u8; 12] = [0, 0, 0x10, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 /// Probes the members that should answer at their cluster address. Never returns.
 pub(crate) async fn run(reporter: Arc<MemberReporter>) {
     let reports = &reporter.reports;
-    let mut failures = BTreeMap::<IpAddr, u32>::new();
+    let mut failures: BTreeMap<IpAddr, u32> = BTreeMap::new();
     for turn in (0..usize::MAX).cycle() {
         tick(INTERVAL).await;
         let own = reporter
@@ -105,9 +105,10 @@ impl MemberReport {
 
 /// Returns the member's address in the cluster, if it is a server for clients at that address.
 fn dns_address(facts: &MemberFacts) -> Option<IpAddr> {
-    let address = facts
-        .address
-        .filter(|_| facts.is_resolver && facts.is_address_local)?;
+    if !facts.is_resolver || !facts.is_address_local {
+        return None;
+    }
+    let address = facts.address?;
     let covers =
         |ip: IpAddr| ip == address || ip.is_unspecified() && ip.is_ipv4() == address.is_ipv4();
     facts

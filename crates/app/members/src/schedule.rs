@@ -92,7 +92,7 @@ impl RequestSchedule {
     ) -> Vec<String> {
         self.attempts.retain(|id, _| members.contains_key(id));
         let max_delay = self.interval * u32::try_from(members.len()).unwrap_or(1);
-        let mut due = Vec::from_iter(members);
+        let mut due: Vec<_> = members.iter().collect();
         due.sort_by_key(|(id, _)| self.attempts.get(*id).map(|last| last.time));
         due.retain(|(id, revision)| match self.attempts.get(*id) {
             Some(last) if last.failures > 0 => {

@@ -49,8 +49,9 @@ impl MemberReporter {
         if is_loading && self.view.clusters.members().iter().any(is_awaited) {
             return Some("the server is starting, and has not heard from the other members yet");
         }
-        let reporting = members.iter().filter(|member| member.is_reporting());
-        let reports: Vec<_> = reporting
+        let reports: Vec<_> = members
+            .iter()
+            .filter(|member| member.is_reporting())
             .filter_map(|member| Some((&member.name, member.report()?)))
             .collect();
         let found = self.reports.differences().active();
@@ -61,10 +62,11 @@ impl MemberReporter {
         };
         let host = self.view.host();
         let is_own_unreachable = reports.iter().all(|(_, report)| report.cannot_query(&host));
-        let others = reports
+        let others: Vec<_> = reports
             .iter()
-            .map(|(name, report)| (&report.facts, is_unreachable(name)));
-        decide((&own, is_own_unreachable), &Vec::from_iter(others))
+            .map(|(name, report)| (&report.facts, is_unreachable(name)))
+            .collect();
+        decide((&own, is_own_unreachable), &others)
     }
 
     /// Probes the upstreams now and then. On a standby, clients would otherwise be the first to find them gone.
@@ -99,10 +101,12 @@ fn decide(
         return Some("the other members cannot query this host, and one of them can take over");
     }
     // If neither of two hosts can query the other, only the path between them may be closed.
-    let candidates = others
+    let candidates: Vec<_> = others
         .iter()
-        .filter(|(_, is_other_unreachable)| is_unreachable || !is_other_unreachable);
-    reason_to_yield(own, &Vec::from_iter(candidates.map(|(other, _)| *other)))
+        .filter(|(_, is_other_unreachable)| is_unreachable || !is_other_unreachable)
+        .map(|(other, _)| *other)
+        .collect();
+    reason_to_yield(own, &candidates)
 }
 
 /// Returns why the queries should go to one of the `others`, if they should.

@@ -82,10 +82,9 @@ pub(crate) async fn announce(reporter: Arc<MemberReporter>) {
     for revision in 1.. {
         tick(CHECK_INTERVAL).await;
         let current = clients.is_maintained().then(|| {
-            (
-                clients.arrivals(),
-                BTreeSet::from_iter(clients.own_addresses()),
-            )
+            let arrivals = clients.arrivals();
+            let addresses: BTreeSet<_> = clients.own_addresses().into_iter().collect();
+            (arrivals, addresses)
         });
         if current != announced {
             announced = current;
@@ -215,7 +214,8 @@ pub(crate) async fn store(reporter: Arc<MemberReporter>, tasks: Tasks) {
             || sightings.is_empty()
             || saved_at.is_none_or(|time| time + interval <= now());
         if is_due && sightings != saved {
-            (saved, saved_at) = (sightings.clone(), Some(now()));
+            saved.clone_from(&sightings);
+            saved_at = Some(now());
             write(&file, sightings).await;
         }
     }

@@ -84,7 +84,7 @@ impl MemberReports {
     /// Returns the members that may reply to requests about `topic`. An earlier release has the revision 0.
     pub fn revisions(&self, topic: &str) -> MemberRevisions {
         let members = self.members.lock();
-        let revisions = members
+        members
             .iter()
             .filter(|(_, member)| member.was_tried())
             .filter_map(|(id, member)| {
@@ -93,8 +93,8 @@ impl MemberReports {
                     .and_then(|report| report.revisions.as_ref())
                     .map_or(Some(&0), |revisions| revisions.get(topic))?;
                 Some((id.clone(), *revision))
-            });
-        revisions.collect()
+            })
+            .collect()
     }
 
     /// Returns the other members, ordered by name.
