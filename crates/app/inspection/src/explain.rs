@@ -48,22 +48,43 @@ impl Explainer {
         reader: Reader,
     ) -> Result<QueryExplanation, ExplainError> {
         let client = SimulatedClient::choose(&self.view, params.client, reader)?;
+        let request = QueryTraceRequest {
+            qname: params.name.clone(),
+            qtype: params.rtype,
+            client: client.address,
+        };
+        let trace = self.simulate(&request, params).await?;
+        let collected =
+            CollectedQueryFacts::collect(&self.view, self.view.host(), &request, &trace).await;
+        let query = ExplainContext {
+            view: &self.view,
+            request: &request,
+            trace: &trace,
+            collected: &collected,
+            is_authorized: reader.is_authorized,
+            has_chosen_client: params.client.is_some(),
+        };
+
+        let explanation = self.describe(&query, client, params.resolve).await;
+        Ok(self.refine(explanation, &query).await)
+    }
+
+    /// Traces `request` at the listener that `params` name, unless it is for a zone transfer.
+    async fn simulate(
+        &self,
+        request: &QueryTraceRequest,
+        params: &ExplainQueryParams,
+    ) -> Result<QueryTrace, ExplainError> {
         let to = params
             .to
             .as_deref()
             .map(|to| self.listener(to))
             .transpose()?;
-        let ExplainQueryParams { name, rtype, .. } = params;
-        let trace_request = QueryTraceRequest {
-            qname: name.clone(),
-            qtype: *rtype,
-            client: client.address,
-        };
         let trace = self
-            .trace(&trace_request, to, params.resolve)
+            .trace(request, to, params.resolve)
             .await
             .ok_or(ExplainError::NotListening)?;
-        if matches!(*rtype, Rtype::AXFR | Rtype::IXFR)
+        if matches!(request.qtype, Rtype::AXFR | Rtype::IXFR)
             && let Some(written) = self.transfer_location(&trace)
         {
             let detail = format!(
@@ -71,14 +92,25 @@ impl Explainer {
             );
             return Err(ExplainError::Type(detail));
         }
-        let collected =
-            CollectedQueryFacts::collect(&self.view, self.view.host(), &trace_request, &trace)
-                .await;
+        Ok(trace)
+    }
+
+    /// Describes the answer to a traced query, with its causes, steps and related problems.
+    async fn describe(
+        &self,
+        query: &ExplainContext<'_>,
+        client: SimulatedClient,
+        resolve: bool,
+    ) -> QueryExplanation {
+        let ExplainContext {
+            request,
+            trace,
+            collected,
+            ..
+        } = *query;
+
         let (mut diagnosis, mut near) = diagnose(&collected.facts);
-        let missing_target = self
-            .missing_alias_target(&trace_request, &trace, params.resolve)
-            .await;
-        if let Some(target) = missing_target {
+        if let Some(target) = self.missing_alias_target(request, trace, resolve).await {
             // Otherwise the client may still find the target elsewhere.
             if trace.rcode() == Some(Rcode::NXDOMAIN) {
                 diagnosis.remedy = diagnosis.remedy.or_else(|| target.remedy.clone());
@@ -88,30 +120,37 @@ impl Explainer {
         near.extend(client.note);
         near.extend(collected.incomplete_note());
         near.extend(collected.facts.dnssec_note());
-        let records = trace.answers().into_iter().map(|record| {
-            let owner = record.owner;
-            let ttl = record.ttl;
-            format!("{owner} {ttl} IN {} {}", record.rtype, record.value)
-        });
-        let steps = steps::steps(&collected, &trace);
+
+        let records = trace
+            .answers()
+            .into_iter()
+            .map(|record| {
+                format!(
+                    "{} {} IN {} {}",
+                    record.owner, record.ttl, record.rtype, record.value
+                )
+            })
+            .collect();
+        let steps = steps::steps(collected, trace);
         let problems = problems::affecting(
-            &collected,
-            name,
-            &trace,
+            collected,
+            &request.qname,
+            trace,
             &steps,
             diagnosis.cause,
             self.view.redact,
         );
         let raised = raised_cause(&problems, &collected.facts, diagnosis.cause);
-        let explanation = QueryExplanation {
+
+        QueryExplanation {
             question: ExplainedQuery {
-                name: name.to_string(),
-                rtype: rtype.to_string(),
+                name: request.qname.to_string(),
+                rtype: request.qtype.to_string(),
                 client: client.label,
                 to: trace.listener.to_string(),
             },
             rcode: trace.rcode().map(|rcode| rcode.to_string()),
-            records: records.collect(),
+            records,
             pending: matches!(trace.result, QueryTraceResult::Upstreams),
             cause: diagnosis.cause.to_owned(),
             title: diagnosis.title,
@@ -124,29 +163,36 @@ impl Explainer {
             problems,
             steps,
             blocking: None,
-        };
-        let mut explanation = pools::explain(explanation, &collected, &trace);
-        explanation.note_filtering_upstream(&trace);
-        let query = ExplainContext {
-            view: &self.view,
-            request: &trace_request,
-            trace: &trace,
-            collected: &collected,
-            is_authorized: reader.is_authorized,
-            has_chosen_client: params.client.is_some(),
-        };
-        for plugin in &self.plugins {
-            plugin.explain(&mut explanation, &query).await;
         }
-        if trace.effective_name != *name {
+    }
+
+    /// Adds the effects of pools, filtering upstreams, plugins, rewrites and TSIG.
+    async fn refine(
+        &self,
+        explanation: QueryExplanation,
+        query: &ExplainContext<'_>,
+    ) -> QueryExplanation {
+        let ExplainContext {
+            request,
+            trace,
+            collected,
+            ..
+        } = *query;
+
+        let mut explanation = pools::explain(explanation, collected, trace);
+        explanation.note_filtering_upstream(trace);
+        for plugin in &self.plugins {
+            plugin.explain(&mut explanation, query).await;
+        }
+        if trace.effective_name != request.qname {
             let from = &collected.facts.qname;
             let to = &collected.facts.name;
             explanation.text = format!("{} {from} is rewritten to {to}.", explanation.text);
         }
-        Ok(match self.required_tsig_location(&trace, &trace_request) {
+        match self.required_tsig_location(trace, request) {
             Some(written) => explanation.unsigned(&written),
             None => explanation,
-        })
+        }
     }
 
     /// Explains why the target of a local alias does not exist, if that is so.
@@ -157,7 +203,10 @@ impl Explainer {
         resolve: bool,
     ) -> Option<SecondaryAnswerCause> {
         let has_data = trace.answers().iter().any(|it| it.rtype == request.qtype);
-        let target = trace.local.aliases.last().filter(|_| !has_data)?;
+        if has_data {
+            return None;
+        }
+        let target = trace.local.aliases.last()?;
         let request = QueryTraceRequest {
             qname: target.clone(),
             ..*request
@@ -196,8 +245,10 @@ impl Explainer {
     ) -> Option<String> {
         let layout = self.view.active_config.load();
         let block = layout.block(trace.block.as_ref()?)?;
-        let is_wanted = block.requires_signature(&trace_request.qname, trace_request.qtype);
-        block.directive_location("tsig").filter(|_| is_wanted)
+        if !block.requires_signature(&trace_request.qname, trace_request.qtype) {
+            return None;
+        }
+        block.directive_location("tsig")
     }
 
     /// Traces a query at a listener, and also queries the upstreams if `resolve` is set. Returns
@@ -248,10 +299,10 @@ fn raised_cause<'a>(
             facts.owners.iter().any(|owner| owner.here)
         }
         (MEMBER_FAILED, Some((HoldReason::MemberDown, host))) => problem.subject == *host,
-        (MEMBER_FAILED, _) if cause == "member_away" => {
-            let former = facts.former_owner.as_ref();
-            former.is_some_and(|former| former.owner.host == problem.subject)
-        }
+        (MEMBER_FAILED, _) if cause == "member_away" => facts
+            .former_owner
+            .as_ref()
+            .is_some_and(|former| former.owner.host == problem.subject),
         (code, _) => code == cause,
     };
     // Of several zones, the closest has the name.
@@ -284,7 +335,9 @@ impl QueryExplanation {
         let null = answers
             .iter()
             .find(|it| matches!(&*it.value, "0.0.0.0" | "::"));
-        if let Some(record) = null.filter(|_| matches!(&*self.cause, "forwarded" | "cached")) {
+        if let Some(record) = null
+            && matches!(&*self.cause, "forwarded" | "cached")
+        {
             let name = self.question.name.trim_end_matches('.');
             "blocked_address".clone_into(&mut self.cause);
             self.title = format!("{name} is blocked by the upstream.");
