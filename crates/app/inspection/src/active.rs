@@ -53,7 +53,10 @@ impl ActiveConfig {
         let name = portolan_server::host_name();
         // In a container the host name is the container's ID, which means nothing to users.
         let is_id = name.len() == 12 && name.bytes().all(|octet| octet.is_ascii_hexdigit());
-        let host = address.filter(|_| is_id).unwrap_or(name);
+        let host = match address {
+            Some(address) if is_id => address,
+            _ => name,
+        };
         let problems = blocks.iter().flat_map(|block| &block.problems);
         problems::replace(&self.reporter, &problems);
         self.layout.store(Arc::new(ActiveConfigSnapshot {
@@ -89,9 +92,9 @@ impl ActiveConfigSnapshot {
 
     /// Returns the position in the configuration of the block that `instance` belongs to.
     pub fn block_index(&self, instance: &Arc<RuntimeServerBlock>) -> Option<usize> {
-        let is_match =
-            |block: &ActiveServerBlock| block.instances.iter().any(|it| Arc::ptr_eq(it, instance));
-        self.blocks.iter().position(is_match)
+        self.blocks
+            .iter()
+            .position(|block| block.instances.iter().any(|own| Arc::ptr_eq(own, instance)))
     }
 
     /// Returns the handle for inspecting the record source that owns a record table layer, or
@@ -195,7 +198,7 @@ impl ActiveConfigSnapshot {
     pub(crate) fn docker_unreachable_since(&self, block: &ActiveServerBlock) -> Option<SystemTime> {
         self.sources
             .iter()
-            .filter(|it| block.has_layer(it.layer))
+            .filter(|source| block.has_layer(source.layer))
             .flat_map(|source| engines(&source.inspector))
             .find_map(|engine| *engine.unreachable_since.borrow())
     }

@@ -42,7 +42,10 @@ impl ClientItem {
     pub fn new(summary: &ClientSummary, household: &Household) -> Self {
         let last_query = summary.idle.and_then(|idle| wall_time().checked_sub(idle));
         let is_stored = summary.source == Some(ClientNameSource::Settings);
-        let label = (summary.name.filter(|_| is_stored)).and_then(|name| household.label(name));
+        let label = match summary.name {
+            Some(name) if is_stored => household.label(name),
+            _ => None,
+        };
         Self {
             label: label.map(str::to_owned),
             name: summary.name.map(|name| name.to_string()),
@@ -63,7 +66,10 @@ impl ClientItem {
     /// Returns whether a name or an address contains `text`, which is in lower case.
     pub fn contains(&self, text: &str) -> bool {
         let mut fields = self.name.iter().chain(&self.mac).chain(&self.addresses);
-        let is_in_label = |label: &String| label.to_lowercase().contains(text);
-        fields.any(|field| field.contains(text)) || self.label.iter().any(is_in_label)
+        fields.any(|field| field.contains(text))
+            || self
+                .label
+                .as_ref()
+                .is_some_and(|label| label.to_lowercase().contains(text))
     }
 }

@@ -50,15 +50,19 @@ impl ServerView {
             .map(|(host, name, _)| (host, name))
             .collect();
         let members = self.clusters.members();
-        let live = members.iter().filter(|member| member.state.is_live());
-        let mut hosts = BTreeSet::from_iter(live.map(|member| &member.name));
+        let mut hosts: BTreeSet<_> = members
+            .iter()
+            .filter(|member| member.state.is_live())
+            .map(|member| &member.name)
+            .collect();
         hosts.extend(containers.iter().map(|(host, _)| *host));
         Some((containers.len(), hosts.len().max(1)))
     }
 
     /// Summarizes the containers of all engines of this server.
     pub async fn ask_engines(&self) -> Vec<EngineContainers> {
-        let (mut all, config) = (Vec::new(), self.active_config.load().clone());
+        let config = self.active_config.load().clone();
+        let mut all = Vec::new();
         for source in &config.sources {
             let block = config
                 .blocks
@@ -92,7 +96,8 @@ impl ServerView {
     ) -> Vec<ContainerItem> {
         let records = async {
             let listing = self.list_rows().await?;
-            let (config, host) = (self.active_config.load().clone(), self.host());
+            let config = self.active_config.load().clone();
+            let host = self.host();
             let snapshot = self.server.table().load_full();
             scan::run(move || read_records(&listing, &snapshot, &config, &host))
                 .await
@@ -102,11 +107,10 @@ impl ServerView {
         // The records are missing only while the server stops.
         let mut all = records.unwrap_or_default();
         let host = self.host();
-        let (config, table) = (
-            self.active_config.load().clone(),
-            self.server.table().load_full(),
-        );
-        let items = scan::run(move || {
+        let config = self.active_config.load().clone();
+        let table = self.server.table().load_full();
+
+        scan::run(move || {
             for engine in engines {
                 for mut summary in engine.containers.into_iter().flatten() {
                     summary.proxy_names.retain(|name, _| {
@@ -121,11 +125,11 @@ impl ServerView {
                     all.entry(key).or_default().add_summary(summary);
                 }
             }
-            let items = all
+            let mut items: Vec<_> = all
                 .into_iter()
-                .map(|(key, facts)| facts.into_item(key, is_authorized));
-            let mut items =
-                Vec::from_iter(items.filter(|item| is_authorized || !item.names.is_empty()));
+                .map(|(key, facts)| facts.into_item(key, is_authorized))
+                .filter(|item| is_authorized || !item.names.is_empty())
+                .collect();
             items.sort_by_cached_key(|item| {
                 (
                     item.names.is_empty(),
@@ -135,8 +139,9 @@ impl ServerView {
                 )
             });
             items
-        });
-        items.await.unwrap_or_default()
+        })
+        .await
+        .unwrap_or_default()
     }
 }
 
@@ -177,16 +182,19 @@ fn container_keys(
     config: &ActiveConfigSnapshot,
     own_host: &str,
 ) -> Vec<Option<ContainerKey>> {
-    Vec::from_iter(listing.sources().map(|source| {
-        let RecordProvenance { host, name, id, .. } = owner(source?, own_host);
-        let host = match source? {
-            RecordSource::Container { member, .. } | RecordSource::Service { member, .. } => {
-                engine_host(config, member, own_host)
-            }
-            _ => host,
-        };
-        Some((host, name?, id?))
-    }))
+    listing
+        .sources()
+        .map(|source| {
+            let RecordProvenance { host, name, id, .. } = owner(source?, own_host);
+            let host = match source? {
+                RecordSource::Container { member, .. } | RecordSource::Service { member, .. } => {
+                    engine_host(config, member, own_host)
+                }
+                _ => host,
+            };
+            Some((host, name?, id?))
+        })
+        .collect()
 }
 
 fn read_records(

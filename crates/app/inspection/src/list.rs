@@ -35,7 +35,11 @@ impl<T> ListPage<T> {
         };
         let items: Vec<T> = all.into_iter().skip(first).take(wanted.limit).collect();
         let has_more = first + items.len() < total;
-        let next = items.last().filter(|_| has_more).map(key);
+        let next = if has_more {
+            items.last().map(key)
+        } else {
+            None
+        };
         Some(Self { items, total, next })
     }
 }

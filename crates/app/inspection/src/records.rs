@@ -49,12 +49,12 @@ impl RecordList {
         let started = millis(Some(self.started));
         let layout = self.view.active_config.load();
         let loaded = millis(layout.loaded);
-        let zones = ZoneRecords::new(&layout).digest();
+        let own_zones = ZoneRecords::new(&layout).digest();
         let zones = self
             .plugins
             .iter()
             .map(Arc::as_ref)
-            .fold(zones, |digest, plugin| digest ^ plugin.digest(&layout));
+            .fold(own_zones, |digest, plugin| digest ^ plugin.digest(&layout));
         format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
 
@@ -70,10 +70,10 @@ impl RecordList {
         let page = scan::run(move || {
             let plugins: Vec<_> = plugins.iter().map(Arc::as_ref).collect();
             build_page(&listing, &snapshot, &filter, &layout, &plugins, &host)
-        });
+        })
+        .await;
         // The task is not expected to fail.
-        let nothing = || RecordPageBuilder::new(&RecordFilter::default()).finish();
-        page.await.unwrap_or_else(|_| nothing())
+        page.unwrap_or_else(|_| RecordPageBuilder::new(&RecordFilter::default()).finish())
     }
 }
 
@@ -113,16 +113,15 @@ fn build_page(
         records.offer(wire, count, || {
             let name = name();
             let all = rows.explain();
-            let wanted = all
-                .iter()
+            all.iter()
                 .zip(&matches)
                 .filter(|(_, is_match)| **is_match)
                 .map(|(row, _)| {
                     let reason = reason(&name, row, &all);
                     let owner = owner(&row.source, host);
                     record_item(&name, row, layout.plugin(row.layer), reason, owner)
-                });
-            wanted.collect()
+                })
+                .collect()
         });
     });
     // The records of zones and plugins all belong to this host.

@@ -136,8 +136,7 @@ impl StatusCollector {
             label: layout.label(),
             accepts_custom_records: layout.custom_records().next().is_some(),
         };
-        let is_unreachable = |member: &&MemberStatus| member.held || member.state.is_unreachable();
-        let members_away = members.iter().filter(is_unreachable).count();
+        let members_away = count_away(&members);
         let docker = match is_docker_unreachable {
             true => "away",
             false => "connected",
@@ -172,9 +171,17 @@ impl StatusCollector {
     }
 }
 
+/// Returns the number of members that are unreachable, or whose names are held.
+fn count_away(members: &[MemberStatus]) -> usize {
+    members
+        .iter()
+        .filter(|member| member.held || member.state.is_unreachable())
+        .count()
+}
+
 /// Returns the number of Docker Engines and cluster members that supply names.
 fn count_hosts(name_counts: &NameCounts) -> usize {
-    let hosts = name_counts
+    let hosts: BTreeSet<_> = name_counts
         .origins
         .keys()
         .filter_map(|origin| match origin {
@@ -182,6 +189,7 @@ fn count_hosts(name_counts: &NameCounts) -> usize {
             // A restarted member has a new ID, while the names of its former one are held.
             RecordSourceGroup::Member(id) => id.split('#').next(),
             _ => None,
-        });
-    hosts.collect::<BTreeSet<_>>().len()
+        })
+        .collect();
+    hosts.len()
 }

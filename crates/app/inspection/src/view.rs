@@ -36,13 +36,13 @@ impl ServerView {
     /// host name.
     pub fn host(&self) -> String {
         let members = self.clusters.members();
-        members
+        let own = members
             .into_iter()
-            .find(|member| member.state == MemberState::Local)
-            .map_or_else(
-                || self.active_config.load().host.clone(),
-                |member| member.name,
-            )
+            .find(|member| member.state == MemberState::Local);
+        match own {
+            Some(member) => member.name,
+            None => self.active_config.load().host.clone(),
+        }
     }
 
     /// Lists the rows of the active configuration, or returns `None` if the server is stopping.
@@ -62,13 +62,19 @@ impl ServerView {
     /// Runs a query through each listener, as far as it gets without an upstream. Each trace comes
     /// with the index of its server block.
     pub fn probe(&self, request: &QueryTraceRequest) -> Vec<(Option<usize>, QueryTrace)> {
-        let (listeners, active) = (
-            self.server.listeners().into_iter(),
-            self.active_config.load(),
-        );
-        let traces = listeners.filter_map(|listener| self.server.trace(request, Some(listener)));
-        let index = |trace: &QueryTrace| active.block_index(trace.block.as_ref()?);
-        traces.map(|trace| (index(&trace), trace)).collect()
+        let listeners = self.server.listeners();
+        let active = self.active_config.load();
+        listeners
+            .into_iter()
+            .filter_map(|listener| self.server.trace(request, Some(listener)))
+            .map(|trace| {
+                let index = trace
+                    .block
+                    .as_ref()
+                    .and_then(|block| active.block_index(block));
+                (index, trace)
+            })
+            .collect()
     }
 
     /// Returns `host_ip`, or else an address in `bind` that other hosts can reach.
@@ -79,8 +85,9 @@ impl ServerView {
                 .iter()
                 .filter(|listener| listener.scope == 0)
                 .filter_map(|listener| listener.ip)
-                .filter(|ip| !ip.is_loopback() && !ip.is_unspecified());
-            Some(reachable.min()?.to_string())
+                .filter(|ip| !ip.is_loopback() && !ip.is_unspecified())
+                .min()?;
+            Some(reachable.to_string())
         })
     }
 }

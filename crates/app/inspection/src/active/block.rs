@@ -174,8 +174,9 @@ impl ActiveServerBlock {
     /// the name itself, and for a wildcard some of the names that it covers.
     pub(crate) fn samples(&self, owner: &Name) -> Vec<Name> {
         let mut samples = vec![owner.clone()];
-        let Some(parent) = owner.parent().filter(|_| owner.is_wildcard()) else {
-            return samples;
+        let parent = match owner.parent() {
+            Some(parent) if owner.is_wildcard() => parent,
+            _ => return samples,
         };
         let child = |name: &Name| Name::from_wire(&[UNUSED_LABEL, name.as_wire()].concat()).ok();
         samples.extend(child(&parent).and_then(|name| child(&name)));
@@ -225,8 +226,11 @@ impl ActiveServerBlock {
 
     /// Returns the location of the directive that defines a zone.
     pub(crate) fn zone_location(&self, zone: &ActiveZone) -> Option<String> {
-        let mut locations = self.zone_locations.iter();
-        match locations.find(|(plugin, apex, _)| *plugin == zone.plugin && *apex == zone.apex) {
+        let location = self
+            .zone_locations
+            .iter()
+            .find(|(plugin, apex, _)| *plugin == zone.plugin && *apex == zone.apex);
+        match location {
             Some((.., written)) => Some(written.clone()),
             None => self.directive_location(zone.plugin),
         }
@@ -270,15 +274,16 @@ fn zone_locations(block: &ServerBlock) -> Vec<(&'static str, Name, String)> {
     let plugins = block
         .plugins
         .iter()
-        .filter(|it| it.effects.provides_zones)
-        .map(|it| (it.name, it.effects.zones, it.position));
+        .filter(|plugin| plugin.effects.provides_zones)
+        .map(|plugin| (plugin.name, plugin.effects.zones, plugin.position));
     let all = files
         .chain(secondaries)
         .chain(synthesized)
         .chain(gateways)
-        .map(|(name, zones, position)| (name, zones.as_slice(), position));
+        .map(|(name, zones, position)| (name, zones.as_slice(), position))
+        .chain(plugins);
     let mut locations = Vec::new();
-    for (plugin, zones, position) in all.chain(plugins) {
+    for (plugin, zones, position) in all {
         locations.extend(
             zones
                 .iter()

@@ -120,13 +120,15 @@ impl Device {
         let mut devices = BTreeMap::new();
         for summary in directory.list() {
             for address in &summary.addresses {
-                Self::entry(&mut devices, directory.by_address(*address)).add_sighting(
-                    *address,
-                    summary.idle.filter(|_| summary.current == Some(*address)),
-                );
+                let is_current = summary.current == Some(*address);
+                let idle = if is_current { summary.idle } else { None };
+                Self::entry(&mut devices, directory.by_address(*address))
+                    .add_sighting(*address, idle);
             }
-            let unseen = summary.name.filter(|_| summary.addresses.is_empty());
-            if let Some(client) = unseen.and_then(|name| directory.by_name(name)) {
+            if summary.addresses.is_empty()
+                && let Some(name) = summary.name
+                && let Some(client) = directory.by_name(name)
+            {
                 Self::entry(&mut devices, client.identity);
             }
         }
@@ -180,11 +182,13 @@ impl Device {
         let word = name.as_ref().map_or(word, ClientName::as_str);
         let pattern = word.parse::<ClientPattern>().ok()?;
         let address = word.parse().ok();
-        let matching = devices.iter().filter(|device| {
-            pattern.matches(&device.identity)
-                || address.is_some_and(|address| device.addresses.contains(&address))
-        });
-        matching.min_by_key(|device| (device.key != word, device.idle.unwrap_or(Duration::MAX)))
+        devices
+            .iter()
+            .filter(|device| {
+                pattern.matches(&device.identity)
+                    || address.is_some_and(|address| device.addresses.contains(&address))
+            })
+            .min_by_key(|device| (device.key != word, device.idle.unwrap_or(Duration::MAX)))
     }
 
     /// Returns the text to show: what a person has typed, or else the name or the address.
@@ -229,13 +233,14 @@ impl Device {
 
     /// Returns the current address and the MAC address, unless the label shows them.
     pub fn ids(&self) -> Vec<String> {
-        let address = self.current.filter(|_| self.identity.name.is_some());
-        let mac = self.identity.mac.map(|mac| mac.to_string());
-        address
-            .map(|(address, _)| address.to_string())
-            .into_iter()
-            .chain(mac)
-            .collect()
+        let mut ids = Vec::new();
+        if self.identity.name.is_some()
+            && let Some((address, _)) = self.current
+        {
+            ids.push(address.to_string());
+        }
+        ids.extend(self.identity.mac.map(|mac| mac.to_string()));
+        ids
     }
 
     /// Returns a phrase for the time since the last query.

@@ -9,17 +9,17 @@ use portolan_household::client::TypedName;
 /// Returns the word that selects a client most durably: its name if the operator chose it, else its
 /// [ID](durable_id).
 pub fn durable_client(client: &ClientIdentity) -> String {
-    match client.name.filter(|_| client.is_name_trusted) {
-        Some(name) => name.to_string(),
-        None => durable_id(client).to_string(),
+    match client.name {
+        Some(name) if client.is_name_trusted => name.to_string(),
+        _ => durable_id(client).to_string(),
     }
 }
 
 /// Returns the MAC address of a client if no other device uses it, and otherwise its address.
 pub fn durable_id(client: &ClientIdentity) -> ClientId {
-    match client.mac.filter(|_| !client.is_mac_shared) {
-        Some(mac) => ClientId::Mac(mac),
-        None => ClientId::Network(client.address.into()),
+    match client.mac {
+        Some(mac) if !client.is_mac_shared => ClientId::Mac(mac),
+        _ => ClientId::Network(client.address.into()),
     }
 }
 
@@ -58,13 +58,19 @@ pub fn name_of_label(text: &str) -> Option<ClientName> {
     let resembles_address = text.contains(['.', ':', '/']) && text.chars().all(is_of_address);
     let is_label =
         text.parse::<ClientPattern>().is_err() && !resembles_address && !text.contains('*');
-    Some(text.parse::<TypedName>().ok().filter(|_| is_label)?.name)
+    if !is_label {
+        return None;
+    }
+    Some(text.parse::<TypedName>().ok()?.name)
 }
 
 /// Returns the text that a person has typed as the name of a client. A device cannot get it by
 /// choosing the same name.
 pub fn typed_label<'a>(household: &'a Household, client: &ClientIdentity) -> Option<&'a str> {
-    household.label(client.name.filter(|_| client.is_name_trusted)?)
+    if !client.is_name_trusted {
+        return None;
+    }
+    household.label(client.name?)
 }
 
 #[cfg(test)]

@@ -126,7 +126,7 @@ impl ContainerFacts {
             summary.warning = None;
             summary.proxy_names.clear();
         }
-        let mut names = Vec::from_iter(self.names);
+        let mut names: Vec<_> = self.names.into_iter().collect();
         // Compose calls a container PROJECT-SERVICE-NUMBER, and people know the service.
         let is_generated = summary
             .project
@@ -162,15 +162,31 @@ impl ContainerFacts {
         let without_dot = |name: &String| name.trim_end_matches('.').to_owned();
         let missing = names.is_empty().then(|| {
             let requested = summary.names.first().map(without_dot).unwrap_or_default();
-            let reason = self.hidden.unwrap_or_else(|| format!("It requests {requested}, but this server has no such record. The status may say why."));
-            summary.missing.take().unwrap_or(MissingName { reason, label: None })
+            let reason = self.hidden.unwrap_or_else(|| {
+                format!(
+                    "It requests {requested}, but this server has no such record. The status may \
+                     say why."
+                )
+            });
+            summary.missing.take().unwrap_or(MissingName {
+                reason,
+                label: None,
+            })
         });
         let (reason, label) = missing
             .map(|missing| (missing.reason, missing.label))
             .unzip();
-        let hint = proxy_hint(&summary.proxy_names).filter(|_| !names.is_empty());
-        let values = names.iter().take(1).flat_map(|(_, served)| &served.values);
-        let addresses = Vec::from_iter(values.map(|(_, value)| without_dot(value)));
+        let hint = if names.is_empty() {
+            None
+        } else {
+            proxy_hint(&summary.proxy_names)
+        };
+        let addresses: Vec<_> = names
+            .iter()
+            .take(1)
+            .flat_map(|(_, served)| &served.values)
+            .map(|(_, value)| without_dot(value))
+            .collect();
         ContainerItem {
             host,
             container,
@@ -193,8 +209,12 @@ impl ContainerFacts {
 /// Says how to serve the names of a container's proxies, if any are left.
 fn proxy_hint(names: &BTreeMap<String, String>) -> Option<String> {
     let proxy = names.values().next()?;
-    let of_proxy = names.iter().filter(|(_, other)| *other == proxy);
-    let names = Vec::from_iter(of_proxy.map(|(name, _)| name.trim_end_matches('.'))).join(", ");
+    let names = names
+        .iter()
+        .filter(|(_, other)| *other == proxy)
+        .map(|(name, _)| name.trim_end_matches('.'))
+        .collect::<Vec<_>>()
+        .join(", ");
     Some(format!(
         "To serve {names} too, add {proxy} to NAMES_OF, or to \"names_of\" in docker-cluster."
     ))

@@ -226,11 +226,11 @@ impl QueryFacts {
             );
             return Some(found("docker_away", text));
         }
-        self.similar
-            .iter()
-            .find(|(_, is_typo)| *is_typo)
-            .filter(|_| self.cached.is_none())
-            .map(|(similar, _)| found("misspelled", format!("Did you mean {similar}?")))
+        if self.cached.is_some() {
+            return None;
+        }
+        let (similar, _) = self.similar.iter().find(|(_, is_typo)| *is_typo)?;
+        Some(found("misspelled", format!("Did you mean {similar}?")))
     }
 
     /// Diagnoses a query for a name that no container, file or other local source provides or
@@ -287,8 +287,9 @@ impl QueryFacts {
             return "Add forward to the server block to resolve unknown names upstream.".to_owned();
         }
         let mut targets = vec![format!("to {}", decider.phrase())];
-        let further = self.further_deciders.iter();
-        targets.extend(further.map(|it| format!("to {}", it.phrase())));
+        for further in &self.further_deciders {
+            targets.push(format!("to {}", further.phrase()));
+        }
         let forward = match self.lacks_forward {
             true => ", and forward to the server block,",
             false => "",
@@ -318,8 +319,10 @@ impl QueryFacts {
             "If the answer is out of date, run portolan flush {}",
             self.name
         );
-        let is_denied = matches!(&self.result, ClientQueryOutcome::Response { values, .. } if values.is_empty());
-        let cause = if is_denied { "denied" } else { "cached" };
+        let cause = match &self.result {
+            ClientQueryOutcome::Response { values, .. } if values.is_empty() => "denied",
+            _ => "cached",
+        };
         QueryDiagnosis::new(cause, self.answer_title(), text).with_remedy(remedy)
     }
 
@@ -483,12 +486,11 @@ impl QueryFacts {
     /// Returns the secondary causes and similar names to list in addition to the main `cause`.
     fn secondary_causes(&self, cause: &str) -> Vec<SecondaryAnswerCause> {
         let mut near: Vec<SecondaryAnswerCause> = Vec::new();
-        let is_cause = |what: &str, first: bool| {
-            first && self.main_near_miss().is_some() && (what == cause || cause == "no_block")
-        };
         for (index, near_miss) in self.near_misses.iter().enumerate() {
             let (what, text, remedy) = self.describe_near_miss(near_miss);
-            if !is_cause(what, index == 0) {
+            let is_main = index == 0 && self.main_near_miss().is_some();
+            let matches_cause = what == cause || cause == "no_block";
+            if !(is_main && matches_cause) {
                 near.push(SecondaryAnswerCause {
                     cause: what.to_owned(),
                     text,
@@ -511,25 +513,31 @@ impl QueryFacts {
         if self.known == LocalRecordPresence::Nothing && !matches!(cause, "zone" | "hidden_by_zone")
         {
             // If the main cause is a typo, it already names the first suggestion.
-            let is_cause = |(_, is_typo): &&(String, bool)| cause == "misspelled" && *is_typo;
-            let main_index = self.similar.iter().position(|similar| is_cause(&similar));
+            let main_index = match cause {
+                "misspelled" => self.similar.iter().position(|(_, is_typo)| *is_typo),
+                _ => None,
+            };
             let others = self
                 .similar
                 .iter()
                 .enumerate()
-                .filter(|(index, _)| Some(*index) != main_index);
-            near.extend(others.map(|(_, (name, _))| SecondaryAnswerCause {
-                cause: "misspelled".to_owned(),
-                text: name.clone(),
-                remedy: None,
-            }));
+                .filter(|(index, _)| Some(*index) != main_index)
+                .map(|(_, (name, _))| SecondaryAnswerCause {
+                    cause: "misspelled".to_owned(),
+                    text: name.clone(),
+                    remedy: None,
+                });
+            near.extend(others);
         }
         near
     }
 
     /// Explains why a wildcard does not answer for a name that is in no zone.
     fn unmatched_wildcard(&self) -> Option<SecondaryAnswerCause> {
-        let deeper = self.deeper_name.as_ref().filter(|_| self.zone.is_none())?;
+        if self.zone.is_some() {
+            return None;
+        }
+        let deeper = self.deeper_name.as_ref()?;
         let other = &deeper.name;
         let wildcard = deeper.wildcard.as_ref()?;
         Some(SecondaryAnswerCause {

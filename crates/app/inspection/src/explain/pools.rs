@@ -32,16 +32,20 @@ pub(crate) fn explain(
     };
     // Otherwise a zone has answered from its own records.
     let is_from_rows = explanation.records.is_empty() || !collected.facts.owners.is_empty();
-    let Some(first) = rows().next().filter(|_| is_from_rows) else {
+    if !is_from_rows {
+        return explanation;
+    }
+    let Some(first) = rows().next() else {
         return explanation;
     };
     if let RecordSource::Pool(name) = &first.row.source {
-        let mut sources = collected
+        let status = collected
             .layout
             .sources
             .iter()
-            .filter(|it| it.owns_layer(first.row.layer));
-        return match sources.find_map(|it| it.inspector.pools()?.status(name)) {
+            .filter(|source| source.owns_layer(first.row.layer))
+            .find_map(|source| source.inspector.pools()?.status(name));
+        return match status {
             Some(pool) => explanation.for_pool(&pool_item(pool)),
             None => explanation,
         };

@@ -40,9 +40,10 @@ impl FromStr for ExplainClientParam {
             return Ok(Self::Address(address));
         }
         let is_name = matches!(text.parse(), Ok(ClientPattern::Name(_)));
-        ClientName::parse(text)
-            .filter(|_| is_name)
-            .or_else(|| name_of_label(text))
+        if is_name && let Some(name) = ClientName::parse(text) {
+            return Ok(Self::Name(name));
+        }
+        name_of_label(text)
             .map(Self::Name)
             .ok_or_else(|| format!("{text:?} is not an IP address or a client name"))
     }

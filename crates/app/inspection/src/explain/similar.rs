@@ -163,8 +163,8 @@ mod tests {
             "map.example.org",
             "x.y",
         ];
-        let found = similar_names("ap.example.org", known);
-        let found: Vec<_> = found
+        let similar = similar_names("ap.example.org", known);
+        let found: Vec<_> = similar
             .iter()
             .map(|(name, is_typo)| (&**name, *is_typo))
             .collect();

@@ -88,7 +88,7 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
                 )
             }
             // Repeated lines of such a directive form a single step.
-            _ if let Some(step) = steps.last_mut().filter(|_| is_repeated) => {
+            _ if is_repeated && let Some(step) = steps.last_mut() => {
                 step.written = step
                     .written
                     .take()
@@ -149,7 +149,7 @@ fn pool_location(
     collected
         .rows
         .iter()
-        .filter(|it| layers(block, step).any(|layer| layer == it.row.layer))
+        .filter(|entry| layers(block, step).any(|layer| layer == entry.row.layer))
         .find_map(|entry| match &entry.row.source {
             RecordSource::Pool(pool) => block.pool_location(pool),
             _ => None,
@@ -210,8 +210,8 @@ fn layers(block: &ActiveServerBlock, name: &str) -> impl Iterator<Item = TableLa
     block
         .layers
         .iter()
-        .filter(move |it| it.plugin == name)
-        .map(|it| it.layer)
+        .filter(move |local| local.plugin == name)
+        .map(|local| local.layer)
 }
 
 /// Summarizes what a directive that provides local names, such as `hosts`, did with the query.
@@ -236,8 +236,8 @@ fn local_summary(
         .stats
         .layers
         .iter()
-        .filter(|it| mine.contains(&it.layer))
-        .map(|it| it.names - it.reverse_names)
+        .filter(|stats| mine.contains(&stats.layer))
+        .map(|stats| stats.names - stats.reverse_names)
         .sum();
     let count = match names {
         0 => "no names".to_owned(),
@@ -281,8 +281,11 @@ fn describe_answer(collected: &CollectedQueryFacts, layers: &[TableLayerId]) -> 
         let (rtype, value) = type_and_value(&entry.row.rdata);
         let value = value.trim_end_matches('.');
         lines.push(format!("{rtype} {value}, TTL {} s", entry.row.ttl));
-        let label = entry.owner.label.as_ref();
-        let label = label.map_or_else(String::new, |label| format!(", label {label}"));
+        let label = entry
+            .owner
+            .label
+            .as_ref()
+            .map_or_else(String::new, |label| format!(", label {label}"));
         let by = format!("{}{label}", entry.owner.phrase());
         if lines.contains(&by) {
             continue;

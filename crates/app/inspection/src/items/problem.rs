@@ -83,17 +83,22 @@ impl ServerProblemItem {
 
     /// Returns whether fixing `cause` is the first step in fixing this problem too.
     pub(crate) fn follows_from(&self, cause: &Self) -> bool {
-        (self.remote || !cause.remote)
-            && self
-                .members
-                .iter()
-                .all(|member| cause.members.contains(member))
-            && match &*self.code {
-                "failures" | "overloaded" => cause.stops_public_names(),
-                "dead_domain" => cause.code == "loop",
-                "querylog_not_stored" => cause.code == "state_directory_unusable",
-                _ => false,
-            }
+        if cause.remote && !self.remote {
+            return false;
+        }
+        let covers_members = self
+            .members
+            .iter()
+            .all(|member| cause.members.contains(member));
+        if !covers_members {
+            return false;
+        }
+        match &*self.code {
+            "failures" | "overloaded" => cause.stops_public_names(),
+            "dead_domain" => cause.code == "loop",
+            "querylog_not_stored" => cause.code == "state_directory_unusable",
+            _ => false,
+        }
     }
 
     fn stops_public_names(&self) -> bool {

@@ -92,12 +92,10 @@ impl<'f> RecordPageBuilder<'f> {
 
     /// Returns the completed page.
     pub(crate) fn finish(self) -> ListPage<RecordItem> {
-        let next = self
-            .page
-            .last_key_value()
-            .and_then(|(_, rows)| rows.first())
-            .filter(|_| self.has_more)
-            .map(|row| row.name.clone());
+        let next = match self.page.last_key_value() {
+            Some((_, rows)) if self.has_more => rows.first().map(|row| row.name.clone()),
+            _ => None,
+        };
         ListPage {
             next,
             total: self.total,

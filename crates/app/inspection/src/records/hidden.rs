@@ -40,8 +40,9 @@ impl TableRecordsOfName<'_> {
             return in_layer(row);
         }
         combined(blocks.map(|block| {
-            let reason = |qname: &Name| self.for_query(block, qname, row);
-            for_any_query(block, self.owner, row.rdata.rtype(), reason)
+            for_any_query(block, self.owner, row.rdata.rtype(), |qname| {
+                self.for_query(block, qname, row)
+            })
         }))
     }
 
@@ -110,8 +111,8 @@ impl TableRecordsOfName<'_> {
         let mut earlier = block
             .layers
             .iter()
-            .take_while(|it| it.layer != row.layer)
-            .flat_map(|it| self.all.iter().filter(|row| row.layer == it.layer));
+            .take_while(|local| local.layer != row.layer)
+            .flat_map(|local| self.all.iter().filter(|row| row.layer == local.layer));
         match state_at(zone, self.owner) {
             ZoneState::Delegated(_) => Some("delegated"),
             ZoneState::Signed => Some("signed_zone"),

@@ -91,10 +91,15 @@ impl<'f> RecordFilterMatcher<'f> {
                 .get(source)
                 .copied()
                 .unwrap_or(SourceFilterMatch::Undecided);
-            let is_its_type = |wanted: &str| value.rtype().mnemonic() == Some(wanted);
-            source != SourceFilterMatch::OtherHost
-                && filter.rtype.as_deref().is_none_or(is_its_type)
-                && (name_has_text || source == SourceFilterMatch::HasText || self.has_text(&value))
+            if source == SourceFilterMatch::OtherHost {
+                return false;
+            }
+            if let Some(wanted) = filter.rtype.as_deref()
+                && value.rtype().mnemonic() != Some(wanted)
+            {
+                return false;
+            }
+            name_has_text || source == SourceFilterMatch::HasText || self.has_text(&value)
         }));
     }
 

@@ -87,8 +87,10 @@ fn problems(
     snapshot: &TableSnapshot,
     layout: &ActiveConfigSnapshot,
 ) -> Vec<Problem> {
-    let sources = listing.sources();
-    let checked: Vec<bool> = sources.map(|it| it.is_some_and(is_checked)).collect();
+    let checked: Vec<bool> = listing
+        .sources()
+        .map(|source| source.is_some_and(is_checked))
+        .collect();
     let mut names = BTreeMap::new();
     let mut alias_targets = BTreeSet::new();
     listing.for_each(|wire, rows| {
@@ -104,7 +106,7 @@ fn problems(
         }
     });
     // An alias leads to its target even if no query for the target reaches the block.
-    let found = names
+    names
         .iter()
         .filter(|(name, _)| !alias_targets.contains(*name))
         .filter_map(|(owner, all)| {
@@ -114,8 +116,9 @@ fn problems(
                 all,
             };
             problem(rows, layout)
-        });
-    found.take(MAX_NAMES).collect()
+        })
+        .take(MAX_NAMES)
+        .collect()
 }
 
 fn is_checked(source: &RecordSource) -> bool {
@@ -152,9 +155,11 @@ fn problem(rows: TableRecordsOfName<'_>, layout: &ActiveConfigSnapshot) -> Optio
             });
         }
     }
+    let problem = found?;
     // Another source may override a container's name on purpose. A pool has no other use.
     let has_pool = visible().any(|row| matches!(row.source, RecordSource::Pool(_)));
-    found.filter(|_| has_pool || visible().all(|row| rows.for_all_blocks(layout, row).is_some()))
+    let is_fault = has_pool || visible().all(|row| rows.for_all_blocks(layout, row).is_some());
+    is_fault.then_some(problem)
 }
 
 fn not_asked(
@@ -170,8 +175,11 @@ fn not_asked(
         RecordSource::Service { name, .. } => ("docker-cluster", format!("Service {name}")),
         _ => ("pool", "A pool".to_owned()),
     };
-    let mut blocks = layout.blocks.iter();
-    let (cause, remedy) = match blocks.find(|it| it.is_routed(owner, row.rdata.rtype())) {
+    let routed = layout
+        .blocks
+        .iter()
+        .find(|block| block.is_routed(owner, row.rdata.rtype()));
+    let (cause, remedy) = match routed {
         Some(ActiveServerBlock { written, .. }) => (
             format!("the block at {written} gets the queries for it"),
             format!(

@@ -105,8 +105,10 @@ impl ListedZone<'_> {
             here: true,
             ..RecordProvenance::default()
         };
-        let text = filter.text.as_deref();
-        let text = text.filter(|text| !owner.phrase().to_lowercase().contains(text));
+        let text = filter
+            .text
+            .as_deref()
+            .filter(|text| !owner.phrase().to_lowercase().contains(text));
         for (name, set) in self.own.rrsets() {
             let rtype = set.rtype();
             if filter.is_forward_only && is_reverse(name.as_wire())

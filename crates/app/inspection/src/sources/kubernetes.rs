@@ -29,7 +29,7 @@ pub(crate) fn sources(
     name_counts: &NameCounts,
 ) -> Vec<RecordSourceItem> {
     let errors = source_errors(layout);
-    let mut items = Vec::<RecordSourceItem>::new();
+    let mut items: Vec<RecordSourceItem> = Vec::new();
     for cluster in handles(layout).map(|it| it.cluster()) {
         if items.iter().any(|it| *it.name == **cluster) {
             continue;

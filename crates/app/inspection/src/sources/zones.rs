@@ -46,12 +46,12 @@ pub fn state_at(zone: &ActiveZone, name: &Name) -> ZoneState {
         Err(ZoneUnavailable::Expired) => return ZoneState::Expired,
     };
     let has = |name: &Name, rtype| content.rrset(name, rtype).is_some();
-    let above = name.ancestors();
-    let above = above.take_while(|above| above.is_within(&zone.apex));
-    match above
-        .filter(|it| *it != zone.apex && has(it, Rtype::NS))
-        .last()
-    {
+    let highest_cut = name
+        .ancestors()
+        .take_while(|above| above.is_within(&zone.apex))
+        .filter(|above| *above != zone.apex && has(above, Rtype::NS))
+        .last();
+    match highest_cut {
         Some(cut) => ZoneState::Delegated(display_name(&cut)),
         None if has(&zone.apex, Rtype::RRSIG) => ZoneState::Signed,
         None => ZoneState::Open,

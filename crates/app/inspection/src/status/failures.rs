@@ -51,7 +51,7 @@ pub(crate) fn report<'a>(
     let failures = failures(minute.all(), minute.failed.saturating_sub(excused));
     let is_harmless = failures.is_none() && excused >= MIN_FAILURES;
     reporter.replace(DEAD_DOMAIN, is_harmless.then(|| dead_domain(&dead, view)));
-    reporter.replace(FAILURES, failures.filter(|_| !has_recovered));
+    reporter.replace(FAILURES, if has_recovered { None } else { failures });
     reporter.replace(OVERLOADED, overloaded(minute.rejected));
     reporter.replace(QUERIES_REFUSED, refused(minute.all(), minute.refused));
 }
@@ -70,13 +70,15 @@ fn sums_by_domain<'a>(counts: impl Iterator<Item = &'a FailedDomain>) -> Vec<Fai
 }
 
 fn dead_domain(dead: &[FailedDomain], view: &ServerView) -> Problem {
-    let sentences = dead.iter().map(
-        |FailedDomain {
-             name,
-             client,
-             count,
-             ..
-         }| {
+    let sentences: Vec<_> = dead
+        .iter()
+        .map(|failed| {
+            let FailedDomain {
+                name,
+                client,
+                count,
+                ..
+            } = failed;
             let device = match view.clients.by_address(*client).name {
                 Some(device) => format!("{device} ({client})"),
                 None => client.to_string(),
@@ -85,15 +87,19 @@ fn dead_domain(dead: &[FailedDomain], view: &ServerView) -> Problem {
                 "{} has failed {count} times in the last minute, last for {device}.",
                 display_name(name)
             )
-        },
-    );
-    Problem::new(DEAD_DOMAIN, "", "A device keeps asking for a name that fails.")
-        .with_detail("The upstreams work, so the fault is probably in that name's domain.")
-        .with_private_detail(Vec::from_iter(sentences).join(" "))
-        .with_remedy(
-            "If the device works, do nothing, or block the name. Only root and users who have logged in see the \
-             name and the device here.",
-        )
+        })
+        .collect();
+    Problem::new(
+        DEAD_DOMAIN,
+        "",
+        "A device keeps asking for a name that fails.",
+    )
+    .with_detail("The upstreams work, so the fault is probably in that name's domain.")
+    .with_private_detail(sentences.join(" "))
+    .with_remedy(
+        "If the device works, do nothing, or block the name. Only root and users who have \
+             logged in see the name and the device here.",
+    )
 }
 
 fn failures(answers: u64, failed: u64) -> Option<Problem> {

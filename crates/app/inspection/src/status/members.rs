@@ -36,6 +36,7 @@ pub fn is_member_unreachable(view: &ServerView, source: &RecordSource) -> bool {
         return false;
     };
     let members = view.clusters.members();
-    let mut members = members.iter();
-    !members.any(|it| *it.id == **member && it.state.is_live() && !it.behind)
+    !members
+        .iter()
+        .any(|other| *other.id == **member && other.state.is_live() && !other.behind)
 }

@@ -62,8 +62,8 @@ pub(crate) fn affecting(
     names.extend(&trace.local.aliases);
     let mut reached: Vec<&str> = steps
         .iter()
-        .filter(|it| !matches!(&*it.result, "skipped" | "not_reached"))
-        .map(|it| &*it.step)
+        .filter(|step| !matches!(&*step.result, "skipped" | "not_reached"))
+        .map(|step| &*step.step)
         .collect();
     reached.retain(|step| !(trace.is_special && *step == "forward"));
     // Upstreams also resolve the target of a local alias, and cause the failures that are cached.
@@ -78,14 +78,16 @@ pub(crate) fn affecting(
     if block.is_some_and(|block| block.directive_location("loadbalance").is_some()) {
         reached.push("loadbalance");
     }
-    if let Some(block) = block.filter(|_| is_public(qname, cause, collected)) {
+    if let Some(block) = block
+        && is_public(qname, cause, collected)
+    {
         reached.retain(|step| block.layers.iter().all(|layer| layer.plugin != *step));
     }
-    let active = portolan_problems::active().into_iter();
-    let related = active.filter(|active| {
-        !active.problem.is_duplicate && affects(&active.problem, &names, &reached)
-    });
-    let mut related = Vec::from_iter(related.map(|active| problem_item(active, redact)));
+    let mut related: Vec<_> = portolan_problems::active()
+        .into_iter()
+        .filter(|active| !active.problem.is_duplicate && affects(&active.problem, &names, &reached))
+        .map(|active| problem_item(active, redact))
+        .collect();
     related.sort_by_key(ServerProblemItem::rank);
     ServerProblemItem::abridged(related)
 }
@@ -93,14 +95,18 @@ pub(crate) fn affecting(
 /// Returns whether nothing suggests that a local source should have a name.
 fn is_public(name: &Name, cause: &str, collected: &CollectedQueryFacts) -> bool {
     let is_domain = name.label_count() == 2;
-    is_in_public_domain(name.labels())
-        && (is_domain || !collected.facts.has_siblings)
-        && match cause {
-            "failed" | "no_upstream" => true,
-            // A source that has never loaded gives no siblings, and may have `nas.example.org`.
-            "forwarded" | "cached" => is_domain || name.labels().next() == Some(b"www"),
-            _ => false,
-        }
+    if !is_in_public_domain(name.labels()) {
+        return false;
+    }
+    if !is_domain && collected.facts.has_siblings {
+        return false;
+    }
+    match cause {
+        "failed" | "no_upstream" => true,
+        // A source that has never loaded gives no siblings, and may have `nas.example.org`.
+        "forwarded" | "cached" => is_domain || name.labels().next() == Some(b"www"),
+        _ => false,
+    }
 }
 
 /// Returns whether a problem can affect a query that involves `names` and the `reached` directives.

@@ -13,19 +13,21 @@ pub(crate) fn series<const N: usize>(
     names.map(|name| {
         let family = families.iter().find(|family| family.name() == name);
         let is_counter = family.is_some_and(|it| it.get_field_type() == MetricType::COUNTER);
-        let series = family
+        family
             .into_iter()
             .flat_map(|family| family.get_metric())
             .map(|metric| {
-                let label = metric.get_label().first();
-                let label = label.map_or_else(String::new, |label| label.value().to_owned());
+                let label = metric
+                    .get_label()
+                    .first()
+                    .map_or_else(String::new, |label| label.value().to_owned());
                 let value = match is_counter {
                     true => metric.get_counter().get_value(),
                     false => metric.get_gauge().get_value(),
                 };
                 // These counters and gauges hold whole numbers.
                 (label, format!("{value:.0}").parse().unwrap_or(0))
-            });
-        series.collect()
+            })
+            .collect()
     })
 }

@@ -348,11 +348,12 @@ impl ServerStatusOverview {
 
     /// Returns whether there are no names although the server is not just a forwarder.
     fn lacks_names(&self) -> bool {
-        self.names == 0
+        let is_empty = self.names == 0
             && self.zones == 0
             && self.etcd_keys.is_none()
-            && self.published_names.is_none()
-            && (self.label.is_some() || self.upstreams == 0)
+            && self.published_names.is_none();
+        let expects_names = self.label.is_some() || self.upstreams == 0;
+        is_empty && expects_names
     }
 
     /// Returns the summary of names, zones and upstreams that is shown when there is no major

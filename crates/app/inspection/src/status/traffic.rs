@@ -144,7 +144,11 @@ impl TrafficHistory {
         status.queries_per_s = Some((rate * 10.0).round() / 10.0);
         status.known_pct = percent(known);
         status.cached_pct = percent(cached);
-        status.blocked_pct = percent(blocked).filter(|_| has_lists || since.blocked > 0);
+        status.blocked_pct = if has_lists || since.blocked > 0 {
+            percent(blocked)
+        } else {
+            None
+        };
         status.failed_pct = percent(failed);
         status.upstream_pct = percent((1.0 - known - cached - blocked - failed).max(0.0));
         status.p99_ms = since.p99().map(|seconds| seconds * 1_000.0);

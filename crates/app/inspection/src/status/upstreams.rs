@@ -12,23 +12,25 @@ impl StatusCollector {
     pub fn upstreams(&self) -> Vec<UpstreamItem> {
         let [sent] = &self.series(&["coredns_forward_requests_total"]);
         let layout = self.view.active_config.load();
-        let items = upstreams(&layout).into_iter().map(|(upstream, written)| {
-            let sent = sent.iter().find(|(to, _)| *to == upstream.address);
-            UpstreamItem {
-                queries: sent.map_or(0, |(_, count)| *count),
-                via: upstream.via.to_owned(),
-                written,
-                state: upstream.state.to_owned(),
-                round_trip_ms: upstream.round_trip.map(|time| {
-                    let microseconds = (time.as_secs_f64() * 1_000_000.0).round();
-                    microseconds / 1_000.0
-                }),
-                failures: upstream.failures,
-                last_failure: upstream.last_failure.map(str::to_owned),
-                address: upstream.address,
-            }
-        });
-        items.collect()
+        upstreams(&layout)
+            .into_iter()
+            .map(|(upstream, written)| {
+                let sent = sent.iter().find(|(to, _)| *to == upstream.address);
+                UpstreamItem {
+                    queries: sent.map_or(0, |(_, count)| *count),
+                    via: upstream.via.to_owned(),
+                    written,
+                    state: upstream.state.to_owned(),
+                    round_trip_ms: upstream.round_trip.map(|time| {
+                        let microseconds = (time.as_secs_f64() * 1_000_000.0).round();
+                        microseconds / 1_000.0
+                    }),
+                    failures: upstream.failures,
+                    last_failure: upstream.last_failure.map(str::to_owned),
+                    address: upstream.address,
+                }
+            })
+            .collect()
     }
 }
 

@@ -65,8 +65,9 @@ impl QueryFacts {
             return QueryDiagnosis { text, ..found }.with_remedy(remedy);
         }
         let mut changes = vec![format!("{} to {directive}", join_list(&missing))];
-        let further = self.further_deciders.iter();
-        changes.extend(further.map(|it| format!("fallthrough to {}", it.phrase())));
+        for further in &self.further_deciders {
+            changes.push(format!("fallthrough to {}", further.phrase()));
+        }
         changes.extend(
             self.lacks_forward
                 .then(|| "forward to the server block".to_owned()),

@@ -44,10 +44,8 @@ impl QueryFacts {
         if self.known != LocalRecordPresence::Nothing {
             return None;
         }
-        if let Some(deeper) = self
-            .deeper_name
-            .as_ref()
-            .filter(|_| self.near_misses.is_empty())
+        if self.near_misses.is_empty()
+            && let Some(deeper) = &self.deeper_name
         {
             return Some(self.blocked_by(zone, deeper));
         }

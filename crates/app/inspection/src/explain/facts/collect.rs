@@ -166,13 +166,13 @@ impl QueryFactCollector<'_> {
             written: self.block.and_then(|block| block.directive_location(name)),
         };
         // Until this host has an address, the names of its containers exist without one.
-        let mut containers = self.source_matches.containers.iter();
+        let lacks_address = self
+            .source_matches
+            .containers
+            .iter()
+            .any(|(_, found)| found.reason == ContainerMatchReason::NoAddress);
         let known = match self.known() {
-            LocalRecordPresence::OtherTypes(_)
-                if containers.any(|(_, found)| found.reason == ContainerMatchReason::NoAddress) =>
-            {
-                LocalRecordPresence::Nothing
-            }
+            LocalRecordPresence::OtherTypes(_) if lacks_address => LocalRecordPresence::Nothing,
             known => known,
         };
         let preview = trace.preview.as_ref();
@@ -206,9 +206,10 @@ impl QueryFactCollector<'_> {
                 LocalRecordPresence::Nothing => Vec::new(),
                 _ => self.owners(),
             },
-            shadowed: self
-                .shadowed()
-                .filter(|_| known == LocalRecordPresence::Records),
+            shadowed: match known {
+                LocalRecordPresence::Records => self.shadowed(),
+                _ => None,
+            },
             wildcard: self.wildcard(),
             near_misses: match known {
                 LocalRecordPresence::Nothing => self.near_misses(),
@@ -264,12 +265,14 @@ impl QueryFactCollector<'_> {
         };
         let mut plugins = Vec::new();
         for layer in self.block.iter().flat_map(|block| &block.layers) {
-            let passes = matches!(&layer.fallthrough, Some(Fallthrough { zones }) if covers(zones))
-                || layer.is_hosts && self.trace.effective_type == Rtype::PTR
-                || matches!(
-                    self.layout.inspector(layer.layer),
-                    Some(RecordSourceInspector::Pools(_))
-                );
+            let falls_through =
+                matches!(&layer.fallthrough, Some(Fallthrough { zones }) if covers(zones));
+            let is_reverse_in_hosts = layer.is_hosts && self.trace.effective_type == Rtype::PTR;
+            let is_pool = matches!(
+                self.layout.inspector(layer.layer),
+                Some(RecordSourceInspector::Pools(_))
+            );
+            let passes = falls_through || is_reverse_in_hosts || is_pool;
             let is_listed = layer.plugin == self.trace.plugin || plugins.contains(&layer.plugin);
             if covers(&layer.zones) && !passes && !is_listed {
                 plugins.push(layer.plugin);
@@ -302,14 +305,14 @@ impl QueryFactCollector<'_> {
         facts.aliases = answers
             .iter()
             .filter(|record| record.rtype == Rtype::CNAME)
-            .map(|it| it.value.trim_end_matches('.').to_owned())
+            .map(|record| record.value.trim_end_matches('.').to_owned())
             .collect();
         facts.zone = Some(zone);
         if answers.is_empty() {
             facts.deeper_name = self
                 .block
-                .and_then(|it| it.zones.enclosing(&self.trace.effective_name))
-                .and_then(|it| zones::deeper_name(&it, &self.trace.effective_name));
+                .and_then(|block| block.zones.enclosing(&self.trace.effective_name))
+                .and_then(|zone| zones::deeper_name(&zone, &self.trace.effective_name));
         }
         let Some(first) = served.first() else {
             facts.hidden_by_zone = hidden
@@ -337,16 +340,16 @@ impl QueryFactCollector<'_> {
             QueryTraceResult::NoResponse => ClientQueryOutcome::NoResponse,
             QueryTraceResult::Upstreams => ClientQueryOutcome::Upstreams,
             QueryTraceResult::Response(message) => {
-                let asked = self
+                let values = self
                     .trace
                     .answers()
                     .into_iter()
-                    .filter(|it| it.rtype == qtype || qtype == Rtype::ANY);
+                    .filter(|record| record.rtype == qtype || qtype == Rtype::ANY)
+                    .map(|record| record.value.trim_end_matches('.').to_owned())
+                    .collect();
                 ClientQueryOutcome::Response {
                     code: message.rcode().to_string(),
-                    values: asked
-                        .map(|record| record.value.trim_end_matches('.').to_owned())
-                        .collect(),
+                    values,
                 }
             }
         }
@@ -368,7 +371,10 @@ impl QueryFactCollector<'_> {
                 .block
                 .and_then(|block| zones::answering(block, self.trace))
                 .is_some();
-        match local.end.filter(|_| deciding.is_some() && !is_in_zone) {
+        if deciding.is_none() || is_in_zone {
+            return LocalRecordPresence::Nothing;
+        }
+        match local.end {
             None => LocalRecordPresence::Nothing,
             Some(TracedLookupResult::Loop) => LocalRecordPresence::Loop,
             Some(TracedLookupResult::Answer | TracedLookupResult::External) => {
@@ -453,7 +459,9 @@ impl QueryFactCollector<'_> {
         }
         let is_mine = |layer: TableLayerId| self.block.is_some_and(|block| block.has_layer(layer));
         for (layer, line) in &self.source_matches.lines {
-            if let Some(error) = line.error.clone().filter(|_| is_mine(*layer)) {
+            if is_mine(*layer)
+                && let Some(error) = line.error.clone()
+            {
                 near_misses.push(UnservedNameSource {
                     owner: self.source_matches.line_owner(*layer, line, self.host),
                     why: UnservedNameReason::BadLine { error },
@@ -619,11 +627,13 @@ impl QueryFactCollector<'_> {
         if let Ok((names, has_siblings)) = similar.await {
             facts.similar = names;
             facts.has_siblings = has_siblings;
-            facts.docker_unreachable_for = self
-                .block
-                .and_then(|block| self.layout.docker_unreachable_since(block))
-                .filter(|_| has_siblings)
-                .map(elapsed_since);
+            facts.docker_unreachable_for = match self.block {
+                Some(block) if has_siblings => self
+                    .layout
+                    .docker_unreachable_since(block)
+                    .map(elapsed_since),
+                _ => None,
+            };
         }
     }
 }

@@ -68,9 +68,11 @@ impl NameSearchMatches {
                         let name = name.clone();
                         searches.spawn(async move {
                             let snapshot = watcher.snapshot_for(&name).await;
-                            let find =
-                                move || snapshot.map(|snapshot| snapshot.find_matches(&name));
-                            Ok(NameSearchReply::Containers(layer, scan::run(find).await?))
+                            let found = scan::run(move || {
+                                snapshot.map(|snapshot| snapshot.find_matches(&name))
+                            })
+                            .await?;
+                            Ok(NameSearchReply::Containers(layer, found))
                         });
                     }
                 }
@@ -104,9 +106,10 @@ impl NameSearchMatches {
                 | RecordSourceInspector::Kubernetes(_) => {}
             }
         }
-        let inspectors = layout.sources.iter();
         let mut matches = Self {
-            inspectors: inspectors
+            inspectors: layout
+                .sources
+                .iter()
                 .map(|source| (source.layer, source.inspector.clone()))
                 .collect(),
             ..Self::default()
@@ -148,7 +151,8 @@ impl NameSearchMatches {
                         .iter()
                         .any(|(_, source)| source.is_engine_elsewhere(member))
                 {
-                    (owner.here, owner.host) = (false, member.to_string());
+                    owner.here = false;
+                    owner.host = member.to_string();
                 }
 
                 let found = self

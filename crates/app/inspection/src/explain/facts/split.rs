@@ -46,11 +46,13 @@ pub(crate) fn hidden_types(
     }
     let falls_through = matches!(&layer.fallthrough, Some(Fallthrough { zones })
         if zones.iter().any(|zone| trace.effective_name.is_within(zone)));
-    let missing = [
-        (!falls_through).then_some("fallthrough"),
-        (!layer.fallthrough_unsupported).then_some("fallthrough_unsupported"),
-    ];
-    let missing: Vec<_> = missing.into_iter().flatten().collect();
+    let mut missing = Vec::new();
+    if !falls_through {
+        missing.push("fallthrough");
+    }
+    if !layer.fallthrough_unsupported {
+        missing.push("fallthrough_unsupported");
+    }
     (!missing.is_empty()).then_some(HiddenRecordTypes { missing })
 }
 
@@ -68,13 +70,13 @@ pub(crate) fn bypassed(
     let values = |records: &[AnswerRecord]| -> BTreeSet<String> {
         records
             .iter()
-            .filter(|it| it.rtype == trace_request.qtype)
-            .map(|it| it.value.trim_end_matches('.').to_owned())
+            .filter(|record| record.rtype == trace_request.qtype)
+            .map(|record| record.value.trim_end_matches('.').to_owned())
             .collect()
     };
     answers
         .iter()
-        .filter(|it| it.rtype == Rtype::CNAME)
+        .filter(|record| record.rtype == Rtype::CNAME)
         .take(MAX_CHAIN)
         .find_map(|alias| {
             let target = QueryTraceRequest {

@@ -28,17 +28,22 @@ pub fn all(layout: &ActiveConfigSnapshot) -> Vec<ZoneFacts> {
 
 /// Returns the facts of the zone that answered the traced query, if any.
 pub(crate) fn answering(block: &ActiveServerBlock, trace: &QueryTrace) -> Option<ZoneFacts> {
-    let providers = || block.plugins.iter().filter(|it| it.effects.provides_zones);
-    let has_zones = |plugin| has_zones(plugin) || providers().any(|it| it.name == plugin);
+    let has_zones = |plugin| {
+        has_zones(plugin)
+            || block
+                .plugins
+                .iter()
+                .any(|directive| directive.effects.provides_zones && directive.name == plugin)
+    };
     let note = trace.steps.iter().find(|note| has_zones(note.plugin))?;
     let answers = matches!(
         note.outcome,
         TraceStepOutcome::Decides | TraceStepOutcome::Chases(_)
     ) || has_zones(trace.plugin);
-    let zone = block
-        .zones
-        .enclosing(&trace.effective_name)
-        .filter(|_| answers)?;
+    if !answers {
+        return None;
+    }
+    let zone = block.zones.enclosing(&trace.effective_name)?;
     Some(facts(block, &zone, &trace.effective_name))
 }
 
@@ -57,13 +62,16 @@ pub(crate) fn deeper_name(zone: &ActiveZone, name: &Name) -> Option<BlockingZone
     if own.as_ref() == Some(name) {
         return None;
     }
-    let path = name.ancestors();
-    let covered = path.take_while(|it| *it != zone.apex).find_map(|top| {
-        let wildcard = top.parent()?.wildcard_child()?;
-        let has = |rtype| content.rrset(&wildcard, rtype).is_some();
-        let exists = [Rtype::A, Rtype::AAAA, Rtype::CNAME].into_iter().any(has);
-        exists.then_some((top, wildcard))
-    });
+    let covered = name
+        .ancestors()
+        .take_while(|top| *top != zone.apex)
+        .find_map(|top| {
+            let wildcard = top.parent()?.wildcard_child()?;
+            let exists = [Rtype::A, Rtype::AAAA, Rtype::CNAME]
+                .into_iter()
+                .any(|rtype| content.rrset(&wildcard, rtype).is_some());
+            exists.then_some((top, wildcard))
+        });
     let blocker = own.or_else(|| first_within(&covered.as_ref()?.0))?;
     Some(BlockingZoneName {
         name: display_name(&blocker),
