@@ -27,10 +27,13 @@ pub(crate) fn read_addresses_with_keys<T>(
             found.push((read(words, token)?, None));
             continue;
         }
-        let Some(name) = tokens.next().filter(|_| without_key < found.len()) else {
-            let message =
-                "'key' must follow the addresses and needs a key name: write 'ADDRESS key NAME'";
-            return Err(words.error_at(token, message));
+        let name = match tokens.next() {
+            Some(name) if without_key < found.len() => name,
+            _ => {
+                let message = "'key' must follow the addresses and needs a key name: \
+                               write 'ADDRESS key NAME'";
+                return Err(words.error_at(token, message));
+            }
         };
         let key = Name::from_ascii_or_idn(&name.text)
             .map_err(|error| words.error_at(name, format!("'{}': {error}", name.text)))?;
@@ -57,10 +60,10 @@ pub(crate) fn parse_server_address(
         .parse()
         .ok()
         .map(|address: IpAddr| SocketAddr::new(address, DEFAULT_PORT));
-    let canonical = |it: SocketAddr| SocketAddr::new(it.ip().to_canonical(), it.port());
-    alone.or_else(with_port).map(canonical).ok_or_else(|| {
+    let Some(address) = alone.or_else(with_port) else {
         let message =
             format!("'{text}' is not an IP address (as in 192.0.2.53 or [2001:db8::1]:5300)");
-        words.error_at(token, message)
-    })
+        return Err(words.error_at(token, message));
+    };
+    Ok(SocketAddr::new(address.ip().to_canonical(), address.port()))
 }

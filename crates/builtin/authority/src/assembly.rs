@@ -223,18 +223,13 @@ impl ZoneAssembler {
         touched.extend(self.sync_stored_serials());
         touched.extend(self.sync_signers(&replaced_zones, now.seconds));
         touched.extend(replaced_zones);
+
         let withheld = self.withheld_zones(!fed.names.is_empty(), now.instant);
         let has_changed = self
             .zones
             .iter()
             .any(|(apex, zone)| zone.has_changed && !withheld.contains(apex));
-        let is_numbered_here = |zone: &AssembledZone| !zone.has_own_serial();
-        let waits_for_clock =
-            |zone: &AssembledZone| zone.has_changed && self.serials.must_wait(&zone.draft(), now);
-        let is_early = !self.startup.is_settled()
-            || self.awaits_secondaries && self.zones.values().any(is_numbered_here)
-            || self.zones.values().any(waits_for_clock);
-        if is_early {
+        if self.is_early(now) {
             self.next_version_at = self
                 .next_version_at
                 .max(Some(now.instant + RECHECK_INTERVAL));
@@ -244,6 +239,7 @@ impl ZoneAssembler {
             touched.extend(self.assign_serials(&withheld, now));
             self.next_version_at = Some(now.instant + MIN_VERSION_INTERVAL);
         }
+
         let mut replaced = Vec::new();
         if !touched.is_empty() {
             for apex in touched {
@@ -267,18 +263,37 @@ impl ZoneAssembler {
                 replaced.push(self.served.publish(Arc::new(self.not_ready())));
             }
         }
+
         let awaits_serial = self.shared.values().any(|shared| shared.is_waiting);
         if (is_due || !has_changed) && !awaits_serial {
             self.served.release_transfers();
         } else if !fed.names.is_empty() {
             self.served.hold_transfers();
         }
-        let next_version = self.next_version_at.filter(|_| has_changed && !is_due);
+
+        let next_version = if has_changed && !is_due {
+            self.next_version_at
+        } else {
+            None
+        };
         let next_check = (!withheld.is_empty()).then_some(now.instant + WAIT_CHECK_INTERVAL);
         ZoneUpdateResult {
             due: next_version.or(next_check),
             replaced,
         }
+    }
+
+    /// Returns whether the next version has to wait for the sources, the secondaries or the clock.
+    fn is_early(&self, now: ClockReading) -> bool {
+        if !self.startup.is_settled() {
+            return true;
+        }
+        if self.awaits_secondaries && self.zones.values().any(|zone| !zone.has_own_serial()) {
+            return true;
+        }
+        self.zones
+            .values()
+            .any(|zone| zone.has_changed && self.serials.must_wait(&zone.draft(), now))
     }
 
     /// Returns the RRsets that take precedence over the dynamic records of `name`, or `None` if the
@@ -317,6 +332,7 @@ impl ZoneAssembler {
         if restructured.is_empty() && !self.directive_zones.iter().any(has_update) {
             return touched;
         }
+
         let mut directive_zones = ZoneMap::default();
         let mut origins = BTreeMap::new();
         for directive in &mut self.directive_zones {
@@ -337,21 +353,28 @@ impl ZoneAssembler {
             }
             directive_zones.join(&zones);
         }
-        let known = self.current.iter().map(|(apex, _)| apex);
-        let gone = known.filter(|apex| !origins.contains_key(*apex));
-        for apex in gone.cloned().collect::<Vec<Name>>() {
+
+        let gone: Vec<Name> = self
+            .current
+            .iter()
+            .map(|(apex, _)| apex)
+            .filter(|apex| !origins.contains_key(*apex))
+            .cloned()
+            .collect();
+        for apex in gone {
             self.current.remove(&apex);
             self.zones.remove(&apex);
             self.serials.clear_problem(&apex);
             touched.insert(apex);
         }
+
         for (apex, zone) in directive_zones.iter() {
             let origin = origins.get(apex).copied().unwrap_or_default();
-            let known = self
-                .zones
-                .get(apex)
-                .filter(|known| known.origin == origin)
-                .filter(|_| !restructured.contains(apex));
+            let known = if restructured.contains(apex) {
+                None
+            } else {
+                self.zones.get(apex).filter(|known| known.origin == origin)
+            };
             match zone {
                 Ok(base) if known.is_none_or(|known| !Arc::ptr_eq(&known.base, base)) => {
                     let assembled = self.assemble(apex, base, origin);
@@ -389,7 +412,10 @@ impl ZoneAssembler {
 
     /// Applies the changed delegations and DNAME records of `dynupdate`.
     fn sync_cuts(&mut self, cuts: &BTreeSet<Name>) {
-        for (apex, zone) in self.zones.iter_mut().filter(|_| !cuts.is_empty()) {
+        if cuts.is_empty() {
+            return;
+        }
+        for (apex, zone) in &mut self.zones {
             if let Some(records) = self.names.feeds.dynamic_records(apex) {
                 let names: Vec<&Name> = cuts.iter().filter(|name| *name != apex).collect();
                 zone.merged = zone.merged.with_cuts(&zone.base, records, &names);
@@ -422,6 +448,7 @@ impl ZoneAssembler {
                 self.hidden.remove(&name);
             }
         }
+
         let mut touched = BTreeSet::new();
         let feeds = self.names.feeds.trees();
         for (apex, claims) in by_apex {
@@ -485,9 +512,10 @@ impl ZoneAssembler {
             signers.clear_problem(apex);
         }
         let has_changed = signers.take_change();
-        let zones = self.zones.iter_mut();
-        for (apex, zone) in zones.filter(|(apex, _)| has_changed || replaced_zones.contains(*apex))
-        {
+        for (apex, zone) in &mut self.zones {
+            if !has_changed && !replaced_zones.contains(apex) {
+                continue;
+            }
             let signer = signers.signer_for(zone.merged.base(), seconds);
             if signer != zone.signer {
                 zone.signer = signer;

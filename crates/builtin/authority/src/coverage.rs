@@ -31,8 +31,10 @@ impl ZoneApexSet {
 impl<'n> FromIterator<&'n Name> for ZoneApexSet {
     fn from_iter<I: IntoIterator<Item = &'n Name>>(zones: I) -> Self {
         let zones: HashSet<Name> = zones.into_iter().cloned().collect();
-        let above = |zone: &Name| zone.ancestors().skip(1);
-        let ancestors = zones.iter().flat_map(above).collect();
+        let ancestors = zones
+            .iter()
+            .flat_map(|zone| zone.ancestors().skip(1))
+            .collect();
         Self { zones, ancestors }
     }
 }

@@ -25,21 +25,23 @@ pub(crate) fn default_zones(feeds: &[Arc<ZoneFeed>]) -> anyhow::Result<Vec<Direc
         times: SoaTimerSettings::default(),
         aliases: Vec::new(),
     };
-    let directive_zones = feeds.iter().map(|feed| {
-        let apex = feed.apex();
-        let mut zones = ZoneMap::default();
-        let loaded = Zone::from_records(apex, zone::records(&settings, apex))?;
-        zones.insert(apex.clone(), Ok(Arc::new(loaded.zone)));
-        let (zones_tx, zones) = watch::channel(zones);
-        Ok(DirectiveZones {
-            plugin: feed.kind().plugin(),
-            zones,
-            serial_source: SerialSource::Clock,
-            fallthrough: Vec::new(),
-            _origin: Arc::new(zones_tx),
+    feeds
+        .iter()
+        .map(|feed| {
+            let apex = feed.apex();
+            let mut zones = ZoneMap::default();
+            let loaded = Zone::from_records(apex, zone::records(&settings, apex))?;
+            zones.insert(apex.clone(), Ok(Arc::new(loaded.zone)));
+            let (zones_tx, zones) = watch::channel(zones);
+            Ok(DirectiveZones {
+                plugin: feed.kind().plugin(),
+                zones,
+                serial_source: SerialSource::Clock,
+                fallthrough: Vec::new(),
+                _origin: Arc::new(zones_tx),
+            })
         })
-    });
-    directive_zones.collect()
+        .collect()
 }
 
 /// A wrapper of the zone stage that answers SERVFAIL instead of an SOA record, a denial or a
@@ -76,13 +78,17 @@ impl LoadingFeedsStage {
     /// Returns whether the records that are still loading could replace this one: the SOA record,
     /// which stands for a denial, or a record that a wildcard has provided.
     fn depends_on_feed(&self, record: &ReplyRecord) -> bool {
+        if record.rtype == Rtype::SOA {
+            return true;
+        }
+        if record.section != Section::Answer || record.rtype == Rtype::RRSIG {
+            return false;
+        }
         let zones = self.served.current();
-        let is_synthesized = zones
+        zones
             .apex_of(&record.owner)
-            .and_then(|it| zones.zone(it))
-            .is_some_and(|it| it.rrset(&record.owner, record.rtype).is_none());
-        record.rtype == Rtype::SOA
-            || record.section == Section::Answer && record.rtype != Rtype::RRSIG && is_synthesized
+            .and_then(|apex| zones.zone(apex))
+            .is_some_and(|zone| zone.rrset(&record.owner, record.rtype).is_none())
     }
 
     /// Returns a feed of the zone of `qname` that has not loaded.

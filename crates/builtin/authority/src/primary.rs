@@ -156,8 +156,10 @@ impl PrimaryServer {
             octets.extend_from_slice(&[0xc0, 12]);
             octets.extend_from_slice(soa);
         }
-        let key = self.key.as_ref();
-        let exchange = key.map(|key| TsigExchange::begin(key, &mut octets, unix_time().as_secs()));
+        let exchange = self
+            .key
+            .as_ref()
+            .map(|key| TsigExchange::begin(key, &mut octets, unix_time().as_secs()));
         PrimaryRequest {
             octets,
             id,
@@ -210,10 +212,10 @@ fn serial_of(message: &Message, apex: &Name) -> Result<u32, PrimaryError> {
     let is_soa_question = |(qname, rtype, _): (Qname, Rtype, Class)| {
         qname == Qname::from(apex) && rtype == Rtype::SOA
     };
-    let is_answer = message.question().is_some_and(is_soa_question);
-    portolan_zone::serial_of(message, apex)
-        .filter(|_| is_answer)
-        .ok_or_else(|| PrimaryError::NoZone(message.rcode()))
+    if !message.question().is_some_and(is_soa_question) {
+        return Err(PrimaryError::NoZone(message.rcode()));
+    }
+    portolan_zone::serial_of(message, apex).ok_or_else(|| PrimaryError::NoZone(message.rcode()))
 }
 
 /// Runs `work` with a timeout.

@@ -128,12 +128,12 @@ impl SecondaryTasks {
             store,
         } = identity.clone();
         // Another block or view may have a different zone of the same name.
-        let all = self.running.values();
+        let oldest_first = self.running.values();
         let previous = |apex: &Name| {
-            all.iter().rev().find_map(|it| {
-                let snapshot = it.zone_set.snapshot(apex)?;
-                let is_same_zone =
-                    it.blocks.lock().contains(block_id) || snapshot.is_from(&identity.primaries);
+            oldest_first.iter().rev().find_map(|running| {
+                let snapshot = running.zone_set.snapshot(apex)?;
+                let is_same_zone = running.blocks.lock().contains(block_id)
+                    || snapshot.is_from(&identity.primaries);
                 is_same_zone.then_some(snapshot)
             })
         };

@@ -8,6 +8,7 @@ use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::Located;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_kubernetes::directive::K8sGateway;
+use portolan_proto::Name;
 use portolan_runtime::readiness::Readiness;
 use portolan_runtime::{Tasks, UsagePool};
 use portolan_server::bind::BindDirective;
@@ -186,69 +187,48 @@ impl ZoneServices {
             .directive_zones(&block, &local, secondary_zones, tasks)
             .await?;
 
-        // `k8s_gateway .` has no zone.
-        let has_zone = |it: &&DirectiveZones| {
-            it.plugin != portolan_kubernetes::PLUGIN || it.zones.borrow().iter().next().is_some()
-        };
-        let Some(&DirectiveZones { plugin, .. }) = directive_zones.iter().find(has_zone) else {
+        let Some(plugin) = first_plugin_with_zone(&directive_zones) else {
             return Ok(None);
         };
         let has_file_or_secondary = matches!(plugin, "file" | "auto" | "secondary");
         let fallthrough = directive_zones
             .iter()
-            .flat_map(|it| it.fallthrough.clone())
+            .flat_map(|directive| directive.fallthrough.clone())
             .collect();
         let served = ServedZones::default();
-        let mut active = ActiveZones {
-            served: served.clone(),
-            other_sources: None,
-            directive_zones: directive_zones
-                .iter()
-                .map(|it| (it.plugin, it.zones.clone()))
-                .collect(),
-        };
+        let mut active = active_zones(&directive_zones, &served);
         if has_file_or_secondary {
             tasks.spawn(presigned::report_expiry(active.clone()));
         }
-        let names = LocalNameTracker::new(
-            Arc::clone(&self.table),
-            local.layers.to_vec(),
-            zone::aliases(block.zone),
-            &local.gateways,
-            &local.feeds,
-        );
+
+        let names = self.name_tracker(&block, &local);
         let secondaries = AllowedSecondaries::new(block.transfer);
         let serials =
             self.serials
                 .for_block(block_id.clone(), secondaries.clone(), ClockReading::now());
         let server = block.server_label()?;
         let families = self.families.for_block(&server, block.view_name());
+
         let (signers, signing, transferred) = match block.dnssec {
             Some(dnssec) => {
                 presigned::refuse_to_sign(dnssec, &directive_zones)?;
-                let context = SigningContext {
-                    id: block_id.clone(),
-                    server: &server,
-                    transfer: block.transfer,
-                    layers: local.layers,
-                    is_clustered: local.versions.is_some(),
-                    has_dynamic_names: block.has_dynamic_names,
-                };
-                let signing = self.signing.start(dnssec, &context, &served, tasks);
-                let it = signing.await?;
-                (Some(it.signers), Some(it.stage), it.transferred)
+                let context = block.signing_context(&block_id, &server, &local);
+                let signing = self.signing.start(dnssec, &context, &served, tasks).await?;
+                (
+                    Some(signing.signers),
+                    Some(signing.stage),
+                    signing.transferred,
+                )
             }
             None => (None, None, served.clone()),
         };
-        // Cluster members use the same serial for the same content, but each has its own
-        // signatures.
-        let signed = block.dnssec.filter(|_| local.versions.is_some());
+
         let waits = self
             .waits
             .get_or_start(block_id.clone(), ZoneWaits::default);
         let transferred = TransferredZones {
             served: transferred,
-            always_axfr: signed.map(|it| it.zones.clone()).unwrap_or_default(),
+            always_axfr: block.always_axfr(&local),
             block_id,
         };
         let assembly = ZoneAssembler::new(
@@ -264,8 +244,10 @@ impl ZoneServices {
             families,
             signers,
         );
-        let serving = updater::serve(assembly, secondaries.servers, &self.builder, tasks);
-        active.other_sources = Some(serving.await);
+        let other_sources =
+            updater::serve(assembly, secondaries.servers, &self.builder, tasks).await;
+        active.other_sources = Some(other_sources);
+
         let stage = Arc::new(
             ZoneQueryStage::new(plugin, served.clone(), fallthrough)
                 .with_name_servers(has_file_or_secondary)
@@ -302,6 +284,20 @@ impl ZoneServices {
         Ok(all.into_iter().flatten().collect())
     }
 
+    fn name_tracker(
+        &self,
+        block: &ZoneDirectives<'_>,
+        local: &LocalNameSources<'_>,
+    ) -> LocalNameTracker {
+        LocalNameTracker::new(
+            Arc::clone(&self.table),
+            local.layers.to_vec(),
+            zone::aliases(block.zone),
+            &local.gateways,
+            &local.feeds,
+        )
+    }
+
     fn implied_names(&self, layers: &[LocalRecordLayer]) -> ImpliedNames {
         let gateways = layers
             .iter()
@@ -328,5 +324,52 @@ impl ZoneDirectives<'_> {
         let listeners = bind::listeners(self.bind, scheme, port)?;
         let label = listeners.keys().next().map(ListenAddr::label);
         Ok(label.unwrap_or_default())
+    }
+
+    fn signing_context<'a>(
+        &'a self,
+        block_id: &ServerBlockId,
+        server: &'a str,
+        local: &LocalNameSources<'a>,
+    ) -> SigningContext<'a> {
+        SigningContext {
+            id: block_id.clone(),
+            server,
+            transfer: self.transfer,
+            layers: local.layers,
+            is_clustered: local.versions.is_some(),
+            has_dynamic_names: self.has_dynamic_names,
+        }
+    }
+
+    /// Returns the zones that cannot be transferred incrementally. Cluster members use the same
+    /// serial for the same content, but each has its own signatures.
+    fn always_axfr(&self, local: &LocalNameSources<'_>) -> Vec<Name> {
+        match self.dnssec {
+            Some(dnssec) if local.versions.is_some() => dnssec.zones.clone(),
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// Returns the name of the first directive that provides a zone. `k8s_gateway .` has none.
+fn first_plugin_with_zone(directives: &[DirectiveZones]) -> Option<&'static str> {
+    directives
+        .iter()
+        .find(|directive| {
+            directive.plugin != portolan_kubernetes::PLUGIN
+                || directive.zones.borrow().iter().next().is_some()
+        })
+        .map(|directive| directive.plugin)
+}
+
+fn active_zones(directives: &[DirectiveZones], served: &ServedZones) -> ActiveZones {
+    ActiveZones {
+        served: served.clone(),
+        other_sources: None,
+        directive_zones: directives
+            .iter()
+            .map(|directive| (directive.plugin, directive.zones.clone()))
+            .collect(),
     }
 }

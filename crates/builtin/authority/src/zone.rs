@@ -20,38 +20,40 @@ use crate::directive_zones::{DirectiveZones, SerialSource};
 pub(crate) fn for_block(
     directives: &[Located<SynthesizedZone>],
 ) -> anyhow::Result<Vec<DirectiveZones>> {
-    let directive_zones = directives.iter().map(|directive| {
-        let mut zones = ZoneMap::default();
-        for apex in directive.zones.iter().chain(&directive.aliases) {
-            let records = records(directive, apex);
-            // This can fail, because the mailbox name may have any length.
-            let loaded = Zone::from_records(apex, records)
-                .with_context(|| ConfigLocation::directive("zone", directive).to_string())?;
-            zones.insert(apex.clone(), Ok(Arc::new(loaded.zone)));
-        }
-        let (zones_tx, zones) = watch::channel(zones);
-        Ok(DirectiveZones {
-            plugin: "zone",
-            zones,
-            serial_source: SerialSource::Clock,
-            fallthrough: Vec::new(),
-            _origin: Arc::new(zones_tx),
+    directives
+        .iter()
+        .map(|directive| {
+            let mut zones = ZoneMap::default();
+            for apex in directive.zones.iter().chain(&directive.aliases) {
+                let records = records(directive, apex);
+                // This can fail, because the mailbox name may have any length.
+                let loaded = Zone::from_records(apex, records)
+                    .with_context(|| ConfigLocation::directive("zone", directive).to_string())?;
+                zones.insert(apex.clone(), Ok(Arc::new(loaded.zone)));
+            }
+            let (zones_tx, zones) = watch::channel(zones);
+            Ok(DirectiveZones {
+                plugin: "zone",
+                zones,
+                serial_source: SerialSource::Clock,
+                fallthrough: Vec::new(),
+                _origin: Arc::new(zones_tx),
+            })
         })
-    });
-    directive_zones.collect()
+        .collect()
 }
 
 /// Returns a block's alias zones, as pairs of the alias and the zone whose names it mirrors.
 pub fn aliases(directives: &[Located<SynthesizedZone>]) -> Vec<(Name, Name)> {
-    let pairs = directives.iter().flat_map(|directive| {
-        directive.aliases.iter().flat_map(|alias| {
-            directive
-                .zones
-                .iter()
-                .map(|zone| (alias.clone(), zone.clone()))
-        })
-    });
-    pairs.collect()
+    let mut pairs = Vec::new();
+    for directive in directives {
+        for alias in &directive.aliases {
+            for zone in &directive.zones {
+                pairs.push((alias.clone(), zone.clone()));
+            }
+        }
+    }
+    pairs
 }
 
 /// Returns a zone's SOA record, its NS records and the in-zone addresses of its name servers.
@@ -84,11 +86,10 @@ pub(crate) fn records(directive: &SynthesizedZone, apex: &Name) -> Vec<ReplyReco
     for server in &servers {
         let name = server.name.as_wire().to_vec();
         records.push(record(apex, Rtype::NS, NS_TTL, name));
-        let addresses = server
-            .addresses
-            .iter()
-            .filter(|_| server.name.is_within(apex));
-        records.extend(addresses.map(|address| match address {
+        if !server.name.is_within(apex) {
+            continue;
+        }
+        records.extend(server.addresses.iter().map(|address| match address {
             IpAddr::V4(address) => record(&server.name, Rtype::A, NS_TTL, address.octets().into()),
             IpAddr::V6(address) => {
                 record(&server.name, Rtype::AAAA, NS_TTL, address.octets().into())
@@ -104,8 +105,11 @@ const NS_TTL: u32 = 300;
 /// Moves `name` from the zone `from` to the zone `to`. Returns `None` if it is not within `from`,
 /// or if the result is too long.
 pub fn rebase(name: &Name, from: &Name, to: &Name) -> Option<Name> {
-    let own = name.as_wire().len().checked_sub(from.as_wire().len())?;
-    let own = name.as_wire().get(..own).filter(|_| name.is_within(from))?;
+    if !name.is_within(from) {
+        return None;
+    }
+    let own_len = name.as_wire().len().checked_sub(from.as_wire().len())?;
+    let own = name.as_wire().get(..own_len)?;
     Name::from_wire(&[own, to.as_wire()].concat()).ok()
 }
 

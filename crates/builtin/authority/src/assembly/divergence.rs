@@ -38,8 +38,13 @@ impl DivergentZoneMembers {
                 if *first + DIVERGENCE_GRACE_PERIOD <= now {
                     let member = &**member;
                     reporter.raise_with(zone_differs(zone, member, plugin), |problem| {
-                        let (problem, hint) = (problem.kind.code, &*problem.remedy);
-                        warn!(%zone, member, problem, hint, "members have different contents of the zone");
+                        warn!(
+                            %zone,
+                            member,
+                            problem = problem.kind.code,
+                            hint = problem.remedy,
+                            "members have different contents of the zone"
+                        );
                     });
                 }
             }

@@ -52,10 +52,12 @@ impl ZoneProvenance {
     /// secondary, because it misses changes of the configuration and returns with a backup.
     pub(super) fn with_stored_serial(self, serial: u32, is_signed: bool) -> Self {
         let is_alone = !self.has_file() && self.feeds == 1 && !self.takes_local_names && !is_signed;
-        let serial_source = match () {
-            () if is_alone && !self.is_transferred => SerialSource::Stored,
-            () if self.is_seeded => SerialSource::Origin,
-            () => return self,
+        let serial_source = if is_alone && !self.is_transferred {
+            SerialSource::Stored
+        } else if self.is_seeded {
+            SerialSource::Origin
+        } else {
+            return self;
         };
         Self {
             serial_source,
@@ -71,8 +73,10 @@ impl ZoneDraft<'_> {
     pub(super) fn content(&self) -> u64 {
         // An update may change nothing but the serial to which the clock is added.
         let has_base = self.origin.is_seeded && self.origin.is_transferred;
-        let base = self.origin.stored_serial.filter(|_| has_base);
-        self.digest() ^ base.map_or(0, u64::from)
+        match self.origin.stored_serial {
+            Some(base) if has_base => self.digest() ^ u64::from(base),
+            _ => self.digest(),
+        }
     }
 
     fn digest(&self) -> u64 {
@@ -92,13 +96,15 @@ impl ZoneDraft<'_> {
     /// Returns the serial written in the zone's file or, without a file, that of the unmerged zone.
     /// A restart would begin from this serial.
     pub(super) fn written_serial(&self) -> u32 {
-        let of_zone = || self.origin_serial();
-        self.origin.file_serial.unwrap_or_else(of_zone)
+        self.origin
+            .file_serial
+            .unwrap_or_else(|| self.origin_serial())
     }
 
     /// Returns the serial of the unmerged zone, or the stored serial that replaces it.
     pub(super) fn origin_serial(&self) -> u32 {
-        let of_zone = || self.base.soa().serial;
-        self.origin.stored_serial.unwrap_or_else(of_zone)
+        self.origin
+            .stored_serial
+            .unwrap_or_else(|| self.base.soa().serial)
     }
 }

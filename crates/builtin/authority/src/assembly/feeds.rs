@@ -43,10 +43,10 @@ impl FeedTracker {
                     let names = now.changed_names(before);
                     let cuts = names
                         .iter()
-                        .filter(|it| !now.has_same_structure(before, it));
-                    changes
-                        .cuts
-                        .extend(cuts.filter(|it| *it != feed.apex()).cloned());
+                        .filter(|name| !now.has_same_structure(before, name))
+                        .filter(|name| *name != feed.apex())
+                        .cloned();
+                    changes.cuts.extend(cuts);
                     changes.names.extend(names);
                     !now.has_same_structure(before, feed.apex())
                 }
@@ -120,9 +120,9 @@ impl FeedTracker {
     }
 
     fn contents(&self, apex: &Name, kind: ZoneFeedKind) -> impl Iterator<Item = &ZoneFeedContent> {
-        let feeds = self.0.iter();
         let apex = apex.clone();
-        feeds
+        self.0
+            .iter()
             .filter(move |(feed, _)| feed.kind() == kind && *feed.apex() == apex)
             .filter_map(|(_, content)| content.as_deref())
     }

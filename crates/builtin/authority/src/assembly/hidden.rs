@@ -43,8 +43,13 @@ impl ShadowedLocalNames {
             let apex = zone.apex();
             self.reporter
                 .raise_with(name_hidden(name, apex, plugin), |problem| {
-                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
-                    warn!(zone = %apex, %name, problem, hint, "name is hidden by the zone");
+                    warn!(
+                        zone = %apex,
+                        %name,
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "name is hidden by the zone"
+                    );
                 });
         }
     }
@@ -62,9 +67,15 @@ impl ShadowedLocalNames {
 fn name_hidden(name: &Name, apex: &Name, plugin: &'static str) -> Problem {
     let name = subject(name);
     let zone = subject(apex);
-    Problem::new(NAME_HIDDEN, &*name, format!("The local name {name} is hidden by the zone {zone}."))
-        .with_detail("The zone has its own records for the name, delegates it, or was signed elsewhere.")
-        .with_remedy("Choose another name, or change the zone. portolan explain shows which source has the name.")
+    let title = format!("The local name {name} is hidden by the zone {zone}.");
+    Problem::new(NAME_HIDDEN, &*name, title)
+        .with_detail(
+            "The zone has its own records for the name, delegates it, or was signed elsewhere.",
+        )
+        .with_remedy(
+            "Choose another name, or change the zone. portolan explain shows which source has the \
+             name.",
+        )
         .with_plugin(plugin)
         .with_zone(&name)
 }

@@ -146,6 +146,7 @@ impl LocalNameTracker {
             .dynamic
             .retain(|set| ![Rtype::SOA, Rtype::NS, Rtype::DS, Rtype::DNAME].contains(&set.rtype()));
         self.feeds.add_claims(apex, name, &mut claims);
+
         let Some(now) = &self.snapshot else {
             return claims;
         };
@@ -170,14 +171,15 @@ impl LocalNameTracker {
                     })
                     .map(|set| set.to_rrset())
                     .collect();
-                match () {
-                    () if sets.is_empty() => {}
-                    () if layer.is_hosts
-                        || matches!(layer.plugin, "custom-records" | "pool" | "k8s_gateway") =>
-                    {
-                        claims.before.push(sets);
-                    }
-                    () => claims.after.push(sets),
+                if sets.is_empty() {
+                    continue;
+                }
+                if layer.is_hosts
+                    || matches!(layer.plugin, "custom-records" | "pool" | "k8s_gateway")
+                {
+                    claims.before.push(sets);
+                } else {
+                    claims.after.push(sets);
                 }
             }
             for sets in self

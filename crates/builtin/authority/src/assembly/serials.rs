@@ -113,6 +113,7 @@ impl ZoneSerialAssigner {
             self.clear_problem(apex);
             return origin_serial;
         }
+
         let mut state = self.state.lock();
         let clock = self.clock_serial(zone, now, versions.is_some());
         // A member's serial rises by up to 64 with each change. Following the clock at half speed
@@ -126,19 +127,25 @@ impl ZoneSerialAssigner {
         let before = state.assigned.get(apex).map(|entry| entry.serials.serial());
         // With an equal serial, a secondary may have the names from before the restart.
         let is_stored = zone.origin.serial_source == SerialSource::Stored;
-        let equal_is_ahead =
-            before.is_none() && !is_stored && (clock.is_some() || !zone.is_plain());
+        let may_have_names = clock.is_some() || !zone.is_plain();
+        let equal_is_ahead = before.is_none() && !is_stored && may_have_names;
         let is_kept = clock.is_some() && self.is_transferred(apex);
-        let earlier = self.earlier_serial(&state, apex).filter(|_| is_kept);
+        let earlier = if is_kept {
+            self.earlier_serial(&state, apex)
+        } else {
+            None
+        };
         let secondary_serial = state
             .secondary_serials
             .remove(apex)
             .into_iter()
             .chain(earlier)
             .reduce(newest);
-        let reserved = self
-            .reserved(&state, zone, now)
-            .filter(|_| versions.is_none());
+
+        let reserved = match versions {
+            Some(_) => None,
+            None => self.reserved(&state, zone, now),
+        };
         state.reserved.remove(apex);
         let entry = state.assigned.entry(apex.clone()).or_insert_with(|| {
             // To secondaries and members, a file's serial identifies the file's content alone. If
@@ -158,19 +165,21 @@ impl ZoneSerialAssigner {
                 .serials
                 .set_stripe(SoaSerialPartition::from_id(versions.serial_series()));
         }
+
         let mut serial = entry.renumber(zone, minimum);
-        let is_ahead = |secondary_serial: &u32| {
-            is_newer(*secondary_serial, serial) || equal_is_ahead && *secondary_serial == serial
-        };
         if let Some(secondary_serial) = secondary_serial
-            .filter(is_ahead)
-            .filter(|_| entry.mode != ZoneSerialMode::Primary)
+            && entry.mode != ZoneSerialMode::Primary
         {
-            serial = entry.serials.surpass(secondary_serial).unwrap_or(serial);
+            let is_ahead = is_newer(secondary_serial, serial)
+                || (equal_is_ahead && secondary_serial == serial);
+            if is_ahead {
+                serial = entry.serials.surpass(secondary_serial).unwrap_or(serial);
+            }
         }
         if before != Some(serial) {
             entry.changed_at = now.seconds;
         }
+
         announce(versions, apex, serial, content);
         if is_kept {
             self.served.record(apex, serial);
@@ -212,8 +221,10 @@ impl ZoneSerialAssigner {
     /// from the clock yet.
     fn earlier_serial(&self, state: &SerialAssignerState, apex: &Name) -> Option<u32> {
         let mode = state.assigned.get(apex).map(|entry| entry.mode);
-        let has_own = matches!(mode, Some(ZoneSerialMode::Clock | ZoneSerialMode::Shared));
-        self.served.get(apex).filter(|_| !has_own)
+        match mode {
+            Some(ZoneSerialMode::Clock | ZoneSerialMode::Shared) => None,
+            _ => self.served.get(apex),
+        }
     }
 
     /// Returns whether a zone may have secondaries.
@@ -234,7 +245,8 @@ impl ZoneSerialAssigner {
         version: &UnnumberedVersion,
         commits: u64,
     ) -> SerialRequest {
-        let (state, apex) = (self.state.lock(), version.zone.apex());
+        let apex = version.zone.apex();
+        let state = self.state.lock();
         let entry = state.assigned.get(apex);
         let own = entry.map(|entry| entry.serials.serial());
         let secondary = state.secondary_serials.get(apex).copied();
@@ -265,28 +277,34 @@ impl ZoneSerialAssigner {
         serial: u32,
         versions: Option<&ZoneVersionExchange>,
     ) {
-        let (mut state, apex) = (self.state.lock(), version.zone.apex());
-        let content = version.content;
+        let apex = version.zone.apex();
         let serials = SoaSerialAllocator::new(serial, version.content);
-        let entry = state.assigned.entry(apex.clone());
-        let entry = entry.or_insert_with(|| ZoneSerial::new(serials));
+
+        let mut state = self.state.lock();
+        let entry = state
+            .assigned
+            .entry(apex.clone())
+            .or_insert_with(|| ZoneSerial::new(serials));
         // The configuration before a reload may get its answer late.
         if !is_newer(entry.serials.serial(), serial) {
             entry.serials = serials;
             entry.mode = ZoneSerialMode::Shared;
         }
-        let is_ahead = |zone: &Name, other: &mut u32| zone != apex || is_newer(*other, serial);
-        state.secondary_serials.retain(is_ahead);
+        state
+            .secondary_serials
+            .retain(|zone, other| zone != apex || is_newer(*other, serial));
         drop(state);
+
         self.served.record(apex, serial);
         run_blocking(|| self.save());
-        announce(versions, apex, serial, content);
+        announce(versions, apex, serial, version.content);
     }
 
     /// Binds the provisional serial of a transferred zone that has no version yet to its content. The
     /// first version then keeps that serial, or passes it if the content has changed.
     pub(super) fn reserve_first(&self, zone: &ZoneDraft<'_>, now: ClockReading) {
-        let (mut state, apex) = (self.state.lock(), zone.base.apex());
+        let apex = zone.base.apex();
+        let mut state = self.state.lock();
         if !state.assigned.contains_key(apex) && self.transferred_clock_serial(zone, now).is_some()
         {
             let seen = SoaSerialAllocator::new(zone.merged.soa().serial, zone.content());
@@ -351,7 +369,8 @@ impl ZoneSerialAssigner {
         let Some(clock) = self.transferred_clock_serial(zone, now) else {
             return false;
         };
-        let (state, apex) = (self.state.lock(), zone.base.apex());
+        let apex = zone.base.apex();
+        let state = self.state.lock();
         let is_taken = |first: &SoaSerialAllocator| {
             first.serial() == clock && first.content() != zone.content()
         };
@@ -451,7 +470,11 @@ impl ZoneSerialAssigner {
         else {
             return false;
         };
-        let differs_in = plugin.filter(|_| version.content != serials.content());
+        let differs_in = if version.content == serials.content() {
+            None
+        } else {
+            plugin
+        };
         divergent.update(&version.zone, member, differs_in, now, &self.reporter);
         matches!(mode, ZoneSerialMode::Counter | ZoneSerialMode::Clock)
             && serials
@@ -484,8 +507,11 @@ impl ZoneSerialAssigner {
     }
 
     fn transferred_clock_serial(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> Option<u32> {
-        self.clock_serial(zone, now, false)
-            .filter(|_| !zone.has_signed_serial() && self.secondaries.any_for(zone.base.apex()))
+        let clock = self.clock_serial(zone, now, false)?;
+        if zone.has_signed_serial() || !self.secondaries.any_for(zone.base.apex()) {
+            return None;
+        }
+        Some(clock)
     }
 
     /// Raises a problem if a restart would lower the zone's serial and the zone has secondaries
@@ -621,7 +647,8 @@ fn serial_ahead(zone: &ZoneDraft<'_>, serial: u32) -> Problem {
              'to'."
         ))
         .with_remedy(format!(
-            "Set the serial {location} above the one that is served, and raise it with every change."
+            "Set the serial {location} above the one that is served, and raise it with every \
+             change."
         ))
         .with_plugin(zone.origin.plugin)
         .with_zone(apex)

@@ -52,7 +52,8 @@ impl ServedSerials {
 
     /// Notes a serial that is about to be served. Call [`Self::save`] before it is.
     pub(super) fn record(&self, apex: &Name, serial: u32) {
-        let (mut state, zone) = (self.state.lock(), apex.to_string());
+        let zone = apex.to_string();
+        let mut state = self.state.lock();
         if state
             .by_zone
             .get(&zone)
@@ -74,7 +75,8 @@ impl ServedSerials {
         // No query is answered while the directory is held.
         if state.is_changed && !self.directory.is_held() {
             let error = self.file.write(&state.by_zone).err();
-            (state.is_changed, state.has_failed) = (error.is_some(), error.is_some());
+            state.is_changed = error.is_some();
+            state.has_failed = error.is_some();
             // A server that has never had a place for the file goes by the clock alone.
             let failure = self.file.path().filter(|path| path.exists()).zip(error);
             self.reporter.replace(
@@ -90,5 +92,8 @@ fn not_stored(path: &Path, error: &io::Error) -> Problem {
     let title = format!("Cannot store the serials of the zones in {path}: {error}.");
     Problem::new(SERIALS_NOT_STORED, path, title)
         .with_detail("If the clock is behind after a restart, secondaries may miss changes.")
-        .with_remedy("Free space on the disk, and check that it is not read-only. The problem clears with the next change to a zone.")
+        .with_remedy(
+            "Free space on the disk, and check that it is not read-only. The problem clears with \
+             the next change to a zone.",
+        )
 }

@@ -49,7 +49,7 @@ impl SharedZoneVersions {
         names: &LocalNameTracker,
         serials: &ZoneSerialAssigner,
     ) -> BTreeMap<Name, Self> {
-        let shared = names
+        names
             .fed_zones()
             .filter(|(apex, _)| serials.is_transferred(apex))
             .filter_map(|(apex, feed)| {
@@ -61,8 +61,8 @@ impl SharedZoneVersions {
                     is_waiting: false,
                 };
                 Some((apex, versions))
-            });
-        shared.collect()
+            })
+            .collect()
     }
 
     fn commits(&self, names: &LocalNameTracker) -> u64 {
@@ -115,8 +115,8 @@ impl ZoneAssembler {
         let commits = self
             .shared
             .get(apex)
-            .filter(|it| is_unchanged && it.is_latest(version))
-            .map_or(version.commits, |it| it.commits(&self.names));
+            .filter(|shared| is_unchanged && shared.is_latest(version))
+            .map_or(version.commits, |shared| shared.commits(&self.names));
         self.serials.shared_request(version, commits)
     }
 

@@ -52,8 +52,12 @@ pub(crate) async fn serve(
     let versions = assembler.versions().cloned();
     let key_changes = assembler.signers().map(SignerFactory::changes);
     let feeds: Vec<_> = assembler.names.feeds.feeds().cloned().collect();
-    let shared = assembler.shared.values();
-    let shared = Vec::from_iter(shared.map(|it| (Arc::clone(&it.store), it.latest.subscribe())));
+    let shared: Vec<_> = assembler
+        .shared
+        .values()
+        .map(|shared| (Arc::clone(&shared.store), shared.latest.subscribe()))
+        .collect();
+
     let (due, mut is_due) = watch::channel(None);
     let updater = Arc::new(ZoneUpdater {
         assembler: Mutex::new(assembler),
@@ -67,6 +71,7 @@ pub(crate) async fn serve(
     }
     let other_sources = Arc::clone(&updater);
     builder.add_observer(weak).await;
+
     for changes in changes {
         updater.update_on_change(changes);
     }
@@ -90,10 +95,10 @@ pub(crate) async fn serve(
     for (store, latest) in shared {
         tasks.spawn(Arc::clone(&updater).number_versions(store, latest));
     }
+
     updater.on_table_change();
     updater.query_secondaries(secondaries);
-    let catch_up = Arc::clone(&updater).catch_up();
-    tasks.spawn(catch_up);
+    tasks.spawn(Arc::clone(&updater).catch_up());
     tasks.spawn(async move {
         loop {
             let due = *is_due.borrow_and_update();
@@ -188,7 +193,8 @@ impl ZoneUpdater {
         mut latest: watch::Receiver<Option<Arc<UnnumberedVersion>>>,
     ) {
         loop {
-            let (version, mut pause) = (latest.borrow_and_update().clone(), SERIAL_CHECK_INTERVAL);
+            let version = latest.borrow_and_update().clone();
+            let mut pause = SERIAL_CHECK_INTERVAL;
             if let Some(version) = version {
                 let request = self.assembler().shared_request(&version);
                 let serial = store.serial_for(request).await;
@@ -209,8 +215,10 @@ impl ZoneUpdater {
     async fn catch_up(self: Arc<Self>) {
         let started = self.assembler().started();
         let configured = now();
-        let times = (0..CATCH_UP_ROUNDS).map(|round| started + Duration::from_mins(1 << round));
-        for time in times.filter(|time| *time > configured) {
+        let times = (0..CATCH_UP_ROUNDS)
+            .map(|round| started + Duration::from_mins(1 << round))
+            .filter(|time| *time > configured);
+        for time in times {
             tokio::time::sleep_until(time).await;
             self.assembler().catch_up();
             self.on_table_change();

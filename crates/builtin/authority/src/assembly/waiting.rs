@@ -87,7 +87,10 @@ impl ZoneAssembler {
     pub(super) fn withheld_zones(&mut self, is_updated: bool, now: Instant) -> BTreeSet<Name> {
         let awaited = &mut self.awaited;
         let mut withheld = BTreeSet::new();
-        let Some(snapshot) = self.names.snapshot.as_ref().filter(|_| !awaited.is_over) else {
+        if awaited.is_over {
+            return withheld;
+        }
+        let Some(snapshot) = &self.names.snapshot else {
             return withheld;
         };
         let has_file_changed = awaited.examine(snapshot, &self.names.layers);
@@ -245,7 +248,12 @@ impl LateSource {
 
     fn log_left_out(&self, apex: &Name) {
         let source = self.subject.as_str();
-        tracing::warn!(plugin = "transfer", zone = %apex, source, "zone is transferred without a late source");
+        tracing::warn!(
+            plugin = "transfer",
+            zone = %apex,
+            source,
+            "zone is transferred without a late source"
+        );
     }
 }
 

@@ -63,7 +63,7 @@ fn report(reporter: &ProblemReporter, zones: &ActiveZones, now: u32) {
         let zone = zone.ok()?;
         let (rtype, time) = [Rtype::SOA, Rtype::DNSKEY]
             .into_iter()
-            .find_map(|it| Some((it, expired_at(zone, it, now)?)))?;
+            .find_map(|rtype| Some((rtype, expired_at(zone, rtype, now)?)))?;
         let plugin = zones.enclosing(apex)?.plugin;
         Some(problems::signatures_expired(apex, rtype, time, plugin))
     });

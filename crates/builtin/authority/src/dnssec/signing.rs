@@ -119,6 +119,7 @@ impl SigningServices {
         let keys = spawn_blocking(move || LoadedDnssecKey::load(&directive, &before))
             .await?
             .context("plugin/dnssec")?;
+
         let retained = self.retained_for(block);
         let policy = SigningPolicy {
             is_compact: dnssec.is_compact,
@@ -131,6 +132,7 @@ impl SigningServices {
             earliest: self.earliest,
             cache: Arc::clone(&retained.cache),
         };
+
         let transferred = served.for_signed_versions();
         if !block.transfer.is_empty() {
             let within = block
@@ -149,6 +151,7 @@ impl SigningServices {
             );
             tasks.spawn(follow);
         }
+
         let (keys_tx, keys_rx) = watch::channel(Vec::new());
         let mut maintenance = DnssecKeyReloader {
             dnssec: dnssec.clone(),
@@ -163,6 +166,7 @@ impl SigningServices {
         maintenance.report();
         maintenance.send_keys();
         tasks.spawn(maintenance.run());
+
         Ok(ServerBlockSigning {
             signers: SignerFactory::new(
                 dnssec.clone(),
@@ -252,8 +256,12 @@ impl DnssecKeyReloader {
             };
             self.reporter
                 .raise_with(problems::bad_key(&stem, error), |problem| {
-                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
-                    warn!(%error, problem, hint, "key not loaded, keeping the last");
+                    warn!(
+                        %error,
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "key not loaded, keeping the last"
+                    );
                 });
         }
         let exposed = self
@@ -263,9 +271,12 @@ impl DnssecKeyReloader {
             .map(|path| problems::exposed_key(&path.to_string_lossy()));
         self.reporter
             .replace_with(problems::DNSSEC_KEY_EXPOSED, exposed, |problem| {
-                let (path, problem, hint) =
-                    (&*problem.subject, problem.kind.code, &*problem.remedy);
-                warn!(path, problem, hint, "private key can be read by all users");
+                warn!(
+                    path = &*problem.subject,
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "private key can be read by all users"
+                );
             });
     }
 

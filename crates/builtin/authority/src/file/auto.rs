@@ -144,12 +144,13 @@ fn read_directory(
 
 /// Warns about a template that uses no group, or one that the expression does not have.
 fn warn_about_template(scope: &mut DirectiveParseContext<'_>, template: &Token, groups: usize) {
-    let numbers = template
+    let highest = template
         .text
         .split('{')
         .skip(1)
-        .filter_map(|part| part.split_once('}')?.0.parse::<usize>().ok());
-    let message = match numbers.max() {
+        .filter_map(|part| part.split_once('}')?.0.parse::<usize>().ok())
+        .max();
+    let message = match highest {
         Some(number) if number < groups => return,
         Some(number) => format!(
             "the expression has no group {number}, so {{{number}}} is empty: put '(' and ')' \

@@ -95,11 +95,14 @@ impl SecondaryZoneSet {
         });
         let untried = AtomicUsize::new(zones.len());
         let settled = zones.is_empty();
-        let zones = zones.into_iter().map(|apex| (apex, Notify::new()));
+
         Self {
             primaries,
             store,
-            zones: zones.collect(),
+            zones: zones
+                .into_iter()
+                .map(|apex| (apex, Notify::new()))
+                .collect(),
             zones_tx,
             snapshots: Mutex::new(snapshots),
             untried,

@@ -113,9 +113,8 @@ impl SecondaryLagChecks {
                 && let Some(secondary) = secondaries.get(key.1)
             {
                 let key = key.clone();
-                let server = secondary.server;
                 let peer = PrimaryServer {
-                    server,
+                    server: secondary.server,
                     key: secondary.key.clone(),
                 };
                 self.queries.spawn(async move {

@@ -193,9 +193,11 @@ impl ZoneNotifier {
     /// Handles a datagram that may be a secondary's response.
     fn handle_response(&mut self, message: &[u8], from: SocketAddr) {
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
-        let servers = self.secondaries.iter().enumerate();
         // The same server may be configured more than once.
-        let numbers: Vec<usize> = servers
+        let numbers: Vec<usize> = self
+            .secondaries
+            .iter()
+            .enumerate()
             .filter(|(_, secondary)| secondary.server == from)
             .map(|(number, _)| number)
             .collect();
@@ -266,8 +268,13 @@ impl ZoneNotifier {
         let problem = problems::notify_fails(apex, secondary, error);
         self.reporter.raise_with(problem, |problem| {
             self.count("failed");
-            let (server, problem, hint) = (secondary.server, problem.kind.code, &*problem.remedy);
-            warn!(zone = %apex, %server, problem, hint, "secondary does not take NOTIFY: it {error}");
+            warn!(
+                zone = %apex,
+                server = %secondary.server,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "secondary does not take NOTIFY: it {error}"
+            );
         });
     }
 
@@ -299,7 +306,7 @@ impl ZoneNotifier {
             .flat_map(|(apex, _)| {
                 self.secondaries
                     .iter()
-                    .map(move |it| problems::secondary_subject(apex, it.server))
+                    .map(move |secondary| problems::secondary_subject(apex, secondary.server))
             })
             .collect();
         for problem in active.into_iter().map(|active| active.problem) {

@@ -95,9 +95,10 @@ impl NotifyQueue {
         id: u16,
     ) -> Option<Result<PendingNotify, (Name, usize)>> {
         let retry = self.retry();
-        let is_due = |state: &NotifyState| state.due.is_some_and(|due| due <= now);
-        let ((apex, secondary), state) =
-            self.by_zone.iter_mut().find(|(_, state)| is_due(state))?;
+        let ((apex, secondary), state) = self
+            .by_zone
+            .iter_mut()
+            .find(|(_, state)| state.due.is_some_and(|due| due <= now))?;
         let is_silent = state
             .unanswered_since
             .is_some_and(|since| now >= since + UNRESPONSIVE_TIMEOUT);
@@ -133,9 +134,9 @@ impl NotifyQueue {
         let retry = self.retry();
         let state = self
             .by_zone
-            .get_mut(&(notice.apex.clone(), notice.secondary));
-        let is_awaited = |state: &&mut NotifyState| state.awaited == Some(notice.id);
-        let Some(state) = state.filter(is_awaited) else {
+            .get_mut(&(notice.apex.clone(), notice.secondary))
+            .filter(|state| state.awaited == Some(notice.id));
+        let Some(state) = state else {
             return NotifyOutcome::Unsolicited;
         };
         state.awaited = None;

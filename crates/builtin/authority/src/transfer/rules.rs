@@ -23,21 +23,23 @@ pub(super) fn is_allowed(
             .unwrap_or(0)
     };
     // `max_by_key` returns the last maximum, so iterate in reverse.
-    rules
+    let closest = rules
         .iter()
         .rev()
         .max_by_key(closeness)
-        .filter(|rule| closeness(rule) > 0)
-        .is_some_and(|rule| {
-            rule.to.iter().any(|grant| {
-                let is_listed = match grant.clients {
-                    TransferClients::Any => true,
-                    TransferClients::Network(network) => network.contains(&client),
-                    TransferClients::Server(server) => server.ip() == client,
-                };
-                is_listed && grant.key.as_deref().is_none_or(|known| key == Some(known))
-            })
-        })
+        .filter(|rule| closeness(rule) > 0);
+    let Some(rule) = closest else {
+        return false;
+    };
+
+    rule.to.iter().any(|grant| {
+        let is_listed = match grant.clients {
+            TransferClients::Any => true,
+            TransferClients::Network(network) => network.contains(&client),
+            TransferClients::Server(server) => server.ip() == client,
+        };
+        is_listed && grant.key.as_deref().is_none_or(|known| key == Some(known))
+    })
 }
 
 #[cfg(test)]

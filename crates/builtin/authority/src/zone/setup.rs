@@ -99,12 +99,15 @@ impl SynthesizedZone {
 
     /// Returns the names of the name servers that resolve to this host's addresses.
     pub fn own_servers(&self) -> Vec<Name> {
-        let servers = self.zones.iter().flat_map(|zone| {
-            self.servers_of(zone)
-                .into_iter()
-                .filter(|it| it.addresses.is_empty() && it.name.is_within(zone))
-        });
-        servers.map(|server| server.name).collect()
+        self.zones
+            .iter()
+            .flat_map(|zone| {
+                self.servers_of(zone)
+                    .into_iter()
+                    .filter(|server| server.addresses.is_empty() && server.name.is_within(zone))
+            })
+            .map(|server| server.name)
+            .collect()
     }
 }
 
@@ -206,28 +209,11 @@ fn read_property(
 
 /// Reads `REFRESH RETRY EXPIRE MINIMUM`.
 fn read_times(words: &mut ArgumentCursor<'_>) -> Result<SoaTimerSettings, ConfigError> {
-    let mut read =
-        |what| {
-            let token = words.expect()?;
-            // A plain number is in seconds, as in zone files.
-            let seconds = match parse_integer(&token.text) {
-                Some(seconds) => u64::try_from(seconds).ok(),
-                None => Some(words.duration_of(token, what)?.as_secs()),
-            };
-            // RFC 2181 section 8: 31 bits.
-            let seconds = seconds.filter(|seconds| *seconds <= MAX_TIMER_SECONDS);
-            seconds.and_then(|seconds| u32::try_from(seconds).ok()).ok_or_else(|| {
-            let message = format!(
-                "{what} must be a duration from 0 to {MAX_TIMER_SECONDS} seconds, as 300 or 5m"
-            );
-            words.error_at(token, message)
-        })
-        };
     let times = SoaTimerSettings {
-        refresh: read("REFRESH")?,
-        retry: read("RETRY")?,
-        expire: read("EXPIRE")?,
-        minimum: read("MINIMUM")?,
+        refresh: read_seconds(words, "REFRESH")?,
+        retry: read_seconds(words, "RETRY")?,
+        expire: read_seconds(words, "EXPIRE")?,
+        minimum: read_seconds(words, "MINIMUM")?,
     };
     words.end()?;
     if times.refresh >= times.expire {
@@ -235,6 +221,26 @@ fn read_times(words: &mut ArgumentCursor<'_>) -> Result<SoaTimerSettings, Config
         return Err(words.error(message));
     }
     Ok(times)
+}
+
+/// Reads the SOA timer that errors call `what`.
+fn read_seconds(words: &mut ArgumentCursor<'_>, what: &str) -> Result<u32, ConfigError> {
+    let token = words.expect()?;
+    // A plain number is in seconds, as in zone files.
+    let seconds = match parse_integer(&token.text) {
+        Some(seconds) => u64::try_from(seconds).ok(),
+        None => Some(words.duration_of(token, what)?.as_secs()),
+    };
+    // RFC 2181 section 8: 31 bits.
+    seconds
+        .filter(|seconds| *seconds <= MAX_TIMER_SECONDS)
+        .and_then(|seconds| u32::try_from(seconds).ok())
+        .ok_or_else(|| {
+            let message = format!(
+                "{what} must be a duration from 0 to {MAX_TIMER_SECONDS} seconds, as 300 or 5m"
+            );
+            words.error_at(token, message)
+        })
 }
 
 fn parse_name(words: &ArgumentCursor<'_>, token: &Token) -> Result<Name, ConfigError> {

@@ -95,8 +95,13 @@ impl SignerFactory {
 
     fn raise(&self, apex: &Name, problem: Problem, error: &str) {
         self.reporter.raise_with(problem, |problem| {
-            let (problem, hint) = (problem.kind.code, &*problem.remedy);
-            error!(zone = %apex, error, problem, hint, "cannot sign");
+            error!(
+                zone = %apex,
+                error,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "cannot sign"
+            );
         });
     }
 }

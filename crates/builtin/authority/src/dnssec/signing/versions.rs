@@ -60,7 +60,8 @@ impl SignedZoneVersions {
     /// Returns the zones with all their signatures. A zone that cannot be signed is withheld, so
     /// that secondaries keep their current version.
     fn sign(&self, zones: &ZoneMap, within: &[Name], stop: &CancellationToken) -> ZoneMap {
-        let (mut last, mut all) = (self.last.lock(), withheld(zones));
+        let mut last = self.last.lock();
+        let mut all = withheld(zones);
         last.retain(|apex, _| all.unavailable_reason(apex).is_some());
         for zone in zones.iter().filter_map(|(_, zone)| zone.ok()) {
             let apex = zone.apex();

@@ -71,10 +71,10 @@ impl ZoneFileConfig {
             ZoneFileMapping::Fixed(_) => Vec::new(),
             ZoneFileMapping::ByFile(zone_of) => {
                 let path = Path::new(file);
-                let name = path
-                    .file_name()
-                    .and_then(|name| name.to_str())
-                    .filter(|_| path.starts_with(&self.path));
+                if !path.starts_with(&self.path) {
+                    return Vec::new();
+                }
+                let name = path.file_name().and_then(|name| name.to_str());
                 name.and_then(|name| zone_of(name)).into_iter().collect()
             }
         }

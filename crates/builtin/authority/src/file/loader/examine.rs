@@ -27,16 +27,13 @@ pub(crate) fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileDiagnostic> {
     let found = match paths::list(&config.path, &target.selection) {
         PathListing::Files { found, .. } => found,
         PathListing::Missing => {
-            let location = std::env::current_dir()
-                .ok()
-                .filter(|_| !config.path.starts_with('/'))
-                .map(|it| format!(" (looked for in {})", it.display()));
-            let message = format!(
-                "{}: {}{}",
-                target.missing,
-                config.path,
-                location.unwrap_or_default()
-            );
+            let location = match std::env::current_dir() {
+                Ok(directory) if !config.path.starts_with('/') => {
+                    format!(" (looked for in {})", directory.display())
+                }
+                _ => String::new(),
+            };
+            let message = format!("{}: {}{location}", target.missing, config.path);
             return vec![ZoneFileDiagnostic::Unreadable(message)];
         }
         PathListing::Unreadable(error) => {

@@ -44,8 +44,9 @@ impl ZoneFileReporter {
             .missing(apex)
             .with_detail(format!("{cause} Queries for the zone get SERVFAIL."))
             .with_remedy(problems::remedy(&self.target, path_error));
-        let log = |problem: &Problem| problems::log_path(&self.target, path_error, problem);
-        self.reporter.raise_with(problem, log);
+        self.reporter.raise_with(problem, |problem| {
+            problems::log_path(&self.target, path_error, problem);
+        });
     }
 
     /// Reports a zone whose files have an error.
@@ -70,9 +71,16 @@ impl ZoneFileReporter {
             ParseErrorKind::Memory(error) => format!("There is {error}."),
             _ => problems::with_restart(&self.target, format!("Correct {error}.")),
         };
-        self.reporter.raise_with(problem.with_remedy(remedy), |problem| {
-            let (problem, hint) = (problem.kind.code, &*problem.remedy);
-            warn!(plugin = self.target.plugin, zone = %apex, error = %error, problem, hint, "{message}");
+        let problem = problem.with_remedy(remedy);
+        self.reporter.raise_with(problem, |problem| {
+            warn!(
+                plugin = self.target.plugin,
+                zone = %apex,
+                error = %error,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "{message}"
+            );
         });
     }
 
@@ -127,8 +135,11 @@ impl ZoneFileReporter {
     /// Reports these files as duplicates, and clears the problem for all others.
     pub(super) fn duplicates(&self, duplicates: &[DuplicateZoneFile]) {
         let duplicates = duplicates.get(..MAX_PER_KIND).unwrap_or(duplicates);
-        let is_duplicate = |file: &str| duplicates.iter().any(|it| *it.ignored == *file);
-        self.reporter.retain(DUPLICATE_ZONE_FILE, is_duplicate);
+        self.reporter.retain(DUPLICATE_ZONE_FILE, |file| {
+            duplicates
+                .iter()
+                .any(|duplicate| *duplicate.ignored == *file)
+        });
         for DuplicateZoneFile {
             apex,
             ignored,

@@ -117,16 +117,23 @@ impl ZoneFileTask {
             .into_iter()
             .filter_map(|load| Some((load.path, load.parsed?)))
             .collect();
+
         let files = self.files();
         let before = self.zones.len();
         self.zones.retain(|apex, zone| {
             let stays = files.contains_key(apex);
             if !stays {
-                info!(plugin = self.config.plugin, zone = %apex, file = %zone.file, "zone is gone with its file");
+                info!(
+                    plugin = self.config.plugin,
+                    zone = %apex,
+                    file = %zone.file,
+                    "zone is gone with its file"
+                );
                 self.report.removed(apex);
             }
             stays
         });
+
         let is_new = |apex: &Name, file: &Arc<str>| match self.zones.get(apex) {
             Some(zone) => zone.file != *file || zone.files.iter().any(|f| texts.contains_key(f)),
             None => true,
@@ -135,7 +142,7 @@ impl ZoneFileTask {
             self.zones
                 .get(apex)
                 .into_iter()
-                .flat_map(|it| &it.files)
+                .flat_map(|zone| &zone.files)
                 .any(|file| self.monitor.is_being_written(file))
         };
         let (deferred, to_read): (Vec<_>, Vec<_>) = files
@@ -144,12 +151,15 @@ impl ZoneFileTask {
             .partition(|(apex, _)| is_being_written(apex));
         self.deferred = deferred.into_iter().map(|(apex, _)| apex).collect();
         let has_changed = before != self.zones.len() || !to_read.is_empty();
+
         let readings = blocking(move || {
-            let readings = to_read.into_iter().map(|(apex, file)| {
-                let reading = read(&apex, &file, &texts);
-                (apex, file, reading)
-            });
-            readings.collect::<Vec<_>>()
+            to_read
+                .into_iter()
+                .map(|(apex, file)| {
+                    let reading = read(&apex, &file, &texts);
+                    (apex, file, reading)
+                })
+                .collect::<Vec<_>>()
         });
         for (apex, file, reading) in readings.await? {
             if let Some(reading) = reading {
@@ -193,13 +203,19 @@ impl ZoneFileTask {
 
     fn depends_on(&self, path_error: &PathError) -> bool {
         let path = &path_error.path;
+        if **path == *self.config.path || !self.config.zones_of(path).is_empty() {
+            return true;
+        }
         // The error of a broken zone already names an included file that cannot be read.
-        let includes = |zone: &MonitoredZone| zone.error.is_none() && zone.files.contains(path);
-        **path == *self.config.path
-            || !self.config.zones_of(path).is_empty()
-            || self.zones.values().any(includes)
-            // A subdirectory may contain zone files, except for fsck's `lost+found`.
-            || self.monitor.is_directory(path) && !path.ends_with("/lost+found")
+        let is_included = self
+            .zones
+            .values()
+            .any(|zone| zone.error.is_none() && zone.files.contains(path));
+        if is_included {
+            return true;
+        }
+        // A subdirectory may contain zone files, except for fsck's `lost+found`.
+        self.monitor.is_directory(path) && !path.ends_with("/lost+found")
     }
 
     /// Maps each zone to its file. If several files have the same zone, the first by name is used
@@ -213,12 +229,10 @@ impl ZoneFileTask {
                     .entry(apex.clone())
                     .or_insert_with(|| Arc::clone(&file));
                 if *first != file {
-                    let ignored = Arc::clone(&file);
-                    let served = Arc::clone(first);
                     duplicates.push(DuplicateZoneFile {
                         apex,
-                        ignored,
-                        served,
+                        ignored: Arc::clone(&file),
+                        served: Arc::clone(first),
                     });
                 }
             }
@@ -298,7 +312,12 @@ impl MonitoredZone {
                 ZoneReloadOutcome::Accepted(zone) => zone,
                 ZoneReloadOutcome::Raised(zone) => {
                     let serial = zone.soa().serial;
-                    warn!(plugin, zone = %apex, serial, "serial did not rise, a higher one is served");
+                    warn!(
+                        plugin,
+                        zone = %apex,
+                        serial,
+                        "serial did not rise, a higher one is served"
+                    );
                     zone
                 }
             },

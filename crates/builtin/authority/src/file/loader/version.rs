@@ -37,7 +37,8 @@ impl ZoneFileVersion {
         let is_same = std::mem::replace(&mut self.digest, digest) == digest;
         // Changing the serial would invalidate the signature of the SOA.
         let is_signed = zone.rrset(zone.apex(), Rtype::RRSIG).is_some();
-        if is_same && (served == written || !is_signed && !is_newer(written, served)) {
+        let keeps_serial = served == written || (!is_signed && !is_newer(written, served));
+        if is_same && keeps_serial {
             return ZoneReloadOutcome::Unchanged;
         }
         if is_same || is_signed {

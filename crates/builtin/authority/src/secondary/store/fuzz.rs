@@ -23,11 +23,14 @@ impl ZoneStore {
             Err(error) => {
                 let message = error.to_string();
                 assert!(!message.contains(char::is_control), "{message:?}");
-                let name = "zone".into();
-                let octets = input.to_vec();
+                let file = InputFile {
+                    name: "zone".into(),
+                    octets: input.to_vec(),
+                };
                 let no_include = &mut |_: &str, _: &str| Err(String::new());
-                let loaded = Zone::read(&apex, InputFile { name, octets }, no_include);
-                loaded.ok().map(|loaded| loaded.zone)
+                Zone::read(&apex, file, no_include)
+                    .ok()
+                    .map(|loaded| loaded.zone)
             }
         };
         zone.inspect(|zone| check_round_trip(self, zone)).is_some()
@@ -36,7 +39,7 @@ impl ZoneStore {
 
 fn check_round_trip(store: &ZoneStore, zone: &Zone) {
     let apex = zone.apex();
-    let path = store.path(zone.apex());
+    let path = store.path(apex);
     store.save(zone, 1).expect("the directory is writable");
     store.confirm(apex, u64::MAX).expect("the file is writable");
     let text = fs::read_to_string(&path).expect("a copy is text");

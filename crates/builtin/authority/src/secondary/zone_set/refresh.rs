@@ -140,23 +140,26 @@ impl<'c> ZoneRefreshTask<'c> {
         let loaded = tokio::task::spawn_blocking(move || store.load(&apex)).await;
         match loaded {
             Ok(Ok(Some(stored))) => {
-                let zone = self.apex;
                 let serial = stored.zone.soa().serial;
                 // An expired zone is kept as the base for an incremental transfer.
                 self.zone = Some(Arc::new(stored.zone));
                 self.stored_confirmation = Some(stored.confirmed);
                 if let Some(age) = self.resume() {
-                    info!(%zone, serial, age, "stored copy is served");
+                    info!(zone = %self.apex, serial, age, "stored copy is served");
                 }
             }
             Ok(Ok(None)) | Err(_) => {}
             Ok(Err(error)) => {
-                let zone = self.apex;
-                let file = path.display();
-                let problem = problems::store_unreadable(zone, &path, &error);
+                let problem = problems::store_unreadable(self.apex, &path, &error);
                 self.reporter.raise_with(problem, |problem| {
-                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
-                    warn!(%zone, %file, %error, problem, hint, "stored copy not taken");
+                    warn!(
+                        zone = %self.apex,
+                        file = %path.display(),
+                        %error,
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "stored copy not taken"
+                    );
                 });
             }
         }
@@ -190,10 +193,22 @@ impl<'c> ZoneRefreshTask<'c> {
         }
     }
 
+    fn report_loading(&self) {
+        let problem = problems::zone_loading(self.apex);
+        self.reporter.raise_with(problem, |problem| {
+            info!(
+                zone = %self.apex,
+                problem = problem.kind.code,
+                "still waiting for the first transfer"
+            );
+        });
+    }
+
     /// Queries the primaries and applies any newer version. Withdraws the zone if `expires` passes
     /// in the meantime.
     async fn refresh(&mut self, expires: Option<Instant>) {
         let result = {
+            let is_first_attempt = self.zone.is_none() && self.error.is_none();
             let mut fetching = std::pin::pin!(self.fetch_newer());
             tokio::select! {
                 result = &mut fetching => result,
@@ -201,10 +216,8 @@ impl<'c> ZoneRefreshTask<'c> {
                     self.withdraw();
                     fetching.await
                 }
-                () = tokio::time::sleep(FIRST_TRANSFER_GRACE), if self.zone.is_none() && self.error.is_none() => {
-                    self.reporter.raise_with(problems::zone_loading(self.apex), |problem| {
-                        info!(zone = %self.apex, problem = problem.kind.code, "still waiting for the first transfer");
-                    });
+                () = tokio::time::sleep(FIRST_TRANSFER_GRACE), if is_first_attempt => {
+                    self.report_loading();
                     fetching.await
                 }
             }
@@ -232,7 +245,9 @@ impl<'c> ZoneRefreshTask<'c> {
             None => {
                 self.confirmed(&self.times().unwrap_or_default());
                 // Resume serving a zone that had expired.
-                if let Some(zone) = self.zone.clone().filter(|_| !self.is_served()) {
+                if let Some(zone) = self.zone.clone()
+                    && !self.is_served()
+                {
                     self.serve(zone);
                 }
             }
@@ -240,15 +255,15 @@ impl<'c> ZoneRefreshTask<'c> {
         self.error = None;
         self.is_foreign = false;
         self.update_snapshot();
-        let apex = self.apex;
-        let reporter = &self.reporter;
+
         let failing = refresh
             .others
-            .map(|error| problems::primary_fails(apex, &error));
+            .map(|error| problems::primary_fails(self.apex, &error));
         let has_failing_primary = failing.is_some();
-        reporter.replace(problems::ZONE_MISSING, None);
-        reporter.replace(problems::ZONE_STALE, None);
-        reporter.replace(problems::PRIMARY_FAILS, failing);
+        self.reporter.replace(problems::ZONE_MISSING, None);
+        self.reporter.replace(problems::ZONE_STALE, None);
+        self.reporter.replace(problems::PRIMARY_FAILS, failing);
+
         self.store().await;
         if has_failing_primary || self.is_unsaved && self.set.store.is_some() {
             self.schedule.check_again_soon(now());
@@ -268,8 +283,13 @@ impl<'c> ZoneRefreshTask<'c> {
         };
         self.reporter.replace(problems::PRIMARY_FAILS, None);
         self.reporter.raise_with(problem, |problem| {
-            let (problem, hint) = (problem.kind.code, &*problem.remedy);
-            warn!(zone = %self.apex, error = %error.cause, problem, hint, "cannot transfer zone");
+            warn!(
+                zone = %self.apex,
+                error = %error.cause,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "cannot transfer zone"
+            );
         });
         self.error = Some(error);
     }
@@ -320,6 +340,7 @@ impl<'c> ZoneRefreshTask<'c> {
                 (index, primary.serial(&apex).await)
             });
         }
+
         let mut serials = Vec::new();
         let mut failures = Vec::new();
         while let Some(Ok((index, serial))) = queries.join_next().await {
@@ -329,9 +350,14 @@ impl<'c> ZoneRefreshTask<'c> {
                 (None, _) => {}
             }
         }
+
         // The order of the primaries decides which remedy is shown.
-        let position = |server| self.set.primaries.iter().position(|it| it.server == server);
-        failures.sort_by_key(|(server, _)| position(*server));
+        failures.sort_by_key(|(server, _)| {
+            self.set
+                .primaries
+                .iter()
+                .position(|primary| primary.server == *server)
+        });
         serials.sort_by(
             |(a, first, _), (b, second, _)| match (is_newer(*a, *b), a == b) {
                 (true, _) => std::cmp::Ordering::Less,
@@ -345,16 +371,24 @@ impl<'c> ZoneRefreshTask<'c> {
     /// Checks the primaries for a newer version and transfers it, trying the highest serial first.
     async fn fetch_newer(&self) -> Result<ZoneRefreshOutcome, ZoneRefreshError> {
         let (mut serials, failures) = self.query_serials().await;
-        if let Some(error) = failures.clone().filter(|_| serials.is_empty()) {
+        if serials.is_empty()
+            && let Some(error) = failures
+        {
             return Err(error);
         }
-        let mut base = self.zone.as_ref().filter(|_| !self.is_foreign);
+
+        let mut base = if self.is_foreign {
+            None
+        } else {
+            self.zone.as_ref()
+        };
         if let Some(own) = base.map(|zone| zone.soa().serial) {
             let is_confirmed = serials.iter().any(|(serial, ..)| *serial == own);
             let is_behind = serials.iter().any(|(serial, ..)| is_newer(*serial, own));
             if is_confirmed || is_behind {
                 serials.retain(|(serial, ..)| is_newer(*serial, own));
-            } else if let Some((serial, _, primary)) = serials.first().filter(|_| self.is_served())
+            } else if let Some((serial, _, primary)) = serials.first()
+                && self.is_served()
             {
                 let error = ZoneRefreshError::serial_went_back(primary.server, *serial, own);
                 return Err(error.after(failures));
@@ -363,6 +397,7 @@ impl<'c> ZoneRefreshTask<'c> {
                 base = None;
             }
         }
+
         let mut zone = None;
         let mut failed_transfers = Vec::new();
         for (serial, _, primary) in &serials {
@@ -406,8 +441,8 @@ impl<'c> ZoneRefreshTask<'c> {
             .transfer(self.apex, None)
             .await
             .inspect_err(|_| self.count_transfer("axfr", "failed"))?;
-        let zone = self.accept_transfer(progress, primary);
-        zone.filter(|zone| !is_newer(serial, zone.soa().serial))
+        self.accept_transfer(progress, primary)
+            .filter(|zone| !is_newer(serial, zone.soa().serial))
             .ok_or(PrimaryError::Transfer(TransferError::BaseMismatch))
     }
 
@@ -460,8 +495,12 @@ impl<'c> ZoneRefreshTask<'c> {
         self.reporter.replace(problems::ZONE_STALE, None);
         let problem = problems::zone_expired(self.apex, self.error.as_ref());
         self.reporter.raise_with(problem, |problem| {
-            let (problem, hint) = (problem.kind.code, &*problem.remedy);
-            error!(zone = %self.apex, problem, hint, "zone has expired");
+            error!(
+                zone = %self.apex,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "zone has expired"
+            );
         });
         self.set
             .zones_tx
@@ -488,8 +527,14 @@ impl<'c> ZoneRefreshTask<'c> {
         };
         let problem = problems::store_unwritable(self.apex, &file, &error);
         self.reporter.raise_with(problem, |problem| {
-            let (problem, hint) = (problem.kind.code, &*problem.remedy);
-            warn!(zone = %self.apex, file = %file.display(), %error, problem, hint, "copy not stored");
+            warn!(
+                zone = %self.apex,
+                file = %file.display(),
+                %error,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "copy not stored"
+            );
         });
     }
 }
