@@ -128,22 +128,20 @@ impl QueryFilter for AclFilter {
                 self.count_allowed();
                 return QueryFilterVerdict::Pass;
             }
-            AclAction::Block => {
-                let rcode = Rcode::REFUSED;
-                let ede = ExtendedDnsError::BLOCKED;
-                (
-                    &self.families.blocked,
-                    QueryFilterVerdict::Deny { rcode, ede },
-                )
-            }
-            AclAction::Filter => {
-                let rcode = Rcode::NOERROR;
-                let ede = ExtendedDnsError::FILTERED;
-                (
-                    &self.families.filtered,
-                    QueryFilterVerdict::Deny { rcode, ede },
-                )
-            }
+            AclAction::Block => (
+                &self.families.blocked,
+                QueryFilterVerdict::Deny {
+                    rcode: Rcode::REFUSED,
+                    ede: ExtendedDnsError::BLOCKED,
+                },
+            ),
+            AclAction::Filter => (
+                &self.families.filtered,
+                QueryFilterVerdict::Deny {
+                    rcode: Rcode::NOERROR,
+                    ede: ExtendedDnsError::FILTERED,
+                },
+            ),
             AclAction::Drop => (&self.families.dropped, QueryFilterVerdict::Drop),
         };
         let zone = zones
@@ -184,10 +182,13 @@ pub fn restricts(rules: &[Located<AclRule>], client: IpAddr) -> bool {
         .chain([Rtype(0)])
         .collect();
     let is_denied = |zone: &Name, qtype: Rtype| {
-        let covers = |rule: &&Located<AclRule>| rule.zones.iter().any(|it| zone.is_within(it));
-        let policies = rules.iter().filter(covers).flat_map(|rule| &rule.policies);
+        let policies = rules
+            .iter()
+            .filter(|rule| rule.zones.iter().any(|own| zone.is_within(own)))
+            .flat_map(|rule| &rule.policies)
+            .filter(|policy| policy.types.is_empty() || policy.types.contains(&qtype));
         let mut are_others_allowed = false;
-        for policy in policies.filter(|it| it.types.is_empty() || it.types.contains(&qtype)) {
+        for policy in policies {
             let allows = policy.action == AclAction::Allow;
             if policy.matches(qtype, client.to_canonical()) {
                 return !allows && (are_others_allowed || !policy.networks.is_empty());

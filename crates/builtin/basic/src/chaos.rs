@@ -77,9 +77,9 @@ impl ChaosStage {
             ("hostname.bind", vec![host.to_owned()]),
             ("id.server", vec![host.to_owned()]),
         ];
-        let texts = texts.into_iter();
         Self {
             texts: texts
+                .into_iter()
                 .filter_map(|(name, texts)| Some((name.parse().ok()?, texts)))
                 .collect(),
         }

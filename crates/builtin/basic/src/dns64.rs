@@ -148,8 +148,10 @@ impl ResponseRewriter for Dns64Translation {
         let records = &mut reply.records;
         records.retain(|record| record.section != Section::Answer || is_kept(record.rtype));
         let mut is_translated = false;
-        let addresses = records.iter_mut().filter(|r| r.section == Section::Answer);
-        for record in addresses.filter(|record| record.rtype == Rtype::A) {
+        let addresses = records
+            .iter_mut()
+            .filter(|record| record.section == Section::Answer && record.rtype == Rtype::A);
+        for record in addresses {
             if let Ok(v4) = <[u8; 4]>::try_from(&*record.rdata) {
                 record.rdata = translate(self.prefix, v4).octets().to_vec();
                 record.rtype = Rtype::AAAA;

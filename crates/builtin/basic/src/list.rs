@@ -64,7 +64,10 @@ macro_rules! directives {
             /// # Errors
             ///
             /// Fails if a directive cannot start, for example because a file is unreadable.
-            pub fn install(&self, context: &DirectiveInstallContext<'_>) -> anyhow::Result<ServerBlockHandlers> {
+            pub fn install(
+                &self,
+                context: &DirectiveInstallContext<'_>,
+            ) -> anyhow::Result<ServerBlockHandlers> {
                 let mut handlers = ServerBlockHandlers::default();
                 $($(if let Some(settings) = list::directives!(@present $count self.$module) {
                     $module::install(settings, context, &mut handlers)?;

@@ -56,8 +56,9 @@ pub(crate) fn install(
     let weights = match &balance.policy {
         LoadBalancePolicy::RoundRobin => None,
         LoadBalancePolicy::Weighted { file, reload } => {
-            let location = || ConfigLocation::directive(FORM.name(), balance).to_string();
-            Some(weights::load(file, *reload, context).with_context(location)?)
+            let weights = weights::load(file, *reload, context)
+                .with_context(|| ConfigLocation::directive(FORM.name(), balance).to_string())?;
+            Some(weights)
         }
     };
     let filter = LoadBalanceFilter::new(weights, balance.prefer.clone());

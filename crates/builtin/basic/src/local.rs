@@ -63,11 +63,15 @@ impl LocalhostStage {
     /// Creates the stage. With `has_prefix`, it also answers for `localhost.<domain>`.
     fn new(has_prefix: bool) -> Self {
         let reverse = |labels: &[&str]| {
-            let octets = labels.iter().chain(&["in-addr", "arpa"]).flat_map(|label| {
-                let length = u8::try_from(label.len()).unwrap_or_default();
-                std::iter::once(length).chain(label.bytes())
-            });
-            let wire: Vec<u8> = octets.chain([0]).collect();
+            let wire: Vec<u8> = labels
+                .iter()
+                .chain(&["in-addr", "arpa"])
+                .flat_map(|label| {
+                    let length = u8::try_from(label.len()).unwrap_or_default();
+                    std::iter::once(length).chain(label.bytes())
+                })
+                .chain([0])
+                .collect();
             Name::from_wire(&wire).unwrap_or_else(|_| Name::root())
         };
         Self {
@@ -110,8 +114,10 @@ impl QueryStage for LocalhostStage {
 
     fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let query = request.query;
-        let found = self.look_up(&query.qname);
-        let Some((known, zone)) = found.filter(|_| query.qclass == Class::IN) else {
+        if query.qclass != Class::IN {
+            return QueryStageResult::Next;
+        }
+        let Some((known, zone)) = self.look_up(&query.qname) else {
             return QueryStageResult::Next;
         };
         let rdata = match (&known, query.qtype) {

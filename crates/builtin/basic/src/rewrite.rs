@@ -223,6 +223,7 @@ impl QueryFilter for RewriteFilter {
                 break;
             }
         }
+
         if !any_applied {
             return QueryFilterVerdict::Pass;
         }
@@ -234,11 +235,15 @@ impl QueryFilter for RewriteFilter {
         if qname.as_wire() != query.qname.as_wire() {
             undo.original_name = Some(query.qname.to_name());
         }
-        let t = qtype.0.to_be_bytes();
-        let c = qclass.0.to_be_bytes();
+
         QueryFilterVerdict::Rewrite(RewrittenQuery {
             flags: request.query.flags,
-            question: [qname.as_wire(), &t, &c].concat(),
+            question: [
+                qname.as_wire(),
+                &qtype.0.to_be_bytes(),
+                &qclass.0.to_be_bytes(),
+            ]
+            .concat(),
             options: options.map(|options| options.to_wire()),
             revert: Arc::new(undo),
         })

@@ -108,16 +108,17 @@ impl QueryStage for TemplateStage {
         let zone = settings
             .zones
             .iter()
-            .filter(|it| query.qname.is_within(it))
+            .filter(|zone| query.qname.is_within(zone))
             .max_by_key(|zone| zone.label_count());
         let name = query.qname.to_string();
         let Some((zone, groups)) = zone.zip(settings.groups(&name)) else {
             return QueryStageResult::Failed("no pattern of this template matches".to_owned());
         };
         let rtype = settings.rtype.unwrap_or(query.qtype);
-        let data = data(request, zone, name, rtype, groups, &self.view)
-            .ok_or_else(|| "the question is too large".to_owned());
-        match data.and_then(|data| settings.render(&data, query.qclass)) {
+        let rendered = data(request, zone, name, rtype, groups, &self.view)
+            .ok_or_else(|| "the question is too large".to_owned())
+            .and_then(|data| settings.render(&data, query.qclass));
+        match rendered {
             Ok(records) => {
                 let reply = DecodedReply {
                     rcode: settings.rcode,
@@ -148,9 +149,10 @@ impl TemplateStage {
 
     /// Returns the first template that does not pass the query on.
     fn find(&self, query: &Query<'_>) -> Option<&Template> {
-        let handles = |position: usize| self.templates[position].handles(query);
-        self.templates
-            .get(self.index.first(&query.qname, None, handles)?)
+        let position = self.index.first(&query.qname, None, |position| {
+            self.templates[position].handles(query)
+        })?;
+        self.templates.get(position)
     }
 }
 
@@ -175,8 +177,11 @@ impl Template {
     /// Returns whether `query` is of type ANY and the template has records for it. A template that
     /// only denies its own type says nothing about the others.
     fn answers_any(&self, query: &Query<'_>) -> bool {
-        let is_answer = |record: &RecordTemplate| record.section == Section::Answer;
-        query.qtype == Rtype::ANY && self.records.iter().any(is_answer)
+        query.qtype == Rtype::ANY
+            && self
+                .records
+                .iter()
+                .any(|record| record.section == Section::Answer)
     }
 
     /// Returns the capture groups of the first pattern that matches `name`, or `None` if none does.
@@ -236,16 +241,13 @@ fn data(
     view: &str,
 ) -> Option<TemplateValue> {
     let query = request.query;
-    let is_number = |(key, _): &&(String, String)| key.parse::<usize>().is_ok();
     let numbered = groups
         .iter()
-        .filter(is_number)
+        .filter(|(key, _)| key.parse::<usize>().is_ok())
         .map(|(_, text)| text.as_str().into())
         .collect();
-    let question = [("Name", original_case_name(query).into())];
-    let question = question.map(|(key, value)| (key.to_owned(), value));
-    let message = [("Id", i64::from(query.id).into())];
-    let message = message.map(|(key, value)| (key.to_owned(), value));
+    let question = [("Name".to_owned(), original_case_name(query).into())];
+    let message = [("Id".to_owned(), i64::from(query.id).into())];
     let groups = groups
         .iter()
         .map(|(key, text)| (key.clone(), text.as_str().into()));

@@ -156,11 +156,10 @@ fn raise_bad_file(reporter: &ProblemReporter, file: &Path, error: &anyhow::Error
     })
     .with_plugin("loadbalance");
     reporter.raise_with(problem, |problem| {
-        let (plugin, problem, hint) = (problem.plugin, problem.kind.code, &*problem.remedy);
         tracing::warn!(
-            plugin,
-            problem,
-            hint,
+            plugin = problem.plugin,
+            problem = problem.kind.code,
+            hint = problem.remedy,
             "weights stay as they were: {error:#}"
         );
     });

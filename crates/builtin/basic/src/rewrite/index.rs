@@ -156,8 +156,14 @@ mod tests {
                 RewriteAction::Class(qclass, _) => *qclass == Class::IN,
                 other => panic!("{other:?} is not generated"),
             });
-            let rule = |action| RewriteRule { continues: false, action };
-            let index = RewriteIndex::new(&actions.into_iter().map(rule).collect::<Vec<_>>());
+            let rules: Vec<_> = actions
+                .into_iter()
+                .map(|action| RewriteRule {
+                    continues: false,
+                    action,
+                })
+                .collect();
+            let index = RewriteIndex::new(&rules);
             prop_assert_eq!(index.next_rule(from, &name, Rtype::A, Class::IN), expected);
         }
     }

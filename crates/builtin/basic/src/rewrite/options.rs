@@ -133,7 +133,9 @@ fn address(addr: SocketAddr) -> Vec<u8> {
 /// truncated to the prefix with its remaining bits cleared (RFC 7871 §6).
 fn subnet(family: u8, bits: u8, mut address: Vec<u8>) -> Vec<u8> {
     address.truncate(usize::from(bits.div_ceil(8)));
-    if let Some(last) = address.last_mut().filter(|_| !bits.is_multiple_of(8)) {
+    if let Some(last) = address.last_mut()
+        && !bits.is_multiple_of(8)
+    {
         *last &= 0xff << (8 - bits % 8);
     }
     [&[0, family, bits, 0][..], &address].concat()
@@ -155,10 +157,11 @@ mod tests {
         let request = request(&query);
         let mut options = EdnsOptionList::from_request(&request);
         for (code, action, data) in rules {
-            let code = *code;
-            let action = *action;
-            let data = data.clone();
-            let rule = EdnsOptionRewrite { code, action, data };
+            let rule = EdnsOptionRewrite {
+                code: *code,
+                action: *action,
+                data: data.clone(),
+            };
             options.apply(&rule, "a.test.", &request);
         }
         options.0
@@ -180,7 +183,7 @@ mod tests {
         ] {
             let expected: Vec<_> = expected
                 .iter()
-                .map(|(c, d)| (*c, d.as_bytes().to_vec()))
+                .map(|(code, data)| (*code, data.as_bytes().to_vec()))
                 .collect();
             assert_eq!(
                 changed(&[(code, action, y())]),

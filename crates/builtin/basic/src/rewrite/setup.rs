@@ -205,7 +205,7 @@ fn read_range(words: &mut ArgumentCursor<'_>) -> Result<TtlRange, ConfigError> {
     };
     range
         .map(|(min, max)| TtlRange { min, max })
-        .filter(|it| it.min <= it.max)
+        .filter(|range| range.min <= range.max)
         .ok_or_else(|| {
             words.error(format!(
                 "invalid TTL {:?}: write seconds, or a range such as 30-900, -900 or 30-",

@@ -40,8 +40,10 @@ pub(super) fn remove_unrelated(reply: &mut DecodedReply, qname: &Name) {
 }
 
 fn is_negative(reply: &DecodedReply) -> bool {
-    let is_soa = |record: &ReplyRecord| record.rtype == Rtype::SOA && describes_zone(record);
-    reply.records.iter().any(is_soa)
+    reply
+        .records
+        .iter()
+        .any(|record| record.rtype == Rtype::SOA && describes_zone(record))
 }
 
 fn describes_zone(record: &ReplyRecord) -> bool {

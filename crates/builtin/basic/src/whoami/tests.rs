@@ -48,13 +48,13 @@ fn whoami_returns_the_client_address_and_port() {
 
 #[test]
 fn whoami_leaves_out_a_service_name_that_is_too_long() {
-    let longest = [
+    let labels = [
         &"a".repeat(61),
         &"a".repeat(63),
         &"a".repeat(63),
         &"a".repeat(62),
     ];
-    let longest = longest.map(String::as_str).join(".");
+    let longest = labels.map(String::as_str).join(".");
     let response = respond(&longest, Rtype::A, Transport::Udp);
     assert_eq!(response.records().count(), 1);
 }

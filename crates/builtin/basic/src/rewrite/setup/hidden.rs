@@ -31,9 +31,12 @@ pub(super) fn warn(scope: &mut DirectiveParseContext<'_>, rules: &[Located<Rewri
                      its queries; write 'rewrite continue' there, or remove one",
                     earlier.position
                 );
-                let extent = IgnoredDirectiveExtent::Whole;
-                let at = &rule.position;
-                scope.sink.warn_ignored("rewrite", extent, at, message);
+                scope.sink.warn_ignored(
+                    "rewrite",
+                    IgnoredDirectiveExtent::Whole,
+                    &rule.position,
+                    message,
+                );
             }
         } else if !rule.continues {
             stops.extend(condition.map(|condition| (condition, rule)));

@@ -128,8 +128,9 @@ fn decode_hex(digits: &str) -> Option<Vec<u8>> {
 /// Parses a subnet prefix length from 0 to `max`.
 fn read_bits(words: &mut ArgumentCursor<'_>, max: u8) -> Result<u8, ConfigError> {
     let token = words.expect()?;
-    let bits = portolan_gotemplate::parse_integer(&token.text);
-    bits.and_then(|bits| u8::try_from(bits).ok().filter(|bits| *bits <= max))
+    portolan_gotemplate::parse_integer(&token.text)
+        .and_then(|bits| u8::try_from(bits).ok())
+        .filter(|bits| *bits <= max)
         .ok_or_else(|| {
             let message = format!("invalid length {:?}: write 0 to {max}", token.text);
             words.error(message)
