@@ -27,7 +27,8 @@ impl ActiveClusters {
 
     /// Returns the members without the failed processes of hosts that are back, and then the absent hosts.
     pub fn hosts(&self) -> Vec<MemberStatus> {
-        let (mut hosts, clusters) = (self.members(), self.0.load());
+        let mut hosts = self.members();
+        let clusters = self.0.load();
         let mut absent: Vec<_> = clusters
             .iter()
             .flat_map(|cluster| cluster.absent_hosts().to_vec())

@@ -216,9 +216,10 @@ impl AdvertiseInputs {
             .filter(|seed| !(has_other_hosts && seed.ip().is_loopback()));
         let is_specific = |route: &SeedRoute| !self.default.contains(&route.source);
         let link = current.and_then(|ip| self.interface(ip));
-        let seed = seeds
+        let neighbors = seeds
             .clone()
-            .filter(|seed| link.is_some_and(|link| link.network.contains(&seed.ip())))
+            .filter(|seed| link.is_some_and(|link| link.network.contains(&seed.ip())));
+        let seed = neighbors
             .chain(seeds)
             .find_map(route)
             .or_else(|| hosts.iter().filter_map(route).find(is_specific));
@@ -304,7 +305,9 @@ impl AdvertiseInputs {
         self.interface(ip).filter(|interface| interface.is_tunnel)?;
         self.interfaces
             .iter()
-            .find(|it| it.broadcast().is_some() && self.looks_reachable(it.address))
+            .find(|interface| {
+                interface.broadcast().is_some() && self.looks_reachable(interface.address)
+            })
             .map(|interface| interface.address)
     }
 
@@ -325,7 +328,9 @@ impl AdvertiseInputs {
             ));
         }
         let published = self.host_ips.iter().find(|ip| self.is_supported(**ip));
-        if let Some(host_ip) = published.filter(|_| self.container) {
+        if self.container
+            && let Some(host_ip) = published
+        {
             // The container's own address means nothing beyond its network.
             let reason =
                 format!("host_ip, because the seed {to} is outside the container's network");

@@ -202,13 +202,12 @@ impl ClusterHandle {
         let Some(requests) = self.shared.forget_requests.get() else {
             return false;
         };
-        let name = name.to_owned();
         let (was_absent, reply) = oneshot::channel();
-        requests
-            .send(ForgetRequest { name, was_absent })
-            .await
-            .is_ok()
-            && reply.await == Ok(true)
+        let request = ForgetRequest {
+            name: name.to_owned(),
+            was_absent,
+        };
+        requests.send(request).await.is_ok() && reply.await == Ok(true)
     }
 
     /// Applies new run-time settings.

@@ -78,9 +78,12 @@ impl NameCollisionDetector {
                 .container()
                 .and_then(|container| project(&container.name, &row.owner))
             {
-                let data = Vec::new();
-                let service = services.entry(&row.owner);
-                let service = service.or_insert(ComposeServiceClaim { project, data });
+                let service = services
+                    .entry(&row.owner)
+                    .or_insert_with(|| ComposeServiceClaim {
+                        project,
+                        data: Vec::new(),
+                    });
                 service.data.push(row.rdata.clone());
             }
         }
@@ -130,21 +133,22 @@ impl NameCollisionDetector {
     fn clash(&self, name: &Name) -> Option<NameCollision> {
         let holders = self.holders.get(name)?;
         // Local holders sort first.
-        holders
+        let mut local = holders
             .iter()
-            .take_while(|((member, _), _)| member.is_none())
-            .find_map(|(_, own)| {
-                holders.iter().find_map(|((member, _), other)| {
-                    let member = member.as_ref()?;
-                    (own.project != other.project && own.data != other.data).then(|| {
-                        NameCollision {
-                            name: name.clone(),
-                            projects: [own.project.clone(), other.project.clone()],
-                            member: member.clone(),
-                        }
-                    })
+            .take_while(|((member, _), _)| member.is_none());
+        local.find_map(|(_, own)| {
+            holders.iter().find_map(|((member, _), other)| {
+                let member = member.as_ref()?;
+                if own.project == other.project || own.data == other.data {
+                    return None;
+                }
+                Some(NameCollision {
+                    name: name.clone(),
+                    projects: [own.project.clone(), other.project.clone()],
+                    member: member.clone(),
                 })
             })
+        })
     }
 }
 
@@ -228,7 +232,7 @@ mod tests {
             .reporter
             .active()
             .into_iter()
-            .map(|it| it.problem.detail)
+            .map(|active| active.problem.detail)
             .collect()
     }
 

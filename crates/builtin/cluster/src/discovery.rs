@@ -126,13 +126,24 @@ async fn run(options: DiscoveryOptions, discovered: mpsc::Sender<DiscoveredPeer>
                 reporter.replace(problems::DISCOVERY_FAILS, []);
                 let error = serve(&options, &socket, &discovered, &reporter).await;
                 reporter.raise_with(problems::cannot_listen(port, &error), |problem| {
-                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
-                    tracing::warn!(plugin = "docker-cluster", %error, problem, hint, "cannot hear members any more");
+                    tracing::warn!(
+                        plugin = "docker-cluster",
+                        %error,
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "cannot hear members any more"
+                    );
                 });
             }
             Err(error) => reporter.raise_with(problems::cannot_listen(port, &error), |problem| {
-                let (problem, hint) = (problem.kind.code, &*problem.remedy);
-                tracing::warn!(plugin = "docker-cluster", address = %options.listen, %error, problem, hint, "cannot discover members");
+                tracing::warn!(
+                    plugin = "docker-cluster",
+                    address = %options.listen,
+                    %error,
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "cannot discover members"
+                );
             }),
         }
         sleep(RETRY_DELAY).await;
@@ -160,10 +171,9 @@ async fn serve(
             received = socket.recv_from(&mut buffer) => match received {
                 Ok((length, from)) => {
                     let octets = buffer.get(..length).unwrap_or_default();
-                    let Some(answer) = seen_peers.on_datagram(octets, from, Instant::now(), discovered) else {
-                        continue;
-                    };
-                    if answer {
+                    let should_answer =
+                        seen_peers.on_datagram(octets, from, Instant::now(), discovered);
+                    if should_answer == Some(true) {
                         let to = SocketAddr::new(from.ip(), options.listen.port());
                         // Errors are ignored, because a broadcast follows within seconds.
                         drop(socket.send_to(&options.packet.encode(), to).await);
@@ -226,8 +236,10 @@ impl BroadcastTargets {
             #[cfg(test)]
             Self::Fixed(these) => these.clone(),
         };
-        let port = |ip| SocketAddr::new(IpAddr::V4(ip), port);
-        targets.into_iter().map(port).collect()
+        targets
+            .into_iter()
+            .map(|ip| SocketAddr::new(IpAddr::V4(ip), port))
+            .collect()
     }
 }
 

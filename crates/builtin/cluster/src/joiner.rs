@@ -181,6 +181,7 @@ impl JoinScheduler {
                 MIN_RETRY_INTERVAL
             }
         };
+
         let seeds = self
             .seeds
             .iter()
@@ -191,22 +192,26 @@ impl JoinScheduler {
             .iter()
             .filter(|(_, (id, _))| !ids.contains(id))
             .map(|(address, _)| address)
-            .filter(|a| waited(a, DISCOVERED_RETRY_INTERVAL));
+            .filter(|address| waited(address, DISCOVERED_RETRY_INTERVAL));
         let hosts = self
             .hosts
             .iter()
-            .filter(|(address, interval)| waited(address, **interval));
-        let all = seeds
+            .filter(|(address, interval)| waited(address, **interval))
+            .map(|(address, _)| address);
+        let all: BTreeSet<SocketAddr> = seeds
             .chain(discovered)
-            .chain(hosts.map(|(address, _)| address));
-        let wanted = |address: &&SocketAddr| **address != self.own && !there.contains(address);
-        let all: BTreeSet<SocketAddr> = all.filter(wanted).copied().collect();
-        let mut tries: Vec<SocketAddr> = all.into_iter().collect();
-        tries.shuffle(&mut self.rng);
+            .chain(hosts)
+            .filter(|address| **address != self.own && !there.contains(address))
+            .copied()
+            .collect();
+
+        let mut shuffled: Vec<SocketAddr> = all.into_iter().collect();
+        shuffled.shuffle(&mut self.rng);
         // Seeds and other addresses each get half of a round, plus whatever the other half leaves
         // unused.
-        let is_seed = |address: &SocketAddr| self.seeds.contains(address);
-        let (mut tries, mut others): (Vec<_>, Vec<_>) = tries.into_iter().partition(is_seed);
+        let (mut tries, mut others): (Vec<_>, Vec<_>) = shuffled
+            .into_iter()
+            .partition(|address| self.seeds.contains(address));
         tries.truncate(MAX_TRIES - others.len().min(MAX_TRIES / 2));
         others.truncate(MAX_TRIES - tries.len());
         tries.extend(others);
@@ -221,14 +226,17 @@ impl JoinScheduler {
     /// Gossip repeats an arrival only a few times, and memberlist's own exchange of all members
     /// takes up to 30 s in a large cluster. A seed has heard from every member that joined it.
     fn catch_up(&mut self, online: &BTreeSet<SocketAddr>, now: Instant) -> Option<SocketAddr> {
-        let has_ended = |(_, last): &mut (usize, Instant)| now >= *last + MIN_RETRY_INTERVAL;
-        let (count, _) = self.arrivals.take_if(has_ended)?;
+        let (count, _) = self
+            .arrivals
+            .take_if(|(_, last)| now >= *last + MIN_RETRY_INTERVAL)?;
+        if count < MANY_ARRIVALS {
+            return None;
+        }
         self.seeds
             .iter()
             .chain(online)
             .copied()
             .find(|address| *address != self.own && online.contains(address))
-            .filter(|_| count >= MANY_ARRIVALS)
     }
 
     /// Returns the jittered delay until the next round of join attempts.

@@ -137,7 +137,10 @@ impl KnownHosts {
     }
 
     fn observe(&mut self, view: &MemberReplicationStatus, now: Instant) {
-        let Some(address) = view.address.filter(|_| view.state != MemberState::Local) else {
+        if view.state == MemberState::Local {
+            return;
+        }
+        let Some(address) = view.address else {
             return;
         };
         let presence = match view.state {
@@ -150,7 +153,11 @@ impl KnownHosts {
         if known.is_none() && presence != HostPresence::Live && self.listed.contains(&view.id) {
             return;
         }
-        let absent = known.filter(|_| presence != HostPresence::Live);
+        let absent = if presence == HostPresence::Live {
+            None
+        } else {
+            known
+        };
         let host = KnownHost {
             id: view.id.clone(),
             address,
@@ -295,7 +302,7 @@ impl KnownHost {
 pub(crate) fn latest_by_name<'a>(
     hosts: impl Iterator<Item = &'a KnownHost>,
 ) -> BTreeMap<&'a str, &'a KnownHost> {
-    let mut hosts = Vec::from_iter(hosts);
+    let mut hosts: Vec<_> = hosts.collect();
     hosts.sort_by_key(|host| host.absent_for);
     hosts
         .into_iter()

@@ -87,8 +87,10 @@ mod tests {
     fn keys_are_stable_and_never_reused() {
         let mut ids = LocalSourceIds::default();
         let keys = |changes: Vec<LocalRecordChange>| -> Vec<(u64, usize)> {
-            let key = |change: &LocalRecordChange| (change.key, change.rows.len());
-            changes.iter().map(key).collect()
+            changes
+                .iter()
+                .map(|change| (change.key, change.rows.len()))
+                .collect()
         };
         assert_eq!(keys(ids.apply(vec![(source("a"), rows(1))])), [(1, 1)]);
         assert_eq!(keys(ids.apply(vec![(source("a"), rows(2))])), [(1, 2)]);

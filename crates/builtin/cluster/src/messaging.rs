@@ -75,7 +75,7 @@ impl MemberMessaging {
         let earlier: BTreeSet<&str> = roster
             .live
             .iter()
-            .filter(|(_, it)| !it.supports_messages)
+            .filter(|(_, member)| !member.supports_messages)
             .map(|(id, _)| id.name())
             .collect();
         let unshared = match (has_settings, is_shared) {
@@ -91,8 +91,11 @@ impl MemberMessaging {
         self.router.forget_departed(&roster);
         self.roster.store(Arc::new(roster));
         if is_shared {
-            let start = || SettingsExchange::start(self.settings.clone(), Arc::clone(&self.roster));
-            self.exchange.get_or_insert_with(start).follow_roster();
+            self.exchange
+                .get_or_insert_with(|| {
+                    SettingsExchange::start(self.settings.clone(), Arc::clone(&self.roster))
+                })
+                .follow_roster();
         } else {
             self.exchange = None;
         }
@@ -102,13 +105,20 @@ impl MemberMessaging {
     pub(crate) fn receive(&self, fields: &Bytes) {
         let roster = self.roster.load();
         // Without a secret, anyone could have sent the message.
-        let Some(message) = DirectMessage::decode(fields).filter(|_| roster.has_secret) else {
+        let decoded = if roster.has_secret {
+            DirectMessage::decode(fields)
+        } else {
+            None
+        };
+        let Some(message) = decoded else {
             tracing::debug!(plugin = problems::PLUGIN, "direct message ignored");
             return;
         };
         // The address may have belonged to an earlier process.
-        let is_for_us = message.header.to == roster.me.as_str();
-        let Some(from) = MemberId::parse(&message.header.from).filter(|_| is_for_us) else {
+        if message.header.to != roster.me.as_str() {
+            return;
+        }
+        let Some(from) = MemberId::parse(&message.header.from) else {
             return;
         };
         match (message.header.content, &self.exchange) {

@@ -270,14 +270,19 @@ impl ClusterTask {
                 () = self.local_desired.changed() => self.is_dirty = true,
                 Ok(()) = offers.changed() => self.is_dirty = true,
                 Ok(()) = are_settings_open.changed() => self.is_dirty = true,
-                Ok(()) = ballot.changed() => (self.is_dirty, has_voted) = (true, true),
+                Ok(()) = ballot.changed() => {
+                    self.is_dirty = true;
+                    has_voted = true;
+                }
                 _ = roster.tick() => self.on_roster().await,
                 Some(request) = forget_requests.recv() => self.on_forget(request).await,
                 Some(event) = self.events.recv() => self.on_event(event).await,
                 Some(joined) = self.joins.recv() => self.on_join(&joined),
                 Some((id, response)) = self.probes.recv() => self.on_probe(&id, response).await,
                 Some(addresses) = self.lookups.recv() => self.on_seeds(addresses).await,
-                Some(peer) = next_discovered(&mut self.discovered) => self.on_discovered(peer).await,
+                Some(peer) = next_discovered(&mut self.discovered) => {
+                    self.on_discovered(peer).await;
+                }
                 () = tokio::time::sleep_until(round) => {
                     self.on_round().await;
                     round = Instant::now() + self.joiner.pause();
@@ -495,9 +500,10 @@ async fn start_gossip(
 
 /// Derives the keys of `secrets` on a blocking thread. Returns `None` if that task fails.
 async fn keys(secrets: Vec<ClusterSecret>) -> Option<Vec<Vec<u8>>> {
-    let derived = tokio::task::spawn_blocking(move || secrets.iter().map(secret::key).collect());
     // Never fall back to an empty list, which would mean plaintext.
-    derived.await.ok()
+    tokio::task::spawn_blocking(move || secrets.iter().map(secret::key).collect())
+        .await
+        .ok()
 }
 
 fn member(view: MemberReplicationStatus) -> MemberStatus {

@@ -1,59 +1,298 @@
 use super::*;
 
+const HOST: AdvertiseCase = AdvertiseCase {
+    interfaces: &[LO, DOCKER0, ETH0, WIFI],
+    default: &["192.0.2.10"],
+    ..CASE
+};
+
+const CONTAINER: AdvertiseCase = AdvertiseCase {
+    interfaces: &[LO, ("eth0", "172.18.0.5/16")],
+    default: &["172.18.0.5"],
+    container: true,
+    ..CASE
+};
+
+#[test]
+fn the_settings_decide_the_address_first() {
+    check_choices([
+        (
+            "configured wins",
+            AdvertiseCase {
+                configured: Some(("198.51.100.1", None)),
+                bind: "192.0.2.10:7946",
+                ..HOST
+            },
+            "198.51.100.1:7946",
+        ),
+        (
+            "with its port",
+            AdvertiseCase {
+                configured: Some(("198.51.100.1", Some(17_946))),
+                ..HOST
+            },
+            "198.51.100.1:17946",
+        ),
+        (
+            "but not 0.0.0.0",
+            AdvertiseCase {
+                configured: Some(("0.0.0.0", None)),
+                ..HOST
+            },
+            "cannot be 0.0.0.0",
+        ),
+        (
+            "what is bound",
+            AdvertiseCase {
+                bind: "192.0.2.10:7000",
+                host_ips: &["203.0.113.7"],
+                ..HOST
+            },
+            "192.0.2.10:7000",
+        ),
+        (
+            "host_ip of ours",
+            AdvertiseCase {
+                host_ips: &["198.51.100.9", "203.0.113.7"],
+                ..HOST
+            },
+            "203.0.113.7:7946",
+        ),
+        (
+            "host_ip of a bridge",
+            AdvertiseCase {
+                host_ips: &["172.17.0.1"],
+                ..HOST
+            },
+            "192.0.2.10:7946",
+        ),
+    ]);
+}
+
 #[test]
 fn the_address_is_the_one_that_seeds_reach_us_by() {
-    let host = AdvertiseCase {
-        interfaces: &[LO, DOCKER0, ETH0, WIFI],
-        default: &["192.0.2.10"],
-        ..CASE
-    };
-    let container = AdvertiseCase {
-        interfaces: &[LO, ("eth0", "172.18.0.5/16")],
-        default: &["172.18.0.5"],
-        container: true,
-        ..CASE
-    };
-    #[rustfmt::skip]
-    let table = [
-        ("configured wins", AdvertiseCase { configured: Some(("198.51.100.1", None)), bind: "192.0.2.10:7946", ..host }, "198.51.100.1:7946"),
-        ("with its port", AdvertiseCase { configured: Some(("198.51.100.1", Some(17_946))), ..host }, "198.51.100.1:17946"),
-        ("but not 0.0.0.0", AdvertiseCase { configured: Some(("0.0.0.0", None)), ..host }, "cannot be 0.0.0.0"),
-        ("what is bound", AdvertiseCase { bind: "192.0.2.10:7000", host_ips: &["203.0.113.7"], ..host }, "192.0.2.10:7000"),
-        ("host_ip of ours", AdvertiseCase { host_ips: &["198.51.100.9", "203.0.113.7"], ..host }, "203.0.113.7:7946"),
-        ("host_ip of a bridge", AdvertiseCase { host_ips: &["172.17.0.1"], ..host }, "192.0.2.10:7946"),
-        ("on-link seed", AdvertiseCase { seed: Some(("203.0.113.9", "203.0.113.7")), ..host }, "203.0.113.7:7946"),
-        ("seed beyond a router", AdvertiseCase { seed: Some(("198.51.100.9", "192.0.2.10")), ..host }, "192.0.2.10:7946"),
-        ("seed in a bridge", AdvertiseCase { seed: Some(("172.17.0.2", "172.17.0.1")), ..host }, "172.17.0.1:7946"),
-        ("seed beyond a bridge", AdvertiseCase { seed: Some(("172.30.0.2", "172.17.0.1")), ..host }, "192.0.2.10:7946"),
-        ("seed on this machine", AdvertiseCase { seed: Some(("127.0.0.5", "127.0.0.1")), ..host }, "127.0.0.1:7946"),
-        ("loopback to elsewhere", AdvertiseCase { seed: Some(("192.0.2.9", "127.0.0.1")), ..host }, "192.0.2.10:7946"),
-        ("seed is ourselves", AdvertiseCase { seed: Some(("192.0.2.10", "192.0.2.10")), ..host }, "192.0.2.10:7946"),
-        ("VPN", AdvertiseCase { interfaces: &[LO, ("tun0", "10.8.0.2/24"), DOCKER0, ETH0], default: &["10.8.0.2"], ..CASE }, "192.0.2.10:7946"),
-        ("seed in a VPN", AdvertiseCase { interfaces: &[ETH0, ("tun0", "10.8.0.2/24")], seed: Some(("10.8.0.3", "10.8.0.2")), ..host }, "10.8.0.2:7946"),
-        ("nothing but a VPN", AdvertiseCase { interfaces: &[LO, ("tun0", "10.8.0.2/24")], default: &["10.8.0.2"], ..CASE }, "10.8.0.2:7946"),
-        ("no seed", host, "192.0.2.10:7946"),
-        ("published port", AdvertiseCase { host_ips: &["192.0.2.20"], seed: Some(("192.0.2.30", "172.18.0.5")), ..container }, "192.0.2.20:7946"),
-        ("published port, own host as seed", AdvertiseCase { host_ips: &["192.0.2.20"], seed: Some(("192.0.2.20", "172.18.0.5")), ..container }, "192.0.2.20:7946"),
-        ("container's neighbor", AdvertiseCase { host_ips: &["192.0.2.20"], seed: Some(("172.18.0.9", "172.18.0.5")), ..container }, "172.18.0.5:7946"),
-        ("no host_ip", AdvertiseCase { seed: Some(("192.0.2.30", "172.18.0.5")), ..container }, "172.18.0.5:7946"),
-        ("host_ip of the other family", AdvertiseCase { host_ips: &["2001:db8::1"], seed: Some(("192.0.2.30", "172.18.0.5")), ..container }, "172.18.0.5:7946"),
-        ("container without seed", AdvertiseCase { host_ips: &["192.0.2.20"], ..container }, "172.18.0.5:7946"),
-        ("not a container", AdvertiseCase { host_ips: &["192.0.2.20"], seed: Some(("198.51.100.9", "192.0.2.10")), ..host }, "192.0.2.10:7946"),
-        ("no default route, one address", AdvertiseCase { interfaces: &[LO, DOCKER0, ETH0], ..CASE }, "192.0.2.10:7946"),
-        ("no default route, two addresses", AdvertiseCase { interfaces: &[LO, ETH0, WIFI], ..CASE }, "several addresses"),
-        ("nothing but a bridge", AdvertiseCase { interfaces: &[LO, DOCKER0], default: &["172.17.0.1"], ..CASE }, "no address"),
+    check_choices([
+        (
+            "on-link seed",
+            AdvertiseCase {
+                seed: Some(("203.0.113.9", "203.0.113.7")),
+                ..HOST
+            },
+            "203.0.113.7:7946",
+        ),
+        (
+            "seed beyond a router",
+            AdvertiseCase {
+                seed: Some(("198.51.100.9", "192.0.2.10")),
+                ..HOST
+            },
+            "192.0.2.10:7946",
+        ),
+        (
+            "seed in a bridge",
+            AdvertiseCase {
+                seed: Some(("172.17.0.2", "172.17.0.1")),
+                ..HOST
+            },
+            "172.17.0.1:7946",
+        ),
+        (
+            "seed beyond a bridge",
+            AdvertiseCase {
+                seed: Some(("172.30.0.2", "172.17.0.1")),
+                ..HOST
+            },
+            "192.0.2.10:7946",
+        ),
+        (
+            "seed on this machine",
+            AdvertiseCase {
+                seed: Some(("127.0.0.5", "127.0.0.1")),
+                ..HOST
+            },
+            "127.0.0.1:7946",
+        ),
+        (
+            "loopback to elsewhere",
+            AdvertiseCase {
+                seed: Some(("192.0.2.9", "127.0.0.1")),
+                ..HOST
+            },
+            "192.0.2.10:7946",
+        ),
+        (
+            "seed is ourselves",
+            AdvertiseCase {
+                seed: Some(("192.0.2.10", "192.0.2.10")),
+                ..HOST
+            },
+            "192.0.2.10:7946",
+        ),
+        (
+            "VPN",
+            AdvertiseCase {
+                interfaces: &[LO, ("tun0", "10.8.0.2/24"), DOCKER0, ETH0],
+                default: &["10.8.0.2"],
+                ..CASE
+            },
+            "192.0.2.10:7946",
+        ),
+        (
+            "seed in a VPN",
+            AdvertiseCase {
+                interfaces: &[ETH0, ("tun0", "10.8.0.2/24")],
+                seed: Some(("10.8.0.3", "10.8.0.2")),
+                ..HOST
+            },
+            "10.8.0.2:7946",
+        ),
+        (
+            "nothing but a VPN",
+            AdvertiseCase {
+                interfaces: &[LO, ("tun0", "10.8.0.2/24")],
+                default: &["10.8.0.2"],
+                ..CASE
+            },
+            "10.8.0.2:7946",
+        ),
+        ("no seed", HOST, "192.0.2.10:7946"),
+    ]);
+}
+
+#[test]
+fn a_container_uses_host_ip_for_seeds_outside_its_network() {
+    check_choices([
+        (
+            "published port",
+            AdvertiseCase {
+                host_ips: &["192.0.2.20"],
+                seed: Some(("192.0.2.30", "172.18.0.5")),
+                ..CONTAINER
+            },
+            "192.0.2.20:7946",
+        ),
+        (
+            "published port, own host as seed",
+            AdvertiseCase {
+                host_ips: &["192.0.2.20"],
+                seed: Some(("192.0.2.20", "172.18.0.5")),
+                ..CONTAINER
+            },
+            "192.0.2.20:7946",
+        ),
+        (
+            "container's neighbor",
+            AdvertiseCase {
+                host_ips: &["192.0.2.20"],
+                seed: Some(("172.18.0.9", "172.18.0.5")),
+                ..CONTAINER
+            },
+            "172.18.0.5:7946",
+        ),
+        (
+            "no host_ip",
+            AdvertiseCase {
+                seed: Some(("192.0.2.30", "172.18.0.5")),
+                ..CONTAINER
+            },
+            "172.18.0.5:7946",
+        ),
+        (
+            "host_ip of the other family",
+            AdvertiseCase {
+                host_ips: &["2001:db8::1"],
+                seed: Some(("192.0.2.30", "172.18.0.5")),
+                ..CONTAINER
+            },
+            "172.18.0.5:7946",
+        ),
+        (
+            "container without seed",
+            AdvertiseCase {
+                host_ips: &["192.0.2.20"],
+                ..CONTAINER
+            },
+            "172.18.0.5:7946",
+        ),
+        (
+            "not a container",
+            AdvertiseCase {
+                host_ips: &["192.0.2.20"],
+                seed: Some(("198.51.100.9", "192.0.2.10")),
+                ..HOST
+            },
+            "192.0.2.10:7946",
+        ),
+    ]);
+}
+
+#[test]
+fn without_hints_a_reachable_address_of_a_bound_family_is_used() {
+    check_choices([
+        (
+            "no default route, one address",
+            AdvertiseCase {
+                interfaces: &[LO, DOCKER0, ETH0],
+                ..CASE
+            },
+            "192.0.2.10:7946",
+        ),
+        (
+            "no default route, two addresses",
+            AdvertiseCase {
+                interfaces: &[LO, ETH0, WIFI],
+                ..CASE
+            },
+            "several addresses",
+        ),
+        (
+            "nothing but a bridge",
+            AdvertiseCase {
+                interfaces: &[LO, DOCKER0],
+                default: &["172.17.0.1"],
+                ..CASE
+            },
+            "no address",
+        ),
         ("nothing at all", CASE, "no address"),
-        ("IPv6 is not bound", AdvertiseCase { interfaces: &[LO, ("eth0", "2001:db8::7/64")], default: &["2001:db8::7"], ..CASE }, "no address"),
-        ("IPv6", AdvertiseCase { bind: "[::]:7946", interfaces: &[("eth0", "2001:db8::7/64")], default: &["2001:db8::7"], ..CASE }, "[2001:db8::7]:7946"),
-        ("both families", AdvertiseCase { bind: "[::]:7946", default: &["192.0.2.10", "2001:db8::7"], ..host }, "192.0.2.10:7946"),
-        ("link-local", AdvertiseCase { bind: "[::]:7946", interfaces: &[("eth0", "fe80::1/64")], ..CASE }, "no address"),
-    ];
-    for (what, case, expected) in table {
-        match case.facts().choose() {
-            Ok(found) => assert_eq!(found.address.to_string(), expected, "{what}: {found:?}"),
-            Err(error) => assert!(error.to_string().contains(expected), "{what}: {error}"),
-        }
-    }
+        (
+            "IPv6 is not bound",
+            AdvertiseCase {
+                interfaces: &[LO, ("eth0", "2001:db8::7/64")],
+                default: &["2001:db8::7"],
+                ..CASE
+            },
+            "no address",
+        ),
+        (
+            "IPv6",
+            AdvertiseCase {
+                bind: "[::]:7946",
+                interfaces: &[("eth0", "2001:db8::7/64")],
+                default: &["2001:db8::7"],
+                ..CASE
+            },
+            "[2001:db8::7]:7946",
+        ),
+        (
+            "both families",
+            AdvertiseCase {
+                bind: "[::]:7946",
+                default: &["192.0.2.10", "2001:db8::7"],
+                ..HOST
+            },
+            "192.0.2.10:7946",
+        ),
+        (
+            "link-local",
+            AdvertiseCase {
+                bind: "[::]:7946",
+                interfaces: &[("eth0", "fe80::1/64")],
+                ..CASE
+            },
+            "no address",
+        ),
+    ]);
 }
 
 #[test]
@@ -213,5 +452,15 @@ fn public_and_private_addresses_are_distinguished() {
         "::ffff:192.168.1.1",
     ] {
         assert!(!is_public(private.parse().unwrap()), "{private}");
+    }
+}
+
+/// Checks each case, given with its description and the expected address or part of the error.
+fn check_choices<const N: usize>(table: [(&str, AdvertiseCase, &str); N]) {
+    for (what, case, expected) in table {
+        match case.facts().choose() {
+            Ok(found) => assert_eq!(found.address.to_string(), expected, "{what}: {found:?}"),
+            Err(error) => assert!(error.to_string().contains(expected), "{what}: {error}"),
+        }
     }
 }

@@ -39,7 +39,9 @@ pub(super) fn check(
         .map(|advertise| advertise.address)
         .chain(cluster.bind_address)
         .find(|address| is_exposed(*address));
-    if let (Some(address), true) = (exposed, cluster.secrets.is_empty()) {
+    if let Some(address) = exposed
+        && cluster.secrets.is_empty()
+    {
         let message = format!(
             "clustering without a secret, and {address} is not a private address: any host that \
              reaches it can join; set CLUSTER_SECRET"

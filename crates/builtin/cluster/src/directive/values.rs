@@ -85,17 +85,16 @@ pub(super) fn seeds(text: &str) -> Result<Vec<ClusterSeed>, String> {
 
 /// Parses the bind address, which must not be multicast or broadcast.
 pub(super) fn bind_address(text: &str) -> Result<IpAddr, String> {
-    let address: Option<IpAddr> = text.parse().ok();
-    let one = |address: &IpAddr| !(address.is_multicast() || *address == BROADCAST);
-    address
-        .filter(one)
+    text.parse::<IpAddr>()
+        .ok()
+        .filter(|address| !address.is_multicast() && *address != BROADCAST)
         .ok_or_else(|| format!("{text} (an address of this host, or 0.0.0.0 or ::)"))
 }
 
 /// Validates a member name: no whitespace, control characters or `#`.
 pub(super) fn node_name(text: &str) -> Result<String, String> {
-    let shown = |c: char| !c.is_control() && !c.is_whitespace() && c != '#';
-    if !text.is_empty() && text.len() <= MAX_NODE_NAME && text.chars().all(shown) {
+    let is_allowed = |c: char| !c.is_control() && !c.is_whitespace() && c != '#';
+    if !text.is_empty() && text.len() <= MAX_NODE_NAME && text.chars().all(is_allowed) {
         return Ok(text.to_owned());
     }
     Err(format!(

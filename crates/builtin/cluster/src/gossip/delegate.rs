@@ -303,18 +303,18 @@ impl GossipDelegateCounters {
     fn claim(&self, octets: usize) -> bool {
         let fits =
             |all: usize| Some(all.saturating_add(octets)).filter(|all| *all <= MAX_QUEUED_OCTETS);
-        let set = Ordering::AcqRel;
-        let fetch = Ordering::Acquire;
-        self.waiting.fetch_update(set, fetch, fits).is_ok()
+        self.waiting
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, fits)
+            .is_ok()
     }
 
     /// Releases queue space that `claim` reserved.
     pub(super) fn release(&self, octets: usize) {
         let less = |all: usize| Some(all.saturating_sub(octets));
-        let set = Ordering::AcqRel;
-        let fetch = Ordering::Acquire;
         // The closure always returns `Some`, so this cannot fail.
-        let _ = self.waiting.fetch_update(set, fetch, less);
+        let _ = self
+            .waiting
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, less);
     }
 
     pub(super) fn add_to(&self, refusals: &mut DropCounts) {

@@ -86,8 +86,10 @@ impl GossipNode {
     async fn send_in_fragments(&self, to: SocketAddr, message: &[u8]) -> Result<(), SendError> {
         let fragments = fragments::split(message, rand::random()).unwrap_or_default();
         // The copies of a fragment are far apart, because losses come in bursts.
-        let copies = (0..fragments::copies(fragments.len())).flat_map(|_| &fragments);
-        for (number, fragment) in (1..).zip(Vec::from_iter(copies)) {
+        let copies: Vec<_> = (0..fragments::copies(fragments.len()))
+            .flat_map(|_| &fragments)
+            .collect();
+        for (number, fragment) in (1..).zip(copies) {
             self.send_datagram(to, fragment.clone()).await?;
             if number % FRAGMENT_BURST == 0 {
                 tokio::time::sleep(FRAGMENT_PAUSE).await;

@@ -71,10 +71,11 @@ impl FragmentAssembler {
             return None;
         }
         let key = (id, count);
-        let mut parts = self
+        let position = self
             .incomplete
             .iter()
-            .position(|message| message.key == key)
+            .position(|message| message.key == key);
+        let mut parts = position
             .and_then(|position| self.incomplete.remove(position))
             .map(|message| message.parts)
             .unwrap_or_default();
@@ -135,7 +136,7 @@ mod tests {
                 let messages = (0..copies(fragments.len()))
                     .flat_map(|_| &fragments)
                     .filter(|_| random.random_bool(0.9))
-                    .filter_map(|it| add(&mut assembler, it))
+                    .filter_map(|fragment| add(&mut assembler, fragment))
                     .count();
                 assert!(messages <= 1);
                 complete += messages;

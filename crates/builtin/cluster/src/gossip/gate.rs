@@ -248,7 +248,12 @@ impl GossipAdmissionGate {
         };
         self.note_mismatch(ip, opening);
         if self.should_log(ip) {
-            tracing::warn!(plugin = "docker-cluster", address = %ip, reason, "refused to talk to a member");
+            tracing::warn!(
+                plugin = "docker-cluster",
+                address = %ip,
+                reason,
+                "refused to talk to a member"
+            );
         }
     }
 

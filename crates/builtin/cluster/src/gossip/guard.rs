@@ -253,7 +253,7 @@ impl ProtoReader for GossipStreamReader {
             self.fill_to(HEADER_LEN).await?;
             self.reserve_message()?;
             if let [ENCRYPTED, algorithm, ..] = *self.buffer {
-                self.sealed = Some(algorithm).filter(|_| self.inbound && !self.foreign);
+                self.sealed = (self.inbound && !self.foreign).then_some(algorithm);
             }
         }
         let copied = self.copy(octets);
@@ -266,7 +266,8 @@ impl ProtoReader for GossipStreamReader {
                 .await
                 .map_err(|_| timed_out())??;
         }
-        if let Some(algorithm) = sealed.filter(|_| octets.len() <= MAX_TEST_DECRYPT_LEN)
+        if let Some(algorithm) = sealed
+            && octets.len() <= MAX_TEST_DECRYPT_LEN
             && !self.gate.can_decrypt(algorithm, octets)
         {
             self.gate

@@ -95,7 +95,11 @@ impl GossipNode {
                 tracing::debug!(plugin = "docker-cluster", dead, "forgot dead members");
             }
             Err(error) => {
-                tracing::debug!(plugin = "docker-cluster", %error, "cannot forget dead members yet");
+                tracing::debug!(
+                    plugin = "docker-cluster",
+                    %error,
+                    "cannot forget dead members yet"
+                );
             }
         }
     }

@@ -70,13 +70,14 @@ impl KnownHostStore {
         let file = Arc::new(RecoveryFile::<StoredHosts>::new(directory, &name));
         let reader = Arc::clone(&file);
         let stored = spawn_blocking(move || reader.read()).await.ok().flatten();
+
         let label = config.label.clone();
         let seeds = config.settings.seeds.clone();
         let cluster = fingerprint(&label, &seeds, key.as_deref());
         let stored = stored.unwrap_or_default();
         let is_same_cluster = stored.cluster == cluster;
         let knew_cluster = is_same_cluster && !stored.hosts.is_empty();
-        let known = (0..)
+        let hosts = (0..)
             .zip(&stored.hosts)
             .take(MAX_KNOWN_HOSTS)
             .map(|(number, host)| {
@@ -86,11 +87,14 @@ impl KnownHostStore {
                 } else {
                     host.for_names_only()
                 }
-            });
+            })
+            .map(|host| (host.id.clone(), host))
+            .collect();
         let known = KnownHosts {
-            hosts: known.map(|host| (host.id.clone(), host)).collect(),
+            hosts,
             ..KnownHosts::default()
         };
+
         let (content, changes) = watch::channel(stored);
         let writer = tokio::runtime::Handle::current().spawn(write_changes(
             directory.clone(),
@@ -176,7 +180,8 @@ async fn write_changes(
 ) {
     directory.wait_for_final_user().await;
     while file.path().is_some() && changes.changed().await.is_ok() {
-        let (file, content) = (Arc::clone(&file), changes.borrow_and_update().clone());
+        let file = Arc::clone(&file);
+        let content = changes.borrow_and_update().clone();
         // A cluster works without the file, so a failure is not a problem.
         if let Ok(Err(error)) = spawn_blocking(move || file.write(&content)).await {
             tracing::debug!(plugin = "docker-cluster", %error, "cannot store the known hosts");

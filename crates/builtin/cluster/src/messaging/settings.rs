@@ -205,8 +205,10 @@ impl SettingsSender {
             count >= MIN_DIFFERING_ANNOUNCEMENTS && since.elapsed() >= MIN_DIFFERENCE_DURATION
         });
         let roster = self.roster.load();
-        let address = roster.address_of(&self.member).ok().filter(|_| lasts);
-        let link = address.map(|address| roster.gossip.broken_link(self.member.name(), address));
+        let link = match roster.address_of(&self.member) {
+            Ok(address) if lasts => Some(roster.gossip.broken_link(self.member.name(), address)),
+            _ => None,
+        };
         self.reporter.replace(
             problems::SETTINGS_DIFFER,
             link.map(problems::settings_differ),

@@ -93,6 +93,7 @@ impl ClusterTask {
             self.join_errors
                 .retain(|address| Some(*address) != view.address);
         }
+
         let seeds = self.seeds.lookups();
         let knows_nobody = views
             .iter()
@@ -109,15 +110,20 @@ impl ClusterTask {
             .map(|cause| problems::alone(&self.config.name, cause, is_held));
         // One member has to start first, so this is logged as a warning.
         reporter.replace_with(problems::ALONE, alone, portolan_problems::log_as_warning);
+
         self.health.report_failures(&self.hosts, views, &mismatches);
         self.report_refusals(&mismatches, isolation.as_ref());
         self.report_unresolved(&seeds, isolation.as_ref());
         self.report_absences(&seeds, &mismatches, isolation.as_ref());
-        let unreachable = seeds
-            .iter()
-            .filter(|_| !knows_nobody)
-            .filter_map(|it| self.unreachable(it, &mismatches));
-        reporter.replace(problems::SEED_UNREACHABLE, unreachable);
+        if knows_nobody {
+            reporter.replace(problems::SEED_UNREACHABLE, []);
+        } else {
+            let unreachable = seeds
+                .iter()
+                .filter_map(|seed| self.unreachable(seed, &mismatches));
+            reporter.replace(problems::SEED_UNREACHABLE, unreachable);
+        }
+
         let host = &self.config.name;
         let port = self.config.bind.port();
         let indirect = self
@@ -221,8 +227,9 @@ impl ClusterTask {
         health.report_sensitive(replication);
         health.report_invalid(&self.discovery.me);
         if std::mem::take(&mut health.have_records_changed) {
-            let is_reported = |name: &Name| self.collisions.is_reported(name);
-            let shared = shared_names::find(replication.active_records(), is_reported);
+            let shared = shared_names::find(replication.active_records(), |name| {
+                self.collisions.is_reported(name)
+            });
             health.reporter.replace(problems::SHARED_NAME, shared);
         }
     }
@@ -308,20 +315,20 @@ impl ClusterTask {
         let own = self.advertised.address;
         seeds
             .iter()
-            .filter(|it| !it.addresses.contains(&own))
-            .flat_map(|it| &it.addresses)
+            .filter(|seed| !seed.addresses.contains(&own))
+            .flat_map(|seed| &seed.addresses)
             .copied()
             .next()
     }
 
     /// Returns an address of a seed and its error, if none of its addresses can be joined.
     pub(super) fn join_error(&self, seed: &SeedLookup) -> Option<(SocketAddr, &JoinError)> {
-        seed.addresses
+        let errors: Vec<_> = seed
+            .addresses
             .iter()
             .map(|address| Some((*address, self.join_errors.failure(address)?)))
-            .collect::<Option<Vec<_>>>()?
-            .first()
-            .copied()
+            .collect::<Option<_>>()?;
+        errors.first().copied()
     }
 
     /// Returns the problem of a seed that cannot be joined, unless another problem covers it.
@@ -494,8 +501,9 @@ impl ClusterHealth {
                 );
             });
         }
-        let is_current = |subject: &str| subjects.iter().any(|it| it == subject);
-        self.reporter.retain(problems::RECORD_LIMIT, is_current);
+        self.reporter.retain(problems::RECORD_LIMIT, |subject| {
+            subjects.iter().any(|current| current == subject)
+        });
     }
 
     fn report_sensitive(&mut self, replication: &ReplicationState) {
@@ -504,7 +512,7 @@ impl ClusterHealth {
             let version = replication.version_of(id);
             let searched = before
                 .remove(id)
-                .filter(|it| it.version == version)
+                .filter(|search| search.version == version)
                 .unwrap_or_else(|| SensitiveNameSearch {
                     version,
                     name: replication.sensitive_name(id),
@@ -514,7 +522,7 @@ impl ClusterHealth {
         let found = self
             .sensitive
             .iter()
-            .filter_map(|(id, it)| Some(problems::sensitive_name(id, it.name.as_ref()?)));
+            .filter_map(|(id, search)| Some(problems::sensitive_name(id, search.name.as_ref()?)));
         self.reporter.replace(problems::SENSITIVE_NAME, found);
     }
 
@@ -531,8 +539,9 @@ impl ClusterHealth {
             }
         }
         for kind in [problems::RECORDS_HOST_LOCAL, problems::RECORDS_IGNORED] {
-            let is_current = |subject: &str| subjects.iter().any(|it| it == subject);
-            self.reporter.retain(kind, is_current);
+            self.reporter.retain(kind, |subject| {
+                subjects.iter().any(|current| current == subject)
+            });
         }
     }
 

@@ -143,9 +143,9 @@ impl ClusterTask {
         let hosts = self
             .hosts
             .joinable()
-            .filter(|host| self.start.is_over || host.is_recent());
-        self.joiner
-            .set_hosts(hosts.map(|host| (host.address, host.is_recent())));
+            .filter(|host| self.start.is_over || host.is_recent())
+            .map(|host| (host.address, host.is_recent()));
+        self.joiner.set_hosts(hosts);
         let addresses = self.joiner.round(&online, now());
         self.join_errors
             .retain(|address| self.joiner.knows(address));

@@ -39,9 +39,10 @@ impl ClusterTask {
                 send_to_table(layer, &self.replication.remote()).await;
             }
         }
-        let is_published =
-            |layer: &&Arc<TableAttachmentState>| layer.stage() >= TableAttachmentStage::Published;
-        let current = layers.iter().rfind(is_published).map(Arc::clone);
+        let current = layers
+            .iter()
+            .rfind(|layer| layer.stage() >= TableAttachmentStage::Published)
+            .map(Arc::clone);
         self.known = layers;
         let Some(current) = current else {
             return;
@@ -95,10 +96,12 @@ impl ClusterTask {
         } = actions;
         self.shared.versions.on_versions(versions);
         for change in &changes {
-            let member = Some(&change.member);
-            let origin = &change.origin;
-            self.collisions
-                .note(member, change.key, origin, &change.rows);
+            self.collisions.note(
+                Some(&change.member),
+                change.key,
+                &change.origin,
+                &change.rows,
+            );
         }
         if !changes.is_empty() {
             self.health.have_records_changed = true;

@@ -12,7 +12,9 @@ impl ClusterTask {
         let has_secret = !self.secrets.is_empty();
         let mut roster = MemberRoster::alone(&self.discovery.me, &self.gossip, has_secret);
         for view in views {
-            if let Some(address) = view.address.filter(|_| view.state.is_online_peer()) {
+            if let Some(address) = view.address
+                && view.state.is_online_peer()
+            {
                 let member = RosterMember {
                     address,
                     supports_messages: self.replication.features_of(&view.id).messages,

@@ -46,14 +46,16 @@ fn is_declared_dead(test: u8, stall: Duration) -> bool {
     run(&processes, Duration::from_secs(5));
     processes[..2]
         .iter_mut()
-        .flat_map(|it| it.node.drain())
+        .flat_map(|process| process.node.drain())
         .any(|event| event == left)
 }
 
 /// Lets `processes` run in turn until `time` has passed for each.
 fn run(processes: &[SimulatedProcess], time: Duration) {
-    let now = |process: &SimulatedProcess| process.runtime.block_on(async { Instant::now() });
-    let starts: Vec<Instant> = processes.iter().map(now).collect();
+    let starts: Vec<Instant> = processes
+        .iter()
+        .map(|process| process.runtime.block_on(async { Instant::now() }))
+        .collect();
     let mut passed = Duration::ZERO;
     while passed < time {
         passed += TIME_SLICE;
