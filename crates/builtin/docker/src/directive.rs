@@ -283,7 +283,9 @@ impl DockerSettingsParser {
             healthy_only,
             socket,
         } = self;
-        if let Some(token) = socket.filter(|_| docker.is_engine_off && !docker.endpoints.is_empty())
+        if let Some(token) = socket
+            && docker.is_engine_off
+            && !docker.endpoints.is_empty()
         {
             let message = "no engine is watched, because of 'docker_socket off': remove that line, \
                            or the other docker_socket";
@@ -292,7 +294,9 @@ impl DockerSettingsParser {
         docker.fallthrough_unsupported =
             fallthrough::unsupported(scope, unsupported.as_ref(), docker.fallthrough.as_ref());
         docker.healthy_only = healthy_only.is_some();
-        if let Some(token) = healthy_only.filter(|_| docker.keeps_stopped) {
+        if let Some(token) = healthy_only
+            && docker.keeps_stopped
+        {
             let message = "healthy_only removes the names of unhealthy containers, which conflicts \
                        with linger until-removed, which keeps the names of stopped containers: \
                        remove one of them";
@@ -343,8 +347,9 @@ fn read_property(
             })?;
         }
         "linger" => {
-            let is_until_removed = |token: &&Token| token.text == UNTIL_REMOVED;
-            docker.keeps_stopped = words.peek().filter(is_until_removed).is_some();
+            docker.keeps_stopped = words
+                .peek()
+                .is_some_and(|token| token.text == UNTIL_REMOVED);
             docker.is_linger_explicit = !docker.keeps_stopped;
             docker.linger = match docker.keeps_stopped {
                 true => words.expect().map(|_| DEFAULT_LINGER)?,

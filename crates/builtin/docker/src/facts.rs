@@ -219,17 +219,18 @@ impl ContainerFacts {
 
     /// Returns whether something is unknown that both a list and an inspection show.
     pub(crate) fn lacks_listed_facts(&self) -> bool {
-        self.process != ProcessState::Removed && self.labels.is_none()
-            || self.is_running() && self.networks.is_none() && self.network_host.is_none()
+        let lacks_labels = self.process != ProcessState::Removed && self.labels.is_none();
+        let lacks_networks =
+            self.is_running() && self.networks.is_none() && self.network_host.is_none();
+        lacks_labels || lacks_networks
     }
 
     /// Returns the addresses that belong to this container alone.
     pub(crate) fn addresses(&self) -> Vec<IpAddr> {
-        self.networks
-            .as_ref()
-            .filter(|_| self.network_host.is_none())
-            .map(ContainerNetworks::all_addresses)
-            .unwrap_or_default()
+        match &self.networks {
+            Some(networks) if self.network_host.is_none() => networks.all_addresses(),
+            _ => Vec::new(),
+        }
     }
 
     /// Marks the container as running, and discards its previous health status.
@@ -329,20 +330,18 @@ pub(crate) fn bounded_labels(mut labels: Labels) -> Arc<Labels> {
         value.shrink_to_fit();
     }
     let length = |key: &String, value: &String| key.len() + value.len();
-    if labels
-        .iter()
-        .map(|(key, value)| length(key, value))
-        .sum::<usize>()
-        > MAX_LABELS_LEN
-    {
+    let full_length: usize = labels.iter().map(|(key, value)| length(key, value)).sum();
+    if full_length > MAX_LABELS_LEN {
         let mut sorted = Vec::from_iter(labels);
-        let mut total = 0;
         sorted.sort_by_cached_key(|(key, value)| (length(key, value), key.clone()));
-        let kept = sorted.into_iter().take_while(|(key, value)| {
-            total += length(key, value);
-            total <= MAX_LABELS_LEN
-        });
-        labels = kept.collect();
+        let mut total = 0;
+        labels = sorted
+            .into_iter()
+            .take_while(|(key, value)| {
+                total += length(key, value);
+                total <= MAX_LABELS_LEN
+            })
+            .collect();
     }
     Arc::new(labels)
 }

@@ -127,13 +127,12 @@ impl ContainerInventory {
         now: Instant,
     ) -> ContainerInventoryActions {
         let is_stored = |verdict: &Verdict| verdict.hold().is_some_and(Hold::is_stored);
-        let earlier = self
+        let mut restored: BTreeMap<_, _> = self
             .verdicts
             .iter()
-            .filter(|(_, verdict)| is_stored(verdict));
-        let mut restored = BTreeMap::from_iter(
-            earlier.map(|(id, verdict)| (Arc::clone(id), verdict.without_rows())),
-        );
+            .filter(|(_, verdict)| is_stored(verdict))
+            .map(|(id, verdict)| (Arc::clone(id), verdict.without_rows()))
+            .collect();
         for ((layer, source), rows) in stored {
             let (kind, id, name) = match source {
                 RecordSource::Container { id, name, .. } => (WorkloadKind::Container, id, name),
@@ -275,11 +274,10 @@ impl ContainerInventory {
         host_ips: Vec<IpAddr>,
         now: Instant,
     ) -> ContainerInventoryActions {
-        let served = self
+        let bound: BTreeSet<_> = self
             .verdicts
             .values()
-            .filter_map(|verdict| verdict.served.as_ref());
-        let bound: BTreeSet<_> = served
+            .filter_map(|verdict| verdict.served.as_ref())
             .flat_map(|served| &served.location.ports)
             .flat_map(|ports| ports.addresses())
             .collect();
@@ -361,18 +359,16 @@ impl ContainerInventory {
     ) -> Option<(&HealthCheckLabel, HealthProbePolicy<'_>)> {
         let verdict = self.verdicts.get(id)?;
         let settings = &self.config.settings;
-        let served = verdict
-            .served
-            .as_ref()
-            .filter(|_| verdict.kind == WorkloadKind::Container);
+        let container = match &verdict.served {
+            Some(served) if verdict.kind == WorkloadKind::Container => served.location.own(),
+            _ => &[],
+        };
         let policy = HealthProbePolicy {
             host_ips: &self.host.addresses,
             public: settings
                 .host_is_public()
                 .then(|| *self.config.public.borrow()),
-            container: served
-                .map(|served| served.location.own())
-                .unwrap_or_default(),
+            container,
             is_local: matches!(self.config.endpoint, EngineEndpoint::Unix(_)),
             allows_any_host: settings.checks_anywhere,
         };

@@ -66,9 +66,11 @@ impl EngineSnapshot {
 
     /// Returns the ports that containers take from this process, as far as they are known.
     pub fn ports(&self) -> Vec<ContainerPort> {
+        if self.contains_this_process() {
+            return Vec::new();
+        }
         let mut found = Vec::new();
-        let is_isolated = self.contains_this_process();
-        for facts in self.containers().filter(|_| !is_isolated) {
+        for facts in self.containers() {
             let addresses = ports::tcp_bindings(&facts.ports)
                 .into_iter()
                 .chain(facts.bindings.iter().flatten().copied());

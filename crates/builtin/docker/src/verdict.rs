@@ -160,6 +160,7 @@ impl Verdict {
             next.records = Some(ContainerRecords::new(&request));
             next.diagnostics = LabelDiagnostics::from_request(request);
         }
+
         let last = self.served.as_deref();
         let location = Location::find(&next, last.map(|served| &served.location), host, config);
         next.address_fault = location
@@ -172,21 +173,24 @@ impl Verdict {
             (ProcessState::Running, Reason::Pending | Reason::Unhealthy) => self.expected_until,
             _ => None,
         };
+
         // The rows of the previous watcher or run stay until the engine has said enough to replace them.
         let is_complete = next.is_eligible() && !next.lacks_details(config);
-        let mut served = last
-            .filter(|last| last.is_inherited && !engine.is_listed && !is_complete)
+        let kept = last.filter(|last| last.is_inherited && !engine.is_listed && !is_complete);
+        let mut served = kept
             .cloned()
             .or_else(|| next.serve(self, location, context));
         if let Some(served) = &mut served {
             served.mark = hold::mark(served.state.hold(), context);
             served.priority = next.priority(served, last);
         }
-        let awaited_until = next.expected_until.filter(|until| {
-            *until > now && served.is_none() && (self.is_awaited || !engine.is_listed)
-        });
-        (next.is_awaited, next.deadline) =
-            (awaited_until.is_some(), next.deadline.or(awaited_until));
+
+        let may_be_awaited = served.is_none() && (self.is_awaited || !engine.is_listed);
+        let awaited_until = next
+            .expected_until
+            .filter(|until| may_be_awaited && *until > now);
+        next.is_awaited = awaited_until.is_some();
+        next.deadline = next.deadline.or(awaited_until);
         next.served = served.map(Box::new);
         next
     }
@@ -423,11 +427,10 @@ impl Verdict {
 
     /// Returns whether a container that does not run has its rows on standby.
     fn stays_on_standby(&self, location: &Location, config: &DockerConfig) -> bool {
-        match self
-            .facts
-            .as_deref()
-            .filter(|_| self.reason == Reason::NotRunning)
-        {
+        if self.reason != Reason::NotRunning {
+            return false;
+        }
+        match self.facts.as_deref() {
             Some(facts) if facts.process == ProcessState::Restarting => {
                 may_return(facts.health, config)
             }
@@ -441,9 +444,14 @@ impl Verdict {
         let (Some(last), Some(records)) = (&before.served, &self.records) else {
             return Vec::new();
         };
-        let renamed = before.records.iter().filter(|_| before.name != self.name);
+        let renamed = if before.name == self.name {
+            None
+        } else {
+            before.records.as_ref()
+        };
         let until = context.now + context.config.linger();
         let lost = renamed
+            .into_iter()
             .flat_map(ContainerRecords::derived)
             .map(|name| (name, until));
         let is_former = |(name, until): &(Name, Instant)| {

@@ -462,8 +462,11 @@ async fn labels_are_normalized_and_give_target_ttl_and_reverse_records() {
     .await;
     fixture.synced().await;
     let lines = |owner| -> Vec<String> {
-        let line = |row: RecordRow| format!("{} {:?}", row.ttl, row.rdata);
-        fixture.rows(owner).into_iter().map(line).collect()
+        fixture
+            .rows(owner)
+            .into_iter()
+            .map(|row| format!("{} {:?}", row.ttl, row.rdata))
+            .collect()
     };
     for owner in ["dot.example.", "*.apps.example.", "my_app.example."] {
         assert_eq!(
@@ -798,8 +801,11 @@ impl DockerFixture {
 
     /// Starts a source whose engine runs `c1` as `web.example`, and waits for the first sync.
     async fn with_one_container() -> Self {
-        let prepare = |control: &EngineControl| control.put(container("c1", "web.example"));
-        let fixture = Self::start(|_| {}, prepare).await;
+        let fixture = Self::start(
+            |_| {},
+            |control| control.put(container("c1", "web.example")),
+        )
+        .await;
         fixture.synced().await;
         fixture
     }

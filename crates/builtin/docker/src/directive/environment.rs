@@ -26,10 +26,12 @@ pub(super) fn apply(
     if let Some(value) = scope.variable("DOCKER_SOCKET") {
         docker.endpoints.clear();
         docker.is_engine_off = unquoted(&value) == super::NO_ENGINE;
-        for text in words(&value).filter(|_| !docker.is_engine_off) {
-            match DockerEndpoint::parse(text) {
-                Some(endpoint) => docker.endpoints.push(endpoint),
-                None => scope.error_in(position, bad_endpoint("DOCKER_SOCKET env var", text)),
+        if !docker.is_engine_off {
+            for text in words(&value) {
+                match DockerEndpoint::parse(text) {
+                    Some(endpoint) => docker.endpoints.push(endpoint),
+                    None => scope.error_in(position, bad_endpoint("DOCKER_SOCKET env var", text)),
+                }
             }
         }
     }

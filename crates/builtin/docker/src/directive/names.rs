@@ -136,9 +136,10 @@ fn selector_warning(text: &str, selector: &LabelSelector) -> Option<String> {
 /// Parses the argument of `host_name`.
 fn read_host_name(text: &str) -> Result<NamePattern, String> {
     let pattern = parse_pattern(text)?;
-    let is_of_container =
-        |placeholder: &NamePatternPlaceholder| *placeholder != NamePatternPlaceholder::Node;
-    if pattern.placeholders().any(is_of_container) || text.contains('*') {
+    let depends_on_container = pattern
+        .placeholders()
+        .any(|placeholder| *placeholder != NamePatternPlaceholder::Node);
+    if depends_on_container || text.contains('*') {
         return Err(
             "write one name whose only placeholder is {node}, such as {node}.home.arpa".to_owned(),
         );
@@ -220,7 +221,7 @@ fn read_placeholder(text: &str) -> Result<NamePatternPlaceholder, String> {
     }
     PLACEHOLDERS
         .into_iter()
-        .find(|it| it.to_string() == text)
+        .find(|placeholder| placeholder.to_string() == text)
         .ok_or_else(|| {
             let known = PLACEHOLDERS.map(|it| format!("{{{it}}}"));
             let word = format!("{{{}}}", text.trim_start_matches('{'));

@@ -45,6 +45,7 @@ pub fn by_engine(
     };
     let has_scheme = |set: &EngineSet, scheme| set.iter().any(|url| url.starts_with(scheme));
     let is_here = |set: &EngineSet| has_scheme(set, "unix:") || set.contains(NO_ENGINE);
+
     let mut sets = group(&engines);
     // Directives for other hosts were added to one for this host, which names no engine.
     let is_other_host = |set: &EngineSet| !is_here(set) && has_own(set, "host_ip");
@@ -60,6 +61,7 @@ pub fn by_engine(
         ];
         Reverse(is_local)
     });
+
     if let [only] = &sets[..]
         && !only.is_empty()
         && !is_here(only)
@@ -71,12 +73,16 @@ pub fn by_engine(
         );
         scope.sink.warn(&shared.name.position, message);
     }
+
     // A shared value that every set replaces stays, so that the parser warns of it.
     let is_overridden = |set: &EngineSet, property: &str| {
-        let mut properties = scope.plugin.form.properties.iter();
-        properties.any(|it| it.is_single && it.name() == property)
-            && has_own(set, property)
-            && !sets.iter().all(|set| has_own(set, property))
+        let is_single = scope
+            .plugin
+            .form
+            .properties
+            .iter()
+            .any(|form| form.is_single && form.name() == property);
+        is_single && has_own(set, property) && !sets.iter().all(|set| has_own(set, property))
     };
     let applies = |set: &EngineSet, own: &EngineSet, property: &str| match own.is_empty() {
         _ if !ENGINE_PROPERTIES.contains(&property) => true,
@@ -84,18 +90,21 @@ pub fn by_engine(
         false => set.is_subset(own),
     };
     let directives_of = |set: &EngineSet| {
-        let copies = directives().map(|(directive, own)| {
-            let lines = directive
-                .block
-                .iter()
-                .flatten()
-                .filter(|line| applies(set, own, &line.name.text));
-            RawDirective {
-                block: Some(lines.filter_map(|line| restrict(line, set)).collect()),
-                ..directive.clone()
-            }
-        });
-        copies.collect()
+        directives()
+            .map(|(directive, own)| {
+                let lines = directive
+                    .block
+                    .iter()
+                    .flatten()
+                    .filter(|line| applies(set, own, &line.name.text))
+                    .filter_map(|line| restrict(line, set))
+                    .collect();
+                RawDirective {
+                    block: Some(lines),
+                    ..directive.clone()
+                }
+            })
+            .collect()
     };
     sets.iter().map(directives_of).collect()
 }
@@ -128,18 +137,20 @@ fn engines_of(written: &[&RawDirective]) -> Vec<EngineSet> {
     let mut with_engine = written.iter().filter(|it| has(it, "docker_socket"));
     let all_have_address =
         with_engine.clone().next().is_some() && with_engine.all(|it| has(it, "host_ip"));
-    let engines = written.iter().map(|directive| {
-        let mut urls: EngineSet = lines(directive, "docker_socket")
-            .flat_map(|line| &line.arguments)
-            .map(|token| normalize(&token.text))
-            .collect();
-        // No other engine would use this address, so it must be meant for the default engine.
-        if urls.is_empty() && all_have_address && has(directive, "host_ip") {
-            urls.insert(DEFAULT_ENDPOINT.to_owned());
-        }
-        urls
-    });
-    engines.collect()
+    written
+        .iter()
+        .map(|directive| {
+            let mut urls: EngineSet = lines(directive, "docker_socket")
+                .flat_map(|line| &line.arguments)
+                .map(|token| normalize(&token.text))
+                .collect();
+            // No other engine would use this address, so it must be meant for the default engine.
+            if urls.is_empty() && all_have_address && has(directive, "host_ip") {
+                urls.insert(DEFAULT_ENDPOINT.to_owned());
+            }
+            urls
+        })
+        .collect()
 }
 
 /// Removes the engines outside `set` from a `docker_socket` line. Returns `None` if it had only those.

@@ -91,8 +91,10 @@ impl EngineConnection {
         let answer = timeout(PING_TIMEOUT, self.transport.get("/_ping"))
             .await
             .map_err(|_| EngineError::Timeout)??;
-        let version = answer.headers().get("api-version");
-        let version = version.and_then(|version| version.to_str().ok());
+        let version = answer
+            .headers()
+            .get("api-version")
+            .and_then(|version| version.to_str().ok());
         self.set_prefix(ApiVersionPrefix::for_engine(version));
         match answer.status().as_u16() {
             403 | 404 => Ok(()),

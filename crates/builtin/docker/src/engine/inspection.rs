@@ -24,8 +24,10 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
     let mode = host_config.network_mode.as_deref();
     let network_host = network_host(mode).map(str::to_owned);
     // Published ports have no effect in the host's network.
-    let configured =
-        ports::from_inspection(host_config.port_bindings.filter(|_| mode != Some("host")));
+    let configured = match mode {
+        Some("host") => Vec::new(),
+        _ => ports::from_inspection(host_config.port_bindings),
+    };
     let state = container.state.unwrap_or_default();
     let config = container.config.unwrap_or_default();
     let hostname = match network_host {
@@ -37,10 +39,11 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
     let aliases = settings
         .networks
         .iter()
-        .flat_map(|it| it.values())
-        .flat_map(|endpoint| endpoint.aliases.iter().flatten());
+        .flat_map(|networks| networks.values())
+        .flat_map(|endpoint| endpoint.aliases.iter().flatten())
+        .cloned();
     let variables = NginxProxyVariables::from_environment(config.env.iter().flatten());
-    let details = ContainerDetails::new(id, variables, hostname, aliases.cloned());
+    let details = ContainerDetails::new(id, variables, hostname, aliases);
     let labels = config.labels.unwrap_or_default();
     let ports = ports::from_inspection(settings.ports);
     let networks = ContainerNetworks::new(settings.networks)
@@ -70,8 +73,7 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
 
 /// Returns the container's host name joined with its domain.
 fn hostname(config: &ContainerConfig) -> String {
-    let parts = [&config.hostname, &config.domainname];
-    let parts: Vec<&str> = parts
+    let parts: Vec<&str> = [&config.hostname, &config.domainname]
         .into_iter()
         .flatten()
         .map(String::as_str)
@@ -82,14 +84,16 @@ fn hostname(config: &ContainerConfig) -> String {
 
 /// Returns the process state, from the status word if it is known and otherwise from the flags.
 fn process_state(state: &ContainerState) -> ProcessState {
-    state
-        .status
-        .and_then(|it| ProcessState::parse(it.as_ref()))
-        .unwrap_or(match (state.restarting, state.running) {
-            (Some(true), _) => ProcessState::Restarting,
-            (_, Some(true)) => ProcessState::Running,
-            _ => ProcessState::Stopped,
-        })
+    if let Some(status) = state.status
+        && let Some(process) = ProcessState::parse(status.as_ref())
+    {
+        return process;
+    }
+    match (state.restarting, state.running) {
+        (Some(true), _) => ProcessState::Restarting,
+        (_, Some(true)) => ProcessState::Running,
+        _ => ProcessState::Stopped,
+    }
 }
 
 fn last_check_end(health: &Health) -> Option<i64> {

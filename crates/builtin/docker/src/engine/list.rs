@@ -33,7 +33,10 @@ fn convert_entry(summary: ContainerSummary) -> Option<ContainerFacts> {
     let mode = summary.host_config.and_then(|config| config.network_mode);
     let network_host = network_host(mode.as_deref()).map(str::to_owned);
     let ports = ports::from_list(summary.ports.as_deref().unwrap_or_default());
-    let own_networks = summary.network_settings.filter(|_| network_host.is_none());
+    let own_networks = match network_host {
+        Some(_) => None,
+        None => summary.network_settings,
+    };
     Some(ContainerFacts {
         id: Arc::from(id),
         name: name
@@ -90,7 +93,7 @@ mod tests {
             )
         };
         let visited: Vec<_> = parse(list).into_iter().map(summarize).collect();
-        let expected = [
+        let entries = [
             ("c1", "web", 1, ProcessState::Running, HealthStatus::Healthy),
             (
                 "c2",
@@ -103,7 +106,7 @@ mod tests {
             ("c5", "old", 0, ProcessState::Stopped, HealthStatus::Unknown),
             ("c4", "", 0, ProcessState::Stopped, HealthStatus::Unknown),
         ];
-        let expected = expected.map(|(id, name, labels, process, health)| {
+        let expected = entries.map(|(id, name, labels, process, health)| {
             (id.to_owned(), name.to_owned(), labels, process, health)
         });
         assert_eq!(visited, expected);

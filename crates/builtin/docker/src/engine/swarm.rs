@@ -141,12 +141,19 @@ fn add_task(facts: &mut ContainerFacts, task: TaskJson, node: Option<IpAddr>) {
 /// Returns a node's address. If a manager reports `0.0.0.0` or a loopback address for itself, uses
 /// the address at which other managers reach it.
 fn node_address(node: &Node) -> Option<IpAddr> {
-    let reported = || node.status.as_ref()?.addr.as_ref()?.parse().ok();
-    let as_manager = || node.manager_status.as_ref()?.addr.as_ref()?.parse().ok();
-    [reported(), as_manager().as_ref().map(SocketAddr::ip)]
+    let reported = node
+        .status
+        .as_ref()
+        .and_then(|status| status.addr.as_ref()?.parse::<IpAddr>().ok());
+    let as_manager = node
+        .manager_status
+        .as_ref()
+        .and_then(|status| status.addr.as_ref()?.parse::<SocketAddr>().ok())
+        .map(|address| address.ip());
+    [reported, as_manager]
         .into_iter()
         .flatten()
-        .find(|it| !it.is_unspecified() && !it.is_loopback())
+        .find(|address| !address.is_unspecified() && !address.is_loopback())
 }
 
 #[cfg(test)]

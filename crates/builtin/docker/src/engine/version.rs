@@ -66,7 +66,10 @@ impl ApiVersionPrefix {
         let EngineError::Refused { status, message } = refusal else {
             return None;
         };
-        let version = self.version.filter(|_| !self.is_proven)?;
+        if self.is_proven {
+            return None;
+        }
+        let version = self.version?;
         let version = match status {
             // "client version 1.53 is too new. Maximum supported API version is 1.43"
             400 => {

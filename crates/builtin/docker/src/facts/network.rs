@@ -165,7 +165,7 @@ impl ContainerNetworks {
     pub(crate) fn all_addresses(&self) -> Vec<IpAddr> {
         self.networks
             .values()
-            .flat_map(|it| &it.addresses)
+            .flat_map(|attachment| &attachment.addresses)
             .copied()
             .collect()
     }
@@ -204,9 +204,10 @@ impl NetworkAttachment {
         let addresses = texts
             .into_iter()
             .filter_map(|text| text?.parse().ok())
-            .filter(|address: &IpAddr| !address.is_unspecified());
+            .filter(|address: &IpAddr| !address.is_unspecified())
+            .collect();
         Self {
-            addresses: addresses.collect(),
+            addresses,
             priority,
             id: None,
         }
@@ -244,8 +245,11 @@ mod tests {
         ] {
             let networks = ContainerNetworks::parse(networks);
             let wanted: Vec<String> = wanted.iter().map(|&name| name.to_owned()).collect();
-            let found = networks.addresses(&wanted);
-            let found: Vec<String> = found.iter().map(ToString::to_string).collect();
+            let found: Vec<String> = networks
+                .addresses(&wanted)
+                .iter()
+                .map(ToString::to_string)
+                .collect();
             assert_eq!(found, expected, "{wanted:?}");
         }
     }

@@ -70,12 +70,8 @@ pub(crate) fn from_list(ports: &[PortSummary]) -> Vec<PortMapping> {
         })
     };
     // Engines list them in a random order.
-    ports
-        .iter()
-        .filter_map(mapping)
-        .collect::<BTreeSet<_>>()
-        .into_iter()
-        .collect()
+    let sorted: BTreeSet<_> = ports.iter().filter_map(mapping).collect();
+    sorted.into_iter().collect()
 }
 
 /// Converts the ports in an inspection. A host port is zero if the engine chooses it at the start.

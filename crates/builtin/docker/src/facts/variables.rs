@@ -86,7 +86,12 @@ fn keys(text: &str) -> Result<Vec<String>, InvalidVirtualHostMap> {
         let (event, _) = event.map_err(|_| InvalidVirtualHostMap)?;
         match event {
             Event::MappingStart(..) | Event::SequenceStart(..) => {
-                if depth == 0 && !matches!(event, Event::MappingStart(..)) || depth == 1 && is_key {
+                let is_allowed = match depth {
+                    0 => matches!(event, Event::MappingStart(..)),
+                    1 => !is_key,
+                    _ => true,
+                };
+                if !is_allowed {
                     return Err(InvalidVirtualHostMap);
                 }
                 depth += 1;

@@ -152,11 +152,12 @@ impl ContainerInventory {
             }
         }
         notices.retain_mut(|notice| {
-            let left = notice
+            let left: Vec<_> = notice
                 .hostnames
                 .iter()
-                .filter(|name| notice.has_started || gone.contains(name));
-            notice.hostnames = PackedNames::new(&Vec::from_iter(left));
+                .filter(|name| notice.has_started || gone.contains(name))
+                .collect();
+            notice.hostnames = PackedNames::new(&left);
             notice.hostnames.len() > 0
         });
         notices

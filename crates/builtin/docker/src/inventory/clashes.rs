@@ -79,16 +79,20 @@ impl NameClashDetector {
                 data.insert(rows.iter().map(|row| &row.rdata).collect());
             }
         }
-        let clashes = holders.into_iter().filter_map(|(name, (projects, data))| {
-            let projects = <[&str; 2]>::try_from(projects)
-                .ok()
-                .filter(|_| data.len() > 1)?;
-            Some(ContainerProblem::Clash {
-                name: name.clone(),
-                projects: projects.map(str::to_owned),
-                instead: derived.suggest_pattern(name),
+        self.faults = holders
+            .into_iter()
+            .filter_map(|(name, (projects, data))| {
+                if data.len() <= 1 {
+                    return None;
+                }
+                let projects = <[&str; 2]>::try_from(projects).ok()?;
+                Some(ContainerProblem::Clash {
+                    name: name.clone(),
+                    projects: projects.map(str::to_owned),
+                    instead: derived.suggest_pattern(name),
+                })
             })
-        });
-        self.faults = clashes.take(MAX_PER_KIND).collect();
+            .take(MAX_PER_KIND)
+            .collect();
     }
 }

@@ -167,12 +167,22 @@ impl ContainerInventory {
         now: Instant,
         actions: &mut ContainerInventoryActions,
     ) {
-        let facts = self.mirror.get(id).filter(|_| !self.released.is_empty());
-        let taken = facts.map(|facts| facts.addresses()).unwrap_or_default();
-        let lost = self
+        if self.released.is_empty() {
+            return;
+        }
+        let taken = self
+            .mirror
+            .get(id)
+            .map(|facts| facts.addresses())
+            .unwrap_or_default();
+        if taken.is_empty() {
+            return;
+        }
+
+        let lost: Vec<_> = self
             .released
             .iter()
-            .filter(|other| !taken.is_empty() && *other != id)
+            .filter(|other| *other != id)
             .filter_map(|other| self.verdicts.get(other))
             .filter(|verdict| {
                 verdict
@@ -180,8 +190,10 @@ impl ContainerInventory {
                     .iter()
                     .flat_map(|served| served.location.own_addresses())
                     .any(|address| taken.contains(address))
-            });
-        for verdict in Vec::from_iter(lost.map(|verdict| verdict.without_rows())) {
+            })
+            .map(|verdict| verdict.without_rows())
+            .collect();
+        for verdict in lost {
             self.judge_after(&verdict, now, actions);
         }
     }

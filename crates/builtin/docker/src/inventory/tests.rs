@@ -177,8 +177,12 @@ fn containers_that_share_a_name_are_independent() {
 fn a_name_is_gone_once_its_last_container_is() {
     let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
     let stop_notices = |world: &InventoryFixture, actions: ContainerInventoryActions| {
-        let notices = world.inventory.filter_notices(actions.notices).into_iter();
-        Vec::from_iter(notices.map(|notice| format!("{:?}", notice.hostnames)))
+        world
+            .inventory
+            .filter_notices(actions.notices)
+            .into_iter()
+            .map(|notice| format!("{:?}", notice.hostnames))
+            .collect::<Vec<_>>()
     };
     world.event(started("c1", "web.example"));
     world.event(started("c2", "web.example,old.example"));
@@ -911,9 +915,10 @@ fn misspelled_target_is_a_fault_while_its_container_runs() {
     start.labels.insert(crate::TARGET_LABEL.to_owned(), target);
     world.event(start.clone());
     let faults = world.inventory.faults();
-    assert!(
-        matches!(faults.first(), Some(ContainerProblem::Labels { faults, .. }) if faults.misspelt.is_some())
-    );
+    assert!(matches!(
+        faults.first(),
+        Some(ContainerProblem::Labels { faults, .. }) if faults.misspelt.is_some()
+    ));
     world.event(event("c1", ContainerEventAction::Die));
     assert!(world.inventory.faults().is_empty());
     world.advance(5_000);

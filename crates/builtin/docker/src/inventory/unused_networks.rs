@@ -71,15 +71,16 @@ impl UnusedNetworks {
     /// Decides whether to report the target networks as unused, now that all containers have been
     /// seen.
     pub(super) fn review(&mut self) {
-        self.fault = self
-            .example
-            .clone()
-            .filter(|_| !self.networks.is_empty())
-            .map(|(_, name, networks)| ContainerProblem::UnknownNetwork {
-                wanted: escape_list_for_log(self.networks.iter().map(String::as_str)),
-                name,
-                networks,
-            });
+        self.fault = match self.example.clone() {
+            Some((_, name, networks)) if !self.networks.is_empty() => {
+                Some(ContainerProblem::UnknownNetwork {
+                    wanted: escape_list_for_log(self.networks.iter().map(String::as_str)),
+                    name,
+                    networks,
+                })
+            }
+            _ => None,
+        };
     }
 
     pub(super) fn fault(&self) -> Option<&ContainerProblem> {

@@ -169,7 +169,9 @@ impl<'r> ContainerNameCollector<'r> {
         for prefix in options.caddy {
             self.read_sites(facts, prefix);
         }
-        if let Some(details) = facts.details.filter(|_| options.nginx_proxy) {
+        if let Some(details) = facts.details
+            && options.nginx_proxy
+        {
             self.read_variables(&details.variables);
         }
     }
@@ -266,9 +268,13 @@ impl<'r> ContainerNameCollector<'r> {
             }
             self.finish_label(PATTERNS_KEY);
         }
+        if !may_have_alternatives {
+            return;
+        }
+
         // Alternative spellings are added last, so that `max_names` drops them first. That is not
         // reported.
-        for pattern in derived.patterns.iter().filter(|_| may_have_alternatives) {
+        for pattern in &derived.patterns {
             for text in pattern::expand_alternatives(pattern, &facts, &derived.node, self.max_names)
             {
                 if let Ok(name) = Name::from_host(&text) {
@@ -322,7 +328,9 @@ fn read_names(
         names.read_proxies(facts, options);
     }
     names.request.explicit_count = names.request.names.len();
-    if let Some(derived) = options.derived.filter(|_| allows_implicit_names) {
+    if let Some(derived) = options.derived
+        && allows_implicit_names
+    {
         names.derive(facts, derived);
     }
 }

@@ -14,8 +14,8 @@ pub(crate) struct PackedNames(Arc<[u8]>);
 
 impl PackedNames {
     pub(crate) fn new(names: &[Name]) -> Self {
-        let length = |name: &Name| 1 + name.as_wire().len();
-        let mut octets = Vec::with_capacity(names.iter().map(length).sum());
+        let length = names.iter().map(|name| 1 + name.as_wire().len()).sum();
+        let mut octets = Vec::with_capacity(length);
         for name in names {
             let wire = name.as_wire();
             octets.push(u8::try_from(wire.len()).expect("a name is limited to 255 bytes"));
@@ -51,8 +51,13 @@ impl PackedNames {
 
 /// Returns whether `owner` is `name`, or a wildcard that would answer for it.
 pub(crate) fn covers(owner: &Name, name: &Name) -> bool {
-    let parent = owner.parent().filter(|_| owner.is_wildcard());
-    owner == name || parent.is_some_and(|parent| name.is_within(&parent) && *name != parent)
+    if owner == name {
+        return true;
+    }
+    owner.is_wildcard()
+        && owner
+            .parent()
+            .is_some_and(|parent| name.is_within(&parent) && *name != parent)
 }
 
 impl fmt::Debug for PackedNames {
@@ -68,8 +73,7 @@ mod tests {
     #[test]
     fn names_are_kept_as_they_were_written() {
         let long = format!("{}.example", ["a".repeat(60), "b".repeat(60)].join("."));
-        let written = ["b.example", ".", &long, "a.example"];
-        let written = written.map(|name| name.parse().unwrap());
+        let written = ["b.example", ".", &long, "a.example"].map(|name| name.parse().unwrap());
         let names = PackedNames::new(&written);
         assert_eq!(names.iter().collect::<Vec<_>>(), written);
         assert_eq!(names.len(), 4);

@@ -172,10 +172,11 @@ fn expand_with(
                 }
             }
         };
-        let longer = names
+        names = names
             .iter()
-            .flat_map(|name| values.iter().map(move |value| format!("{name}{value}")));
-        names = longer.take(limit).collect();
+            .flat_map(|name| values.iter().map(move |value| format!("{name}{value}")))
+            .take(limit)
+            .collect();
     }
     Ok(names)
 }
@@ -191,10 +192,7 @@ fn placeholder_value<'a>(
     let text = match placeholder {
         NamePatternPlaceholder::Service => service(labels),
         NamePatternPlaceholder::Project => project(labels),
-        NamePatternPlaceholder::Number => {
-            let of_task = || get(TASK)?.split('.').nth(1);
-            get(NUMBER).or_else(of_task)
-        }
+        NamePatternPlaceholder::Number => get(NUMBER).or_else(|| get(TASK)?.split('.').nth(1)),
         NamePatternPlaceholder::Container => Some(container(facts)),
         NamePatternPlaceholder::Image => image(facts.image),
         NamePatternPlaceholder::Name => {
@@ -216,9 +214,8 @@ fn placeholder_value<'a>(
         NamePatternPlaceholder::Alias => {
             let aliases = details
                 .map(|details| details.aliases.as_slice())
-                .unwrap_or_default()
-                .iter();
-            return NamePlaceholderValue::Names(aliases.map(String::as_str).collect());
+                .unwrap_or_default();
+            return NamePlaceholderValue::Names(aliases.iter().map(String::as_str).collect());
         }
         NamePatternPlaceholder::Label(key) => {
             return NamePlaceholderValue::Names(words(get(key).unwrap_or_default()).collect());
@@ -230,8 +227,10 @@ fn placeholder_value<'a>(
 /// Returns whether Compose created the container for a single command or hook. Such containers get
 /// no derived names.
 pub(crate) fn is_one_off(labels: &Labels) -> bool {
-    let is_true = |value: &String| value.eq_ignore_ascii_case("true");
-    labels.get(ONE_OFF).is_some_and(is_true) || labels.contains_key(HOOK)
+    labels
+        .get(ONE_OFF)
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        || labels.contains_key(HOOK)
 }
 
 /// Returns whether the container only holds the namespaces of one of Podman's pods. Such containers

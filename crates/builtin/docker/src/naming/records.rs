@@ -69,8 +69,9 @@ impl ContainerRecords {
         if names.len() == 0 {
             return self.clone();
         }
+        let all: Vec<_> = self.names.iter().chain(names).collect();
         Self {
-            names: PackedNames::new(&self.names.iter().chain(names).collect::<Vec<_>>()),
+            names: PackedNames::new(&all),
             ..self.clone()
         }
     }
@@ -99,8 +100,10 @@ impl ContainerRecords {
 
     /// Returns whether the container's published ports or its networks may decide the address of its names.
     pub(crate) fn follows_ports(&self, config: &DockerConfig) -> bool {
-        self.target.is_none()
-            && (config.follows_ports() || config.follows_lan_networks() && self.has_derived())
+        if self.target.is_some() {
+            return false;
+        }
+        config.follows_ports() || (config.follows_lan_networks() && self.has_derived())
     }
 
     /// Returns whether the names may point to this host.
@@ -237,7 +240,7 @@ impl ContainerRecords {
         host_ips: &[IpAddr],
     ) -> Vec<DesiredRecord> {
         let mut desired = self.labelled_desired_records(host_ips);
-        if config.desires_all_names {
+        if config.desires_all_names && !self.is_publish_disabled {
             desired.extend(self.unlabelled_desired_records(host_ips));
         }
         desired
@@ -298,13 +301,14 @@ impl ContainerRecords {
         host_ips: &[IpAddr],
     ) -> impl Iterator<Item = DesiredRecord> {
         let published = self.published.as_deref();
-        self.written()
-            .map(|name| (name, PublishPrecedence::Explicit))
-            .chain(
-                self.derived()
-                    .map(|name| (name, PublishPrecedence::Derived)),
-            )
-            .filter(|_| !self.is_publish_disabled)
+        let written = self
+            .written()
+            .map(|name| (name, PublishPrecedence::Explicit));
+        let derived = self
+            .derived()
+            .map(|name| (name, PublishPrecedence::Derived));
+        written
+            .chain(derived)
             .map(move |(name, precedence)| DesiredRecord {
                 name,
                 data: self.data(host_ips),
@@ -364,16 +368,20 @@ impl ContainerRecords {
         config: &DockerConfig,
         host_ips: &[IpAddr],
     ) -> Vec<RecordRow> {
-        let named = names.find(|name| !name.is_wildcard());
-        let Some(name) = named.filter(|_| config.settings.reverse) else {
+        if !config.settings.reverse {
+            return Vec::new();
+        }
+        let Some(name) = names.find(|name| !name.is_wildcard()) else {
             return Vec::new();
         };
-        let rows = self.addresses(host_ips).iter().map(|&address| RecordRow {
-            owner: Name::reverse(address),
-            rdata: Rdata::Ptr(name.clone()),
-            ttl: self.ttl.unwrap_or(config.settings.ttl),
-        });
-        rows.collect()
+        self.addresses(host_ips)
+            .iter()
+            .map(|&address| RecordRow {
+                owner: Name::reverse(address),
+                rdata: Rdata::Ptr(name.clone()),
+                ttl: self.ttl.unwrap_or(config.settings.ttl),
+            })
+            .collect()
     }
 }
 

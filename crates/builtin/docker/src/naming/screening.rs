@@ -186,9 +186,11 @@ mod tests {
     fn config(zones: &str) -> DockerConfig {
         let endpoint = EngineEndpoint::Unix("unused".into());
         let host = [192, 0, 2, 1].into();
-        let zones = zones.split_whitespace();
         let mut config = DockerConfig::new(TableLayerId(1), "m".into(), endpoint, vec![host]);
-        config.settings.allowed_zones = zones.map(|zone| zone.parse().unwrap()).collect();
+        config.settings.allowed_zones = zones
+            .split_whitespace()
+            .map(|zone| zone.parse().unwrap())
+            .collect();
         config
     }
 

@@ -91,11 +91,13 @@ impl ContainerProblemLogger<'_> {
                 kind, name, faults, ..
             } => {
                 if let Some(MisspelledTargetLabel { word, meant }) = &faults.misspelt {
-                    self.warn(None, &format!(
+                    let message = format!(
                         "names of {kind} {} are aliases of the name {word}, as its label \
-                         portolan.target says: write {meant} if you mean that, or {word}. with a dot",
+                         portolan.target says: write {meant} if you mean that, or {word}. with \
+                         a dot",
                         escape_for_log(name)
-                    ));
+                    );
+                    self.warn(None, &message);
                 }
                 if faults.ignored.count > 0 {
                     self.ignored(*kind, name, &faults.ignored);
@@ -168,7 +170,11 @@ impl ContainerProblemLogger<'_> {
             .any(|it| it.contains("external-dns.io/"))
         {
             // Filters that were written for external-dns-docker look for these words.
-            tracing::warn!(plugin = "publish", container = %name, "container has invalid labels of external-dns");
+            tracing::warn!(
+                plugin = "publish",
+                container = %name,
+                "container has invalid labels of external-dns"
+            );
         }
         let fault = match ignored.are_all_variables() {
             true => "has variables that cannot be used, ignoring",

@@ -25,33 +25,42 @@ impl EngineSnapshot {
             .verdicts
             .iter()
             .filter_map(|verdict| Some((verdict, verdict.facts.as_ref()?.naming_inputs()?)));
-        let found = known.clone().filter_map(|(verdict, inputs)| {
-            let reason = self.match_reason(verdict, inputs, name)?;
-            let networks = verdict.facts.as_ref()?.networks.as_ref();
-            let is_implicit = matches!(reason, ContainerMatchReason::Served(_))
-                && !inputs.labels.contains_key(TARGET_LABEL);
-            Some(ContainerNameMatch {
-                unpublished: self
-                    .unpublished(inputs, name)
-                    .filter(|_| verdict.is_alive()),
-                lan_address: networks
-                    .filter(|_| is_implicit)
-                    .and_then(|networks| networks.lan_address(&self.lan_networks)),
-                ..new_match(verdict, reason)
+        let mut matches: Vec<_> = known
+            .clone()
+            .filter_map(|(verdict, inputs)| {
+                let reason = self.match_reason(verdict, inputs, name)?;
+                let networks = verdict.facts.as_ref()?.networks.as_ref();
+                let is_implicit = matches!(reason, ContainerMatchReason::Served(_))
+                    && !inputs.labels.contains_key(TARGET_LABEL);
+                let unpublished = if verdict.is_alive() {
+                    self.unpublished(inputs, name)
+                } else {
+                    None
+                };
+                let lan_address = match networks {
+                    Some(networks) if is_implicit => networks.lan_address(&self.lan_networks),
+                    _ => None,
+                };
+                Some(ContainerNameMatch {
+                    unpublished,
+                    lan_address,
+                    ..new_match(verdict, reason)
+                })
             })
-        });
-        let mut matches: Vec<_> = found.take(MAX_MATCHES).collect();
+            .take(MAX_MATCHES)
+            .collect();
+
         if matches.is_empty() {
             let has_services = self.has_services();
-            let alive = known.filter(|(verdict, _)| {
-                verdict.kind == WorkloadKind::Container && verdict.is_alive()
-            });
-            let hints = alive.filter_map(|(verdict, inputs)| {
-                Some(new_match(verdict, self.hint(inputs, name, has_services)?))
-            });
-            matches.extend(
-                hints.min_by_key(|hint| hint.reason != ContainerMatchReason::SameContainerName),
-            );
+            let hint = known
+                .filter(|(verdict, _)| {
+                    verdict.kind == WorkloadKind::Container && verdict.is_alive()
+                })
+                .filter_map(|(verdict, inputs)| {
+                    Some(new_match(verdict, self.hint(inputs, name, has_services)?))
+                })
+                .min_by_key(|hint| hint.reason != ContainerMatchReason::SameContainerName);
+            matches.extend(hint);
         }
         matches
     }

@@ -136,12 +136,16 @@ impl<'a> LabelReport<'a> {
         let reason = self.fault().unwrap_or_else(|| {
             let sentence = match miss.map(|miss| &miss.reason) {
                 _ if is_opted_out(self.inputs.labels) => "It has the label portolan.names=off.",
-                Some(ContainerMatchReason::NotSelected(_)) => "It does not match \"only\" in docker-cluster.",
+                Some(ContainerMatchReason::NotSelected(_)) => {
+                    "It does not match \"only\" in docker-cluster."
+                }
                 Some(ContainerMatchReason::RuleNotRead | ContainerMatchReason::SiteNotRead) => {
-                    "Its name is in the labels of a proxy, which are read only with \"names_of\" in docker-cluster."
+                    "Its name is in the labels of a proxy, which are read only with \
+                     \"names_of\" in docker-cluster."
                 }
                 _ if is_task(self.inputs.labels) => {
-                    "It is a Swarm task. Labels of services are read only on a manager, with \"swarm\" in docker-cluster."
+                    "It is a Swarm task. Labels of services are read only on a manager, with \
+                     \"swarm\" in docker-cluster."
                 }
                 _ => "It has no label with a name.",
             };

@@ -103,7 +103,10 @@ pub(crate) fn stopped_list_fails(
 pub(crate) fn networks_refused(endpoint: &EngineEndpoint) -> Problem {
     let title = format!("Docker at {endpoint} refuses to list its networks.");
     new(NETWORKS_REFUSED, endpoint.to_string(), title)
-        .with_detail("If a container is in a macvlan or ipvlan network, its names from patterns may point to this host.")
+        .with_detail(
+            "If a container is in a macvlan or ipvlan network, its names from patterns may \
+             point to this host.",
+        )
         .with_remedy("Configure the socket proxy to allow GET requests for /networks.")
 }
 
@@ -141,9 +144,11 @@ pub(crate) fn swarm_fails(endpoint: &EngineEndpoint, error: &EngineError) -> Pro
 
 /// Describes a failing check. `owner` is a container or service, as in `container web`.
 pub(crate) fn target_down(owner: &str, address: IpAddr, probe: &HealthProbe) -> Problem {
-    let cause = probe.cause().map(|cause| format!(": {cause}"));
     let check = probe.check();
-    let cause = cause.unwrap_or_default();
+    let cause = probe
+        .cause()
+        .map(|cause| format!(": {cause}"))
+        .unwrap_or_default();
     let title = format!("The health check of {owner} fails at {address}.");
     new(TARGET_DOWN, format!("{owner} at {address}"), title)
         .with_detail(format!(
@@ -282,7 +287,8 @@ fn bad_labels(kind: WorkloadKind, name: &str, faults: &LabelDiagnostics) -> Prob
     }
     if let Some(MisspelledTargetLabel { word, meant }) = misspelt {
         sentences.push(format!(
-            "portolan.target makes its names aliases of the name {word}, but {meant} was probably meant."
+            "portolan.target makes its names aliases of the name {word}, but {meant} was \
+             probably meant."
         ));
     }
     let remedy = match kind {
@@ -343,7 +349,8 @@ fn no_container_address(name: &str, fault: &ContainerAddressProblem) -> Problem 
             "Connect the container to that network, or correct the label portolan.target.",
         ),
         ContainerAddressProblem::Unknown => (
-            "Docker reports no address for the container, as happens with DHCP in a macvlan network"
+            "Docker reports no address for the container, as happens with DHCP in a macvlan \
+             network"
                 .to_owned(),
             "Write its address into the label portolan.target.",
         ),

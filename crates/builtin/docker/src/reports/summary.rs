@@ -113,37 +113,41 @@ impl EngineSnapshot {
     ) -> Vec<WorkloadSummary> {
         let is_same_zone = cache.zone.replace(zone.clone()).as_ref() == Some(zone);
         let mut earlier = std::mem::take(&mut cache.summaries);
-        let served = self
+        let served: BTreeMap<_, _> = self
             .verdicts
             .iter()
             .filter(|verdict| verdict.process() != ProcessState::Created)
-            .filter(|verdict| verdict.served.is_some() && verdict.kind == WorkloadKind::Container);
-        let served = BTreeMap::from_iter(served.map(|verdict| (own_name(verdict), verdict)));
+            .filter(|verdict| verdict.served.is_some() && verdict.kind == WorkloadKind::Container)
+            .map(|verdict| (own_name(verdict), verdict))
+            .collect();
         let has_services = self.has_services();
-        let summaries = self.verdicts.iter().filter_map(|verdict| {
-            let weak = Arc::downgrade(verdict);
-            let summary = earlier
-                .remove(&verdict.id)
-                .filter(|(of, _)| is_same_zone && of.ptr_eq(&weak))
-                .map_or_else(|| self.summarize(verdict, zone), |(_, summary)| summary);
-            cache
-                .summaries
-                .insert(Arc::clone(&verdict.id), (weak, summary.clone()));
-            let mut summary = summary?;
-            if let Some(replaced) = served.get(own_name(verdict)).filter(|served| {
-                verdict.process() == ProcessState::Created && verdict.replaces(served, now)
-            }) {
-                if replaced.facts.is_some() {
-                    return None;
+
+        self.verdicts
+            .iter()
+            .filter_map(|verdict| {
+                let weak = Arc::downgrade(verdict);
+                let summary = earlier
+                    .remove(&verdict.id)
+                    .filter(|(of, _)| is_same_zone && of.ptr_eq(&weak))
+                    .map_or_else(|| self.summarize(verdict, zone), |(_, summary)| summary);
+                cache
+                    .summaries
+                    .insert(Arc::clone(&verdict.id), (weak, summary.clone()));
+                let mut summary = summary?;
+                if let Some(replaced) = served.get(own_name(verdict)).filter(|served| {
+                    verdict.process() == ProcessState::Created && verdict.replaces(served, now)
+                }) {
+                    if replaced.facts.is_some() {
+                        return None;
+                    }
+                    short_id(&replaced.id).clone_into(&mut summary.id);
+                    summary.name = replaced.name.to_string();
                 }
-                short_id(&replaced.id).clone_into(&mut summary.id);
-                summary.name = replaced.name.to_string();
-            }
-            // The names of a task are usually those of its service.
-            let has_service = has_services && is_task(verdict.facts.as_ref()?.labels.as_ref()?);
-            (!has_service || summary.missing.is_none()).then_some(summary)
-        });
-        summaries.collect()
+                // The names of a task are usually those of its service.
+                let has_service = has_services && is_task(verdict.facts.as_ref()?.labels.as_ref()?);
+                (!has_service || summary.missing.is_none()).then_some(summary)
+            })
+            .collect()
     }
 
     /// Returns `None` for a container that is not expected to have a name, such as that of a finished
@@ -158,15 +162,14 @@ impl EngineSnapshot {
             (true, true) => !is_one_off(inputs.labels) && !is_infra(&inputs),
             (true, false) => true,
             (false, true) => false,
-            (false, false) => {
-                config.settings.keeps_stopped
-                    || !records.is_one_off()
-                        && (records.written().next().is_some() || project.is_some())
-            }
+            (false, false) if config.settings.keeps_stopped => true,
+            (false, false) if records.is_one_off() => false,
+            (false, false) => records.written().next().is_some() || project.is_some(),
         };
         if !is_expected {
             return None;
         }
+
         let state = match (facts.process, facts.health) {
             _ if facts.is_paused => ContainerState::Paused,
             (ProcessState::Running, HealthStatus::Starting) => ContainerState::Waiting,
@@ -190,6 +193,11 @@ impl EngineSnapshot {
                 },
             ))
         };
+        let web_port = if records.follows_host() {
+            web_port(&facts.ports, records.own_networks(config).is_some())
+        } else {
+            None
+        };
         Some(WorkloadSummary {
             id: short_id(&verdict.id).to_owned(),
             name: verdict.name.to_string(),
@@ -197,8 +205,7 @@ impl EngineSnapshot {
             state,
             names: names().map(|name| name.to_string()).collect(),
             sites: names().filter_map(site).collect(),
-            web_port: web_port(&facts.ports, records.own_networks(config).is_some())
-                .filter(|_| records.follows_host()),
+            web_port,
             ports: describe_ports(&facts.ports),
             missing: report.missing(zone),
             warning: report.fault(),
@@ -259,18 +266,20 @@ fn describe_ports(ports: &[PortMapping]) -> Vec<String> {
         })
         .collect();
     let sorted = Vec::from_iter(distinct);
-    let ranges = sorted.chunk_by(|(kind, numbers), (next_kind, next)| {
-        kind == next_kind && numbers.map(|number| number + 1) == *next
-    });
-    let texts = ranges.take(MAX_LISTED).filter_map(|range| {
-        let ((protocol, address), numbers) = range.first()?;
-        let [host, container] = numbers.map(|first| match range.len() {
-            1 => first.to_string(),
-            length => format!("{first}-{}", first + length - 1),
-        });
-        Some(format!("{address}{host}:{container}{protocol}"))
-    });
-    texts.collect()
+    sorted
+        .chunk_by(|(kind, numbers), (next_kind, next)| {
+            kind == next_kind && numbers.map(|number| number + 1) == *next
+        })
+        .take(MAX_LISTED)
+        .filter_map(|range| {
+            let ((protocol, address), numbers) = range.first()?;
+            let [host, container] = numbers.map(|first| match range.len() {
+                1 => first.to_string(),
+                length => format!("{first}-{}", first + length - 1),
+            });
+            Some(format!("{address}{host}:{container}{protocol}"))
+        })
+        .collect()
 }
 
 #[cfg(test)]

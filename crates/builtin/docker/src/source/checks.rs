@@ -269,7 +269,8 @@ impl HealthCheckedContainer {
             reporter.raise_with(
                 problems::scope_to_name(problem, self.first_name()),
                 |problem| {
-                    let (problem, hint) = (problem.kind.code, &problem.remedy);
+                    let hint = &problem.remedy;
+                    let problem = problem.kind.code;
                     match probe {
                         Ok(probe) => tracing::warn!(
                             plugin = PLUGIN, container, %address, check = %probe.check(),
@@ -288,7 +289,7 @@ impl HealthCheckedContainer {
     fn first_name(&self) -> Option<&Name> {
         self.layers
             .iter()
-            .flat_map(|it| &it.rows)
+            .flat_map(|layer| &layer.rows)
             .find(|row| address_of(row).is_some())
             .map(|row| &row.owner)
     }

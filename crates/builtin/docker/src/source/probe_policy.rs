@@ -52,7 +52,8 @@ pub(crate) fn permit(
     let is_here = address.is_loopback()
         || interfaces.contains(&address)
         || policy.container.contains(&address);
-    if !(policy.allows_any_host || is_host || policy.is_local && is_here) {
+    let is_allowed = policy.allows_any_host || is_host || (policy.is_local && is_here);
+    if !is_allowed {
         return Err(HealthProbeRefusal::OtherHost);
     }
     Ok(())

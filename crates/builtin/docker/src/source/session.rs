@@ -126,7 +126,10 @@ impl EngineWatcher {
                     let actions = self.on_services(list, &mut requests.services);
                     self.apply_actions(actions, requests).await?;
                 }
-                event = events.next() => self.on_event(event.ok_or(EngineError::EndOfEvents)??, requests).await?,
+                event = events.next() => {
+                    let event = event.ok_or(EngineError::EndOfEvents)??;
+                    self.on_event(event, requests).await?;
+                }
                 done = requests.inspections.next() => self.on_inspected(done, requests).await?,
                 progress = requests.stopped.next(), if reads_stopped => {
                     let actions = self.on_stopped(progress);
@@ -206,7 +209,9 @@ impl EngineWatcher {
         (ticket, outcome, error): CompletedInspection,
         requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
-        if let Some(error) = error.filter(|_| !ticket.is_background) {
+        if let Some(error) = error
+            && !ticket.is_background
+        {
             self.sink.count_error();
             let config = &self.config;
             // A list provides everything else that an inspection would.

@@ -275,8 +275,11 @@ impl Drop for DockerRecordSink {
 
 /// Formats the first few names for a log line, followed by the number of omitted ones.
 fn format_names(names: &PackedNames) -> String {
-    let plain = |name: Name| name.to_string().trim_end_matches('.').to_owned();
-    let first: Vec<String> = names.iter().take(MAX_LOGGED_NAMES).map(plain).collect();
+    let first: Vec<String> = names
+        .iter()
+        .take(MAX_LOGGED_NAMES)
+        .map(|name| name.to_string().trim_end_matches('.').to_owned())
+        .collect();
     match names.len().saturating_sub(MAX_LOGGED_NAMES) {
         0 => first.join(" "),
         more => format!("{} and {more} more", first.join(" ")),

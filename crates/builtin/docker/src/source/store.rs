@@ -171,7 +171,9 @@ impl NameStore {
                 engines.push((config.member.to_string(), stored));
             }
         }
-        let (file, block) = (self.file(), self.block.borrow().clone());
+
+        let file = self.file();
+        let block = self.block.borrow().clone();
         let table = self.table.load_full();
         let layers = self.layers;
         let update = move || {

@@ -55,7 +55,10 @@ pub(super) fn decide(
         .engine
         .responded_at
         .is_some_and(|at| at >= hold.until);
-    (!(has_responded || hold.is_stored() || config.linger().is_zero())).then_some(hold)
+    if has_responded || hold.is_stored() || config.linger().is_zero() {
+        return None;
+    }
+    Some(hold)
 }
 
 /// Returns the mark of rows in the table. An explicit `linger` serves them unchanged.

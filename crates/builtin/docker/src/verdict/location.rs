@@ -103,9 +103,12 @@ impl Location {
                 None,
             ) => {
                 let own = wanted.map(|wanted| networks.addresses(wanted));
-                let fault = wanted
-                    .filter(|_| own.as_ref().is_some_and(Vec::is_empty))
-                    .and_then(|wanted| address_fault(facts, networks, wanted, records));
+                let fault = match wanted {
+                    Some(wanted) if own.as_ref().is_some_and(Vec::is_empty) => {
+                        address_fault(facts, networks, wanted, records)
+                    }
+                    _ => None,
+                };
                 let ports = records
                     .follows_ports(config)
                     .then(|| current_ports(networks, location.ports, host, config));
@@ -118,10 +121,16 @@ impl Location {
             }
             _ => {}
         }
+
         let needs_ports =
             running.is_some() && records.follows_ports(config) && host.depends_on_ports(config);
-        (!(needs_own && location.own.is_none() || needs_ports && location.ports.is_none()))
-            .then_some(location)
+        if needs_own && location.own.is_none() {
+            return None;
+        }
+        if needs_ports && location.ports.is_none() {
+            return None;
+        }
+        Some(location)
     }
 
     /// Returns the addresses that the container's target asks for.
@@ -237,7 +246,9 @@ fn service_addresses(
         let own = wanted
             .map(|wanted| networks.addresses(wanted))
             .unwrap_or_default();
-        addresses.extend(node.filter(|_| follows_nodes && own.is_empty()));
+        if follows_nodes && own.is_empty() {
+            addresses.extend(*node);
+        }
         addresses.extend(own);
     }
     addresses.into_iter().take(MAX_TARGETS).collect()

@@ -66,8 +66,10 @@ impl WorkloadRows {
             desired: Vec::new(),
         };
         if config.desired.is_some() {
-            let build = |addresses: &[IpAddr]| records.desired_records(config, addresses);
-            rows.desired = targets.place(build, |record| &record.name);
+            rows.desired = targets.place(
+                |addresses| records.desired_records(config, addresses),
+                |record| &record.name,
+            );
             if records.is_wan(config) {
                 let data = records.data(targets.usual);
                 for record in rows.desired.iter_mut().filter(|record| record.data == data) {
@@ -145,7 +147,10 @@ impl Verdict {
             ),
         ];
         let updates = layers.into_iter().filter_map(|(kind, layer, rows)| {
-            let layer = layer.filter(|_| !rows.is_empty())?;
+            if rows.is_empty() {
+                return None;
+            }
+            let layer = layer?;
             Some((
                 kind,
                 SourceRecordsUpdate {

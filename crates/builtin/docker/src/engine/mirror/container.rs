@@ -114,7 +114,11 @@ impl MirroredContainer {
         match facts.process {
             ProcessState::Running => {}
             ProcessState::Removed => facts = ContainerFacts::removed(&facts.id),
-            _ => (facts.networks, facts.ports, facts.is_paused) = (None, Vec::new(), false),
+            _ => {
+                facts.networks = None;
+                facts.ports = Vec::new();
+                facts.is_paused = false;
+            }
         }
         facts.details.take_if(|_| !needs.details);
         let request = self.next_inspection(&facts, needs, now);
@@ -139,7 +143,7 @@ impl MirroredContainer {
         let lacks_details = facts.details.is_none();
         let (is_urgent, lacks_bindings) = match facts.process {
             ProcessState::Running => (
-                needs.details && lacks_details || needs.health && lacks_health,
+                (needs.details && lacks_details) || (needs.health && lacks_health),
                 false,
             ),
             ProcessState::Ended => (true, false),

@@ -41,7 +41,8 @@ impl EngineMirror {
         let mut update = MirrorUpdate::default();
         let mut relist = true;
         self.edit(id, now, &mut update, |container, _| {
-            (container.is_stale, relist) = (true, container.inspection.has_failed());
+            container.is_stale = true;
+            relist = container.inspection.has_failed();
         });
         MirrorUpdate {
             relist: relist || !self.containers.contains_key(id),
@@ -72,6 +73,7 @@ impl EngineMirror {
         if generation != request.generation {
             return update;
         }
+
         let is_found = matches!(outcome, ContainerInspectResult::Found(_));
         if outcome.is_response() {
             self.responded_at.insert(WorkloadKind::Container, now);
@@ -119,6 +121,7 @@ impl EngineMirror {
             }
             container.is_stale &= !is_current;
         });
+
         match self
             .containers
             .get(id)
@@ -130,8 +133,10 @@ impl EngineMirror {
         }
         self.deadlines.extend(due.map(|at| (at, Arc::clone(id))));
         if is_found && self.refusals.on_success(id) {
-            for id in Vec::from_iter(in_state(&self.containers, InspectionState::Refused).cloned())
-            {
+            let refused: Vec<_> = in_state(&self.containers, InspectionState::Refused)
+                .cloned()
+                .collect();
+            for id in refused {
                 self.retry_refused(&id, now, &mut update);
             }
         }
@@ -158,8 +163,9 @@ impl EngineMirror {
         }
         if self.deferred_until().is_some_and(|at| at <= now) {
             self.deferred = None;
-            let deferred =
-                Vec::from_iter(in_state(&self.containers, InspectionState::Deferred).cloned());
+            let deferred: Vec<_> = in_state(&self.containers, InspectionState::Deferred)
+                .cloned()
+                .collect();
             update.relist = deferred.len()
                 > LISTED_PER_INSPECTION.max(self.containers.len() / LISTED_PER_INSPECTION);
             let inspected = if update.relist { Vec::new() } else { deferred };

@@ -39,7 +39,10 @@ proptest! {
         healthy_only in any::<bool>(),
     ) {
         let world = InventoryFixture::new(|config| config.settings.healthy_only = healthy_only);
-        let mut simulation = Simulation { world, requests: Vec::new() };
+        let mut simulation = Simulation {
+            world,
+            requests: Vec::new(),
+        };
         let end = [Step::Reconnect, Step::List(live.clone(), None)];
         for step in steps.into_iter().chain(end) {
             simulation.step(step);
@@ -49,11 +52,15 @@ proptest! {
             simulation.step(Step::Inspect(false));
         }
         for number in &live {
-            simulation.step(Step::Event(*number, ContainerEventAction::Health(HealthStatus::Healthy), true));
+            let healthy = ContainerEventAction::Health(HealthStatus::Healthy);
+            simulation.step(Step::Event(*number, healthy, true));
         }
         simulation.step(Step::Pass(5_000));
         simulation.check();
-        let expected = Vec::from_iter(live.iter().map(|number| format!("c{number} c{number}.example.")));
+        let expected: Vec<_> = live
+            .iter()
+            .map(|number| format!("c{number} c{number}.example."))
+            .collect();
         prop_assert_eq!(simulation.world.served(), expected);
     }
 }
@@ -215,8 +222,10 @@ fn step() -> impl Strategy<Value = Step> {
         prop::collection::btree_set(0..CONTAINERS, 0..6),
         prop::option::of((0..CONTAINERS, action.clone())),
     );
+    let event = (0..CONTAINERS, action, any::<bool>())
+        .prop_map(|(number, action, has_labels)| Step::Event(number, action, has_labels));
     prop_oneof![
-        16 => (0..CONTAINERS, action, any::<bool>()).prop_map(|(number, action, has_labels)| Step::Event(number, action, has_labels)),
+        16 => event,
         4 => list.prop_map(|(numbers, meanwhile)| Step::List(numbers, meanwhile)),
         6 => any::<bool>().prop_map(Step::Inspect),
         4 => (0_u64..7_000).prop_map(Step::Pass),

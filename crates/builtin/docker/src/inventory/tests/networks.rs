@@ -28,7 +28,7 @@ fn a_label_with_a_network_is_a_fault_until_the_container_is_in_it() {
     let mut world = InventoryFixture::new(|_| {});
     let container = |networks| in_networks("c1", Some("container:nonet"), networks);
     world.listed(&[container(&["shop_default", "shop_lan"])]);
-    let faults = Vec::from_iter(world.inventory.faults());
+    let faults: Vec<_> = world.inventory.faults().into_iter().collect();
     let [
         ContainerProblem::Address {
             name,

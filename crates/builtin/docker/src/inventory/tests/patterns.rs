@@ -165,8 +165,8 @@ fn name_clash_between_projects_is_reported_once() {
             ("com.docker.compose.service", "db"),
             ("com.docker.compose.project", project),
             ("portolan.target", target),
-        ];
-        let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        ]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
         ContainerEvent {
             labels: labels.into(),
             ..event(id, ContainerEventAction::Start)
@@ -183,7 +183,7 @@ fn name_clash_between_projects_is_reported_once() {
         world.inventory.handle_event(start, world.now);
         world.now += Duration::from_secs(1);
         world.inventory.handle_timeout(world.now);
-        faults = Vec::from_iter(world.inventory.faults());
+        faults = world.inventory.faults().into_iter().collect();
         assert_eq!(faults.len(), expected, "{id}: {faults:?}");
     }
     let [

@@ -118,8 +118,8 @@ fn a_stopped_container_at_the_second_address_yields_to_a_running_one() {
         .rows
         .values()
         .flatten()
-        .filter(|it| !it.is_standby())
-        .map(|it| &it.rdata)
+        .filter(|row| !row.is_standby())
+        .map(|row| &row.rdata)
         .collect();
     assert_eq!(active, [&Rdata::from(ip(FIRST))]);
 }

@@ -44,15 +44,17 @@ pub(super) fn hosts<'a>(
     labels.sort_unstable_by_key(|(key, ..)| *key);
     // A short template can insert a long label, so all templates share one limit.
     let mut budget = MAX_LABEL_TEXT;
-    let read = labels.into_iter().filter_map(|(key, text, kind)| {
-        let text = match kind {
-            CaddyLabelKind::Site | CaddyLabelKind::Hosts => text,
-            CaddyLabelKind::Matcher => text.trim_start().strip_prefix("host")?,
-        };
-        let is_apart = kind != CaddyLabelKind::Matcher || text.starts_with(char::is_whitespace);
-        is_apart.then(|| read(key, &fill_in(text, facts, &mut budget)))
-    });
-    read.collect()
+    labels
+        .into_iter()
+        .filter_map(|(key, text, kind)| {
+            let text = match kind {
+                CaddyLabelKind::Site | CaddyLabelKind::Hosts => text,
+                CaddyLabelKind::Matcher => text.trim_start().strip_prefix("host")?,
+            };
+            let is_apart = kind != CaddyLabelKind::Matcher || text.starts_with(char::is_whitespace);
+            is_apart.then(|| read(key, &fill_in(text, facts, &mut budget)))
+        })
+        .collect()
 }
 
 /// Classifies a label key. Returns `None` if the label cannot contain hosts.

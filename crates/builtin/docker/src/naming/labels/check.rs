@@ -28,7 +28,7 @@ pub(super) fn read(text: &str, name: &Name) -> Result<HealthCheckLabel, &'static
     let mut options = unquoted(text).split_whitespace();
     let (kind, port) = options
         .next()
-        .and_then(|it| it.split_once(':'))
+        .and_then(|first| first.split_once(':'))
         .ok_or("expected a check such as tcp:5432 or http:8080/healthz")?;
     let mut words = vec![kind, port];
     let mut timing = HealthCheckTiming::default();

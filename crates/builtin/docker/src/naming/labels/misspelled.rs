@@ -39,7 +39,7 @@ pub(super) fn closest_keyword(word: &str) -> Option<&'static str> {
         return None;
     }
     let lower = word.to_ascii_lowercase();
-    let is_near =
-        |ours: &&str| strsim::damerau_levenshtein(&lower, ours) <= ours.len() / LETTERS_PER_TYPO;
-    KEYWORDS.into_iter().find(is_near)
+    KEYWORDS
+        .into_iter()
+        .find(|ours| strsim::damerau_levenshtein(&lower, ours) <= ours.len() / LETTERS_PER_TYPO)
 }

@@ -82,11 +82,11 @@ pub(super) fn read(
             problems.add(PROXIED_LABEL, text, "expected true or false");
         }
     }
-    let indexed = labels
-        .iter()
-        .filter_map(|(key, text)| Some((parse_hostname_key(key)?, (key, text))));
     // The label without a number sorts first.
-    let indexed: BTreeMap<(Option<u64>, &str), (&String, &String)> = indexed.collect();
+    let indexed: BTreeMap<(Option<u64>, &str), (&String, &String)> = labels
+        .iter()
+        .filter_map(|(key, text)| Some((parse_hostname_key(key)?, (key, text))))
+        .collect();
     let mut excess = 0;
     for ((_, suffix), (key, text)) in indexed {
         let label = |name: &str| {
@@ -160,8 +160,10 @@ fn parse_hostname_key(key: &str) -> Option<(Option<u64>, &str)> {
         return Some((None, suffix));
     }
     let digits = suffix.strip_prefix('-')?;
-    let is_number = digits.bytes().all(|octet| octet.is_ascii_digit());
-    let number = digits.parse().ok().filter(|_| is_number)?;
+    if !digits.bytes().all(|octet| octet.is_ascii_digit()) {
+        return None;
+    }
+    let number = digits.parse().ok()?;
     Some((Some(number), suffix))
 }
 

@@ -227,9 +227,10 @@ fn unusable_targets_are_ignored_with_a_warning() {
 fn targets_beyond_the_limit_are_counted() {
     let text: Vec<String> = (0..70).map(|n| format!("192.0.2.{n}")).collect();
     let request = read_with(TARGET_LABEL, &text.join(" "));
-    assert!(
-        matches!(request.target, Some(ContainerDnsTarget::Addresses(some)) if some.len() == MAX_TARGETS)
-    );
+    assert!(matches!(
+        request.target,
+        Some(ContainerDnsTarget::Addresses(some)) if some.len() == MAX_TARGETS
+    ));
     assert_eq!(request.problems.count, 6);
     assert_eq!(
         request.problems.descriptions,
@@ -461,11 +462,12 @@ fn derive_names(name: &str, image: &str, label: &str, max_names: usize) -> Strin
     };
     let request = super::read(facts, options);
     assert_eq!(request.problems.count, 0, "{name}");
-    let names = request
+    let names: Vec<_> = request
         .names
         .iter()
-        .map(|it| it.to_string().replace("._x.lan.", ""));
-    Vec::from_iter(names).join(" ")
+        .map(|name| name.to_string().replace("._x.lan.", ""))
+        .collect();
+    names.join(" ")
 }
 
 /// Returns patterns that put the container's name into each of `zones`.
