@@ -93,10 +93,9 @@ pub(crate) fn parse_file(
 ) -> Result<ParsedHosts, NotEnoughMemory> {
     let mut parser = HostsParser::new(options);
     for (index, line) in text.split(|&octet| octet == b'\n').enumerate() {
-        parser
-            .add_line(index + 1, line)
-            .iter()
-            .try_for_each(|row| memory.add_row(&row.owner))?;
+        for row in parser.add_line(index + 1, line) {
+            memory.add_row(&row.owner)?;
+        }
     }
     Ok(parser.finish())
 }
@@ -299,16 +298,15 @@ fn suggest_address(word: &str) -> Option<String> {
     if !rest.is_empty() && parse_address(start).is_some() {
         return Some("write a line for each address of the range".to_owned());
     }
-    let mut parts = word.split('.');
-    let is_padded = |part: &str| part.len() > 1 && part.starts_with('0');
     if word
         .bytes()
         .all(|octet| octet.is_ascii_digit() || octet == b'.')
     {
         // Some programs interpret a number with leading zeros as octal.
-        return parts
-            .any(is_padded)
-            .then(|| "remove the leading zeros from the address".to_owned());
+        let is_padded = word
+            .split('.')
+            .any(|part| part.len() > 1 && part.starts_with('0'));
+        return is_padded.then(|| "remove the leading zeros from the address".to_owned());
     }
     let is_name = Name::from_host(word).is_ok();
     is_name.then(|| "write the address first, then its names".to_owned())

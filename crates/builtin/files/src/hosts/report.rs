@@ -46,9 +46,17 @@ pub(super) fn lines(
         .with_plugin(plugin);
     // Log every line on each load, even if the problem is unchanged.
     reporter.raise_with(problem.clone(), |_| {});
-    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+    let hint = &*problem.remedy;
+    let problem = problem.kind.code;
     for line in &parsed.bad_lines {
-        warn!(plugin, place = position(line.number), error = %line, problem, hint, "bad line left out");
+        warn!(
+            plugin,
+            place = position(line.number),
+            error = %line,
+            problem,
+            hint,
+            "bad line left out"
+        );
     }
     let more = parsed.bad_count - parsed.bad_lines.len();
     if more > 0 {

@@ -201,9 +201,19 @@ impl HostsTask {
             .set(parsed.rows.len(), parsed.bad_count);
         // During the initial load, one summary line covers all files.
         if self.sink.is_fresh() || &**label == INLINE {
-            debug!(plugin = PLUGIN, hostsfile = %label, entries = parsed.rows.len(), "hosts file read");
+            debug!(
+                plugin = PLUGIN,
+                hostsfile = %label,
+                entries = parsed.rows.len(),
+                "hosts file read"
+            );
         } else {
-            info!(plugin = PLUGIN, hostsfile = %label, entries = parsed.rows.len(), "hosts file read");
+            info!(
+                plugin = PLUGIN,
+                hostsfile = %label,
+                entries = parsed.rows.len(),
+                "hosts file read"
+            );
         }
         report::lines(
             &self.reporter,
@@ -224,7 +234,8 @@ fn not_enough_memory(
 ) -> Problem {
     let title = format!("There is not enough memory for the names in {path}.");
     let detail = format!(
-        "Only {free_mib} of {limit_mib} MiB are free. An earlier version of the file stays in effect, if one was read."
+        "Only {free_mib} of {limit_mib} MiB are free. An earlier version of the file stays in \
+         effect, if one was read."
     );
     Problem::new(problems::FILE_TOO_LARGE, path, title)
         .with_plugin(PLUGIN)

@@ -117,7 +117,13 @@ fn report_bad_lines(reporter: &ProblemReporter, path: &str, file: &EnvFile) {
         .with_remedy("Write the line as NAME=VALUE, or start it with '#'.")
         .with_plugin(PLUGIN);
     reporter.raise_with(problem, |problem| {
-        let (problem, hint) = (problem.kind.code, &*problem.remedy);
-        warn!(plugin = PLUGIN, file = %path, lines, problem, hint, "lines without a variable left out, the first is line {line}");
+        warn!(
+            plugin = PLUGIN,
+            file = %path,
+            lines,
+            problem = problem.kind.code,
+            hint = problem.remedy,
+            "lines without a variable left out, the first is line {line}"
+        );
     });
 }

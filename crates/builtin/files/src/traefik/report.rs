@@ -87,8 +87,14 @@ impl TraefikProblemReporter {
             .with_remedy("Remove routers from the directory, and then restart the server.")
             .with_plugin(PLUGIN);
         self.reporter.raise_with(problem, |problem| {
-            let (problem, hint) = (problem.kind.code, &*problem.remedy);
-            warn!(plugin = PLUGIN, file = %path, names, problem, hint, "names left out: there are more than {MAX_NAMES}");
+            warn!(
+                plugin = PLUGIN,
+                file = %path,
+                names,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "names left out: there are more than {MAX_NAMES}"
+            );
         });
     }
 
@@ -173,18 +179,26 @@ impl LoggedTraefikWarnings {
 /// Describes the first router of a file that is ignored, if there is one.
 fn bad_routers(path: &str, parsed: &ParsedTraefikRouters) -> Option<Problem> {
     let (router, cause, remedy) = match parsed.bad_routers.first() {
-        Some(bad) => (
-            &bad.router,
-            bad.error.to_string(),
-            match bad.error {
-                TraefikRouterError::TopLevel(_) => "Put the router below http.routers or tcp.routers. In YAML, indent 'routers:' below 'http:', and the router below that.",
-                TraefikRouterError::Rule(_) | TraefikRouterError::Name(_) => "Correct the rule of the router.",
-            }.to_owned(),
-        ),
+        Some(bad) => {
+            let remedy = match bad.error {
+                TraefikRouterError::TopLevel(_) => {
+                    "Put the router below http.routers or tcp.routers. In YAML, indent 'routers:' \
+                     below 'http:', and the router below that."
+                }
+                TraefikRouterError::Rule(_) | TraefikRouterError::Name(_) => {
+                    "Correct the rule of the router."
+                }
+            };
+            (&bad.router, bad.error.to_string(), remedy.to_owned())
+        }
         None => {
             let (gap, routers) = parsed.skipped_routers.first_key_value()?;
-            let (cause, remedy) = match (parsed.missing_variables.contains_key(gap), gap.contains(':')) {
-                (true, true) => ("variable is not set", format!("Correct the rule: {DEFAULT_SYNTAX_HINT}.")),
+            let is_variable = parsed.missing_variables.contains_key(gap);
+            let (cause, remedy) = match (is_variable, gap.contains(':')) {
+                (true, true) => (
+                    "variable is not set",
+                    format!("Correct the rule: {DEFAULT_SYNTAX_HINT}."),
+                ),
                 (true, false) => (
                     "variable is not set or is empty",
                     "Set the variable in the environment of this server or in an env_file."

@@ -246,12 +246,12 @@ fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), 
     let root: toml::Table = text.parse().map_err(|error: toml::de::Error| {
         let start = error.span().map_or(0, |span| span.start);
         let line = line_at(text.as_bytes(), start);
-        let odd = text
+        let hint = text
             .lines()
             .nth(line.saturating_sub(1))
-            .and_then(portolan_text::paste_error_hint);
-        let odd = odd.map_or_else(String::new, |odd| format!(" ({odd})"));
-        let message = format!("{}{odd}", error.message());
+            .and_then(portolan_text::paste_error_hint)
+            .map_or_else(String::new, |hint| format!(" ({hint})"));
+        let message = format!("{}{hint}", error.message());
         TraefikFileError::Toml { line, message }
     })?;
     for section in SECTIONS {
@@ -264,9 +264,9 @@ fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), 
         }
     }
     for (key, value) in &root {
-        let routers = match value.as_table().filter(|_| is_routers_key(key)) {
-            Some(routers) => routers.iter().collect(),
-            None => vec![(key, value)],
+        let routers = match value.as_table() {
+            Some(routers) if is_routers_key(key) => routers.iter().collect(),
+            _ => vec![(key, value)],
         };
         for (name, router) in routers {
             if let Some(rule) = toml_rule(router) {

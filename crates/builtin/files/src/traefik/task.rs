@@ -95,15 +95,25 @@ impl TraefikTask {
                 () = self.monitor.wait_for_change() => {}
                 () = self.environment.wait_for_change() => {}
                 () = wait_for_address_change(&mut self.inputs.host_ips) => {
-                    self.host_ips.clone_from(&self.inputs.host_ips.borrow());
-                    let all = self.names.files();
-                    let changes = all.map(|(path, names)| self.change(Arc::clone(path), names));
-                    if let Err(error) = self.sink.publish(changes.collect(), &self.monitor, self.has_inputs()).await {
+                    if let Err(error) = self.follow_addresses().await {
                         return error;
                     }
                 }
             }
         }
+    }
+
+    /// Sends the rows of all files again, with the current addresses of the host.
+    async fn follow_addresses(&mut self) -> Result<(), FileTaskError> {
+        self.host_ips.clone_from(&self.inputs.host_ips.borrow());
+        let changes = self
+            .names
+            .files()
+            .map(|(path, names)| self.change(Arc::clone(path), names))
+            .collect();
+        self.sink
+            .publish(changes, &self.monitor, self.has_inputs())
+            .await
     }
 
     /// Scans the files once and sends the changes.
@@ -139,10 +149,8 @@ impl TraefikTask {
 
     /// Returns whether the variables have been read, and the names have an address or a placeholder.
     fn has_inputs(&self) -> bool {
-        self.environment.has_read_all()
-            && (!self.host_ips.is_empty()
-                || !self.config.host.public.is_empty()
-                || self.names.name_count() == 0)
+        let has_target = !self.host_ips.is_empty() || !self.config.host.public.is_empty();
+        self.environment.has_read_all() && (has_target || self.names.name_count() == 0)
     }
 
     /// Converts the result of a scan to table changes, and updates metrics and problems.

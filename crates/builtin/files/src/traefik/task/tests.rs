@@ -396,13 +396,11 @@ impl TraefikFixture {
     /// Returns the value of a gauge or counter without labels.
     fn value(&self, name: &str) -> f64 {
         let families = self.registry.gather();
-        let metric = families
+        let family = families
             .iter()
             .find(|family| family.name() == name)
-            .unwrap()
-            .get_metric()
-            .first()
             .unwrap();
+        let metric = family.get_metric().first().unwrap();
         metric.get_gauge().get_value() + metric.get_counter().get_value()
     }
 }
