@@ -93,8 +93,8 @@ fn first_tier(
         .find_map(|tier| {
             let addresses: Vec<IpAddr> = tier
                 .iter()
-                .filter(|it| states.contains(&it.state))
-                .map(|it| it.address)
+                .filter(|target| states.contains(&target.state))
+                .map(|target| target.address)
                 .collect();
             let v4 = addresses.iter().filter(|it| it.is_ipv4()).count();
             (v4.max(addresses.len() - v4) >= min_count.into()).then_some(addresses)

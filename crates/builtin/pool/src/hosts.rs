@@ -75,8 +75,8 @@ async fn poll_host<F: Future<Output = io::Result<HostAddresses>>>(
     loop {
         let result = lookup().await;
         let ttl = result.as_ref().ok().and_then(|found| found.ttl);
-        let ips = |found: HostAddresses| found.addresses.iter().map(SocketAddr::ip).collect();
-        let addresses = usable(result.map(ips));
+        let ips = result.map(|found| found.addresses.iter().map(SocketAddr::ip).collect());
+        let addresses = usable(ips);
         let is_ok = addresses.is_ok();
         hosts.send_if_modified(|all| all.get_mut(&name).is_some_and(|it| update(it, addresses)));
         if is_ok {
@@ -123,7 +123,12 @@ fn update(host: &mut HostLookupStatus, result: Result<Vec<IpAddr>, String>) -> b
         Err(error) => host.error = Some(error),
     }
     if host.addresses != before.addresses && !before.is_pending() {
-        tracing::info!(plugin = "pool", host = &*host.name, addresses = ?host.addresses, "target addresses changed");
+        tracing::info!(
+            plugin = "pool",
+            host = &*host.name,
+            addresses = ?host.addresses,
+            "target addresses changed"
+        );
     }
     *host != before
 }

@@ -79,23 +79,26 @@ impl PoolRegistry {
                     .push((Arc::clone(&it.pool), it.answer.clone()));
             }
         }
-        let hosts = pools
+        let lookups = pools
             .iter()
             .flat_map(|pool| pool.hosts())
-            .map(|name| (Arc::clone(name), self.last_lookup(name)));
-        let hosts = watch::Sender::new(hosts.collect());
-        let pools = pools.iter().map(|pool| {
-            let mut running = ActivePool::new(Arc::clone(pool));
-            running.answer = before
-                .get(&running.name)
-                .and_then(|it| predecessor(pool, it))
-                .cloned()
-                .unwrap_or_default();
-            running
-        });
+            .map(|name| (Arc::clone(name), self.last_lookup(name)))
+            .collect();
+        let pools = pools
+            .iter()
+            .map(|pool| {
+                let mut running = ActivePool::new(Arc::clone(pool));
+                running.answer = before
+                    .get(&running.name)
+                    .and_then(|same_name| predecessor(pool, same_name))
+                    .cloned()
+                    .unwrap_or_default();
+                running
+            })
+            .collect();
         Arc::new(ServerBlockPools {
-            pools: Mutex::new(pools.collect()),
-            hosts,
+            pools: Mutex::new(pools),
+            hosts: watch::Sender::new(lookups),
         })
     }
 
@@ -222,7 +225,8 @@ impl PoolRegistry {
         reporter: &ProblemReporter,
     ) -> Vec<SourceRecordsUpdate> {
         let public = *self.public.borrow();
-        let (count, now) = (self.count.borrow(), Instant::now());
+        let count = self.count.borrow();
+        let now = Instant::now();
         let mut changes = Vec::new();
         for running in group.lock().iter_mut() {
             running.resolve(hosts, reporter);

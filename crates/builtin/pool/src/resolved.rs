@@ -28,8 +28,8 @@ pub(crate) fn resolve(pool: &PoolDefinition, hosts: &[HostLookupStatus]) -> Reso
     let is_reassigned = |address: &IpAddr| {
         hosts
             .iter()
-            .filter(|it| it.error.is_none())
-            .any(|it| it.addresses.contains(address))
+            .filter(|host| host.error.is_none())
+            .any(|host| host.addresses.contains(address))
     };
     // Each target keeps one slot, so that a large first tier cannot displace the backups.
     let mut spare = usize::from(MAX_POOL_TARGETS).saturating_sub(pool.targets.len());

@@ -106,8 +106,8 @@ impl ActivePool {
         self.pool
             .targets
             .iter()
-            .filter(|it| !it.is_off)
-            .filter_map(|it| self.lookup(it.source.host()?))
+            .filter(|target| !target.is_off)
+            .filter_map(|target| self.lookup(target.source.host()?))
     }
 
     fn lookup(&self, name: &str) -> Option<&HostLookupStatus> {
@@ -156,14 +156,23 @@ impl ActivePool {
             target.state == TargetHealthState::Unknown
                 && self.answer.addresses.contains(&target.address)
         };
-        // Once one family is known, a missing one may be one that this host never has.
-        let awaits_address = self.answer.addresses.is_empty()
-            && (self.pool.is_public() || self.active_hosts().next().is_some())
-            || self.lacks_address(public)
-                && (public.is_unknown() || self.active_hosts().any(HostLookupStatus::is_pending));
+        let awaits_address = self.awaits_address(public);
         let completes = !self.is_complete && !awaits_address && !targets.iter().any(is_guess);
         self.is_complete |= completes;
         before != self.answer || is_new || completes
+    }
+
+    /// Returns whether the answer may still gain an address that is not known yet.
+    fn awaits_address(&self, public: &PublicAddresses) -> bool {
+        let has_dynamic_targets = self.pool.is_public() || self.active_hosts().next().is_some();
+        if has_dynamic_targets && self.answer.addresses.is_empty() {
+            return true;
+        }
+        if !self.lacks_address(public) {
+            return false;
+        }
+        // Once one family is known, a missing one may be one that this host never has.
+        public.is_unknown() || self.active_hosts().any(HostLookupStatus::is_pending)
     }
 
     /// Returns whether a target of the first tier waits for the public address or for a lookup.
@@ -197,8 +206,14 @@ impl ActivePool {
         if self.answer.is_all_down {
             reporter.raise_with(problems::all_down(&self.status()), |problem| {
                 if !was_all_down {
-                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
-                    tracing::warn!(plugin = "pool", pool, answer = ?self.answer.addresses, problem, hint, "all targets are down");
+                    tracing::warn!(
+                        plugin = "pool",
+                        pool,
+                        answer = ?self.answer.addresses,
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "all targets are down"
+                    );
                 }
             });
         } else if was_all_down {
@@ -308,7 +323,7 @@ impl ActivePool {
         let off: Vec<IpAddr> = pool
             .targets
             .iter()
-            .filter(|it| it.is_off)
+            .filter(|target| target.is_off)
             .flat_map(addresses)
             .collect();
         let mut targets: Vec<ProbedTarget> = Vec::with_capacity(pool.targets.len());
@@ -413,8 +428,17 @@ impl ProbedTarget {
                 if was_down == Some(false) {
                     let (check, cause) = failure.unzip();
                     let cause = cause.as_deref().unwrap_or(problems::OUTVOTED);
-                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
-                    tracing::warn!(plugin = "pool", pool, %address, check, cause, votes = votes(), problem, hint, "target is down");
+                    tracing::warn!(
+                        plugin = "pool",
+                        pool,
+                        %address,
+                        check,
+                        cause,
+                        votes = votes(),
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "target is down"
+                    );
                 }
             });
         } else if was_down != Some(false) {

@@ -126,9 +126,11 @@ impl ResponseFilter for PoolResponseFilter {
 /// Replaces the addresses of an answer with the pool's selection. A signed RRset is only reordered,
 /// never reduced.
 fn select_addresses(pool: &PoolDefinition, reply: &mut DecodedReply, qtype: Rtype, random: u32) {
-    let answers = || reply.records.iter().filter(|it| is_answer(it, qtype));
-    let addresses: Vec<IpAddr> = answers()
-        .filter_map(|it| address_from_rdata(&it.rdata))
+    let addresses: Vec<IpAddr> = reply
+        .records
+        .iter()
+        .filter(|record| is_answer(record, qtype))
+        .filter_map(|record| address_from_rdata(&record.rdata))
         .collect();
     let is_signed = reply
         .records
