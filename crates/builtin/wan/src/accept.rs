@@ -42,10 +42,12 @@ pub(crate) fn accept(
 
 /// Returns whether the interface of the default route has a carrier-grade NAT address (RFC 6598).
 fn is_behind_carrier(host: &[InterfaceAddress]) -> bool {
-    let routed = host.iter().find(|it| it.is_routed && it.address.is_ipv4());
+    let Some(routed) = host.iter().find(|it| it.is_routed && it.address.is_ipv4()) else {
+        return false;
+    };
     host.iter()
-        .filter(|it| routed.is_some_and(|routed| routed.interface == it.interface))
-        .any(|it| matches!(it.address, IpAddr::V4(v4) if is_shared(v4)))
+        .filter(|own| own.interface == routed.interface)
+        .any(|own| matches!(own.address, IpAddr::V4(v4) if is_shared(v4)))
 }
 
 /// Returns `seen`, or a stable address in the same /64 if `seen` is temporary or deprecated (RFC

@@ -102,10 +102,11 @@ fn read_property(
         }
         "quorum" => settings.quorum = Some(read_number(words, MAX_SERVERS)?.into()),
         "suffix" => {
-            let suffix =
-                words.expect()?.text.parse::<Ipv6Addr>().map_err(|_| {
-                    words.error("write the host part as an IPv6 address, such as ::53")
-                })?;
+            let token = words.expect()?;
+            let suffix: Ipv6Addr = token
+                .text
+                .parse()
+                .map_err(|_| words.error("write the host part as an IPv6 address, such as ::53"))?;
             if words.remaining() > 0 {
                 settings.prefix = read_number(words, 112)?;
             }

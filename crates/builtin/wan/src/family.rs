@@ -46,10 +46,11 @@ impl PublicAddressState {
         began: Instant,
     ) -> bool {
         let agreed = agreed(&answers, quorum);
-        (self.answers, self.has_quorum) = (answers, agreed.is_some());
+        self.answers = answers;
+        self.has_quorum = agreed.is_some();
         self.candidate
             .take_if(|(candidate, _)| Some(*candidate) != agreed);
-        let Some(new) = agreed.filter(|_| agreed != self.address) else {
+        let Some(new) = agreed.filter(|new| Some(*new) != self.address) else {
             return false;
         };
         let (_, due) = *self
@@ -156,14 +157,16 @@ mod tests {
                 .map_err(|_| String::new()),
             took: Duration::ZERO,
         };
-        let addresses = rounds.iter().map(|round| {
-            now += Duration::from_secs(seconds);
-            family.record_round(round.chars().map(answer).collect(), quorum, now);
-            family
-                .address
-                .and_then(|it| it.to_string().pop())
-                .unwrap_or('-')
-        });
-        addresses.collect()
+        rounds
+            .iter()
+            .map(|round| {
+                now += Duration::from_secs(seconds);
+                family.record_round(round.chars().map(answer).collect(), quorum, now);
+                family
+                    .address
+                    .and_then(|it| it.to_string().pop())
+                    .unwrap_or('-')
+            })
+            .collect()
     }
 }

@@ -135,10 +135,14 @@ impl RecordSyncTracker {
             .values()
             .rev()
             .flatten()
-            .filter(|it| it.address.is_ipv4())
-            .min_by_key(|it| {
-                let name = it.name.to_string();
-                (!self.preferred.contains(&name), it.name.label_count(), name)
+            .filter(|record| record.address.is_ipv4())
+            .min_by_key(|record| {
+                let name = record.name.to_string();
+                (
+                    !self.preferred.contains(&name),
+                    record.name.label_count(),
+                    name,
+                )
             })?;
         Some((
             first.clone(),

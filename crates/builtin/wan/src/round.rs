@@ -109,9 +109,10 @@ async fn over_http(server: &WanDiscoveryServer, address: SocketAddr) -> io::Resu
 /// Parses a body that is a bare address, JSON with a field `ip`, or text with exactly one line
 /// `ip=ADDRESS`. The body is never searched for digits, because an error page may contain any.
 fn address_in(body: &[u8]) -> Option<IpAddr> {
-    let text = str::from_utf8(body)
-        .ok()
-        .filter(|_| body.len() <= MAX_BODY)?;
+    if body.len() > MAX_BODY {
+        return None;
+    }
+    let text = str::from_utf8(body).ok()?;
     if let Ok(json) = serde_json::from_slice::<Value>(body) {
         return json.get("ip")?.as_str()?.parse().ok();
     }

@@ -151,7 +151,7 @@ impl WanMonitor {
             };
             let next = families
                 .iter()
-                .filter_map(|it| Some(it.candidate?.1))
+                .filter_map(|family| Some(family.candidate?.1))
                 .fold(began + pause, Instant::min);
             sleep_until(next).await;
         }
@@ -165,7 +165,8 @@ impl WanMonitor {
         settings: &WanDiscoverySettings,
         began: Instant,
     ) {
-        let (mut state, metrics) = (self.0.state.lock(), self.metrics());
+        let mut state = self.0.state.lock();
+        let metrics = self.metrics();
         if state
             .task
             .as_ref()
