@@ -32,11 +32,12 @@ pub fn usual_domain(household: &Household) -> Option<Name> {
 /// none if a full name has the same address.
 pub(crate) fn rows(household: &Household) -> Vec<RecordRow> {
     let is_full_name = |name: &Name| name.label_count() > 1 && !name.is_wildcard();
-    let full_names = household
+    let with_full_name: BTreeSet<_> = household
         .records()
         .iter()
-        .filter(|records| is_full_name(&records.name));
-    let with_full_name: BTreeSet<_> = full_names.flat_map(|records| records.addresses()).collect();
+        .filter(|records| is_full_name(&records.name))
+        .flat_map(|records| records.addresses())
+        .collect();
     let mut rows = Vec::new();
     for records in household.records() {
         let name = &records.name;
@@ -85,8 +86,8 @@ mod tests {
             Ok::<_, SettingsError>(())
         });
         update.await.unwrap();
-        let rows = rows(&Household::of(&settings.snapshot(), now()));
-        let rows = rows
+        let records = rows(&Household::of(&settings.snapshot(), now()));
+        let rows = records
             .iter()
             .map(|row| format!("{} {}", row.owner, row.rdata.rtype()));
         let expected = [

@@ -57,16 +57,12 @@ impl CustomRecordSource {
                 };
                 if rows != current {
                     current.clone_from(&rows);
-                    let source = RecordSource::Custom;
-                    publish(
-                        &table,
-                        SourceRecordsUpdate {
-                            layer,
-                            source,
-                            rows,
-                        },
-                    )
-                    .await;
+                    let update = SourceRecordsUpdate {
+                        layer,
+                        source: RecordSource::Custom,
+                        rows,
+                    };
+                    publish(&table, update).await;
                 }
                 served.send_replace(version);
                 let reached = match is_open {
@@ -74,10 +70,12 @@ impl CustomRecordSource {
                     false => LoadState::Partial,
                 };
                 reached.announce(&state);
+
+                let wake_at = next_end.unwrap_or_else(now);
                 tokio::select! {
                     Ok(()) = snapshots.changed() => {}
                     Ok(()) = opened.changed() => {}
-                    () = sleep_until(next_end.unwrap_or_else(now).into()), if next_end.is_some() => {}
+                    () = sleep_until(wake_at.into()), if next_end.is_some() => {}
                     else => return,
                 }
             }
