@@ -111,8 +111,9 @@ impl RuntimeServerBlock {
     /// forces a decision on whether the fast path may skip it.
     pub fn new(mut parts: ServerBlockComponents) -> Self {
         // Drop a UDP size limit that equals the default, so that it does not disable the fast path.
-        let has_effect = |filter: &Arc<dyn QueryFilter>| filter.udp_limit() != Some(UDP_PAYLOAD);
-        parts.query_filters.retain(has_effect);
+        parts
+            .query_filters
+            .retain(|filter| filter.udp_limit() != Some(UDP_PAYLOAD));
         let ServerBlockComponents {
             view,
             query_filters,
@@ -229,10 +230,10 @@ impl RuntimeServerBlock {
     /// transfers.
     pub(crate) fn transfer_handler_for(&self, query: &Query<'_>) -> Option<&Arc<TransferHandler>> {
         let is_transfer = matches!(query.qtype, Rtype::AXFR | Rtype::IXFR);
-        self.parts
-            .transfers
-            .as_ref()
-            .filter(|_| is_transfer && query.qclass == Class::IN)
+        if !is_transfer || query.qclass != Class::IN {
+            return None;
+        }
+        self.parts.transfers.as_ref()
     }
 
     pub(crate) fn query_timeout(&self) -> Option<Duration> {
@@ -430,8 +431,9 @@ impl RuntimeServerBlock {
         };
         let is_self = |block: &Self| std::ptr::eq(block, self);
         let accepts = |block: &Self| is_self(block) || block.view().matches_all();
-        let found = routes.closest(&name.into(), qtype, None, accepts);
-        found.is_some_and(|(_, block)| is_self(block))
+        routes
+            .closest(&name.into(), qtype, None, accepts)
+            .is_some_and(|(_, block)| is_self(block))
     }
 
     /// Returns whether the block has a resolver, which determines the RA flag.

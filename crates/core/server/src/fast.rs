@@ -300,11 +300,12 @@ impl<'a> FastPathContext<'a> {
         block: &RuntimeServerBlock,
         out: &mut Vec<u8>,
     ) -> Option<TableLookupResult> {
-        let ParsedQuery { query, qname, .. } = read;
-        let start = out.len();
         if self.ttl_limit(read, block, AnswerKind::Zone) < u32::MAX {
             return Some(TableLookupResult::Fallback);
         }
+
+        let ParsedQuery { query, qname, .. } = read;
+        let start = out.len();
         let simple = SimpleStageQuery {
             query,
             qname,

@@ -158,14 +158,13 @@ impl LocalRecordLayer {
         if self.custom.is_some() {
             return !entries.has(self.layer) && layers.iter().any(|other| entries.has(other.layer));
         }
-        layers
-            .last()
-            .filter(|last| last.is_derived)
-            .is_some_and(|last| {
-                last.layer != self.layer
-                    && entries.has(last.layer)
-                    && (!entries.has(self.layer) || entries.is_superseded(self.layer, last.layer))
-            })
+        let Some(derived) = layers.last().filter(|last| last.is_derived) else {
+            return false;
+        };
+        if derived.layer == self.layer || !entries.has(derived.layer) {
+            return false;
+        }
+        !entries.has(self.layer) || entries.is_superseded(self.layer, derived.layer)
     }
 
     /// Returns whether every client gets all records of the RRset `set`, so that no selection by
@@ -365,8 +364,8 @@ fn service_host_layer<'a>(
         return None;
     }
     layers.iter().find(|layer| {
-        let knows = || !is_unknown(&layer.find(snapshot, snapshot.find(name), name, qtype));
-        layer.serves(qname, qtype) && knows()
+        layer.serves(qname, qtype)
+            && !is_unknown(&layer.find(snapshot, snapshot.find(name), name, qtype))
     })
 }
 

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use portolan_forward::{Question, Resolver};
 use portolan_proto::{
-    DecodedReply, ExtendedDnsError, Flags, Message, Query, Rcode, ResponseHeader, ResponseWriter,
-    append_options,
+    DecodedReply, Flags, Message, Query, Rcode, ResponseHeader, ResponseWriter, append_options,
 };
 use portolan_table::TableSnapshot;
 
@@ -306,7 +305,7 @@ pub(crate) fn finish(
     let may_change = !reverts.is_empty()
         || out.len() > params.limit
         || block.filters_response(&received.request(query))
-        || block.access().is_some() && AccessRules::may_apply(out, query.qtype);
+        || (block.access().is_some() && AccessRules::may_apply(out, query.qtype));
     if may_change && outcome.rcode.is_some() {
         let ede = outcome.extended_error();
         let params = ResponseParams { ede, ..params };
@@ -350,6 +349,7 @@ fn postprocess(
     for filter in block.response_filters() {
         filter.finish(request, &mut message);
     }
+
     let flags = message.flags();
     let head = ResponseHeader {
         rcode: message.rcode(),
@@ -357,11 +357,13 @@ fn postprocess(
         recursion_available: flags.has(Flags::RECURSION_AVAILABLE),
         authentic_data: flags.has(Flags::AUTHENTIC_DATA),
     };
-    let ede = message.ede().filter(|_| params.ede.is_none());
-    let params = ede.map_or(*params, |ede: ExtendedDnsError| params.with_ede(ede, ""));
-    let limit = params.limit;
+    let params = match message.ede() {
+        Some(ede) if params.ede.is_none() => params.with_ede(ede, ""),
+        _ => *params,
+    };
     let edns = params.edns();
-    ResponseWriter::relay(out, request.query, head, &message, limit, &edns);
+    ResponseWriter::relay(out, request.query, head, &message, params.limit, &edns);
+
     if let Some([f0, f1]) = out.get(FLAGS_RANGE) {
         let flags = Flags(u16::from_be_bytes([*f0, *f1]));
         let changed = block

@@ -240,10 +240,10 @@ impl Server {
     pub fn trace(&self, request: &QueryTraceRequest, to: Option<ListenAddr>) -> Option<QueryTrace> {
         let (listener, routing) = {
             let listeners = self.listeners.lock();
-            let found = listeners
+            let (addr, listener) = listeners
                 .iter()
                 .find(|(addr, _)| to.is_none_or(|to| **addr == to))?;
-            (*found.0, found.1.routing.load_full())
+            (*addr, listener.routing.load_full())
         };
         Some(trace::trace(
             &self.shared.table,
@@ -349,8 +349,13 @@ impl Server {
                 let report = |error: &std::io::Error| {
                     let problem = problems::listener_failed(addr, "a UDP worker", error);
                     reporter.raise_with(problem, |problem| {
-                        let (problem, hint) = (problem.kind.code, &problem.remedy);
-                        tracing::error!(%addr, %error, problem, hint, "cannot start a UDP worker");
+                        tracing::error!(
+                            %addr,
+                            %error,
+                            problem = problem.kind.code,
+                            hint = problem.remedy,
+                            "cannot start a UDP worker"
+                        );
                     });
                 };
                 started.inspect_err(report).ok()
@@ -446,10 +451,12 @@ impl ActiveListener {
     fn shut_down(&self) {
         self.stop.cancel();
         // Duplicates share their mode, and the workers of the next listener must block.
-        for socket in self.sockets.iter().filter(|_| !self.is_udp_inherited) {
-            // A worker checks for the stop when it finds nothing to read. With a blocking socket
-            // and constant traffic, that would never happen.
-            drop(socket.set_nonblocking(true));
+        if !self.is_udp_inherited {
+            for socket in &self.sockets {
+                // A worker checks for the stop when it finds nothing to read. With a blocking
+                // socket and constant traffic, that would never happen.
+                drop(socket.set_nonblocking(true));
+            }
         }
         if let Some(event) = &self.stop_event {
             // This fails only if the counter overflows.

@@ -127,16 +127,18 @@ impl QueryTrace {
         self.result = parse_result(out);
         self.error = recorder.failure();
         let upstream = recorder.upstream();
-        let mut stanzas = self.preview.iter().flat_map(ForwardPreview::chain);
         let has_answered = |stanza: &&ForwardPreview| {
             stanza
                 .upstreams
                 .iter()
-                .map(|it| &it.address)
-                .any(|address| Some(address) == upstream.as_ref())
+                .any(|status| Some(&status.address) == upstream.as_ref())
         };
-        self.answering_stanza = stanzas.find(has_answered).map(|it| it.stanza);
-        drop(stanzas);
+        self.answering_stanza = self
+            .preview
+            .iter()
+            .flat_map(ForwardPreview::chain)
+            .find(has_answered)
+            .map(|preview| preview.stanza);
         self.record_blocked(recorder.blocked());
         self
     }
@@ -239,8 +241,9 @@ fn trace_over(
         Pending(pending) => trace.record_pending(pending, &blocks, &recorder, &shared),
     }
     trace.steps = recorder.take();
-    if let Some(question) = recorder.effective_question() {
-        (trace.effective_name, trace.effective_type) = question;
+    if let Some((name, qtype)) = recorder.effective_question() {
+        trace.effective_name = name;
+        trace.effective_type = qtype;
     }
     trace.local = LocalLookupTrace::look_up(
         &trace.effective_name,

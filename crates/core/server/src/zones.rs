@@ -106,11 +106,11 @@ impl ZoneQueryStage {
     /// instead.
     fn falls_through(&self, reply: &DecodedReply, request: &DnsRequest<'_>) -> bool {
         // A negative response contains the SOA of its zone (RFC 2308 §3).
-        let soa = reply
+        reply
             .records
             .iter()
-            .find(|record| record.rtype == Rtype::SOA);
-        soa.is_some_and(|soa| self.falls_through_from(&soa.owner, &request.query.qname))
+            .find(|record| record.rtype == Rtype::SOA)
+            .is_some_and(|soa| self.falls_through_from(&soa.owner, &request.query.qname))
     }
 
     /// Returns whether `fallthrough` of the zone `apex` covers `qname`.
@@ -146,13 +146,14 @@ impl QueryStage for ZoneQueryStage {
                 let is_wanted = self.adds_name_servers
                     && !query.dnssec_ok()
                     && may_have_name_servers(query.qtype);
-                let servers = name_servers
-                    .filter(|_| is_wanted)
-                    .map(|set| AuthorityRrset {
+                let servers = match name_servers {
+                    Some(set) if is_wanted => Some(AuthorityRrset {
                         apex,
                         set,
                         ttl: set.ttl(),
-                    });
+                    }),
+                    _ => None,
+                };
                 simple::write_answer(simple, set, servers, out)
             }
             SimpleZoneLookup::Denied {
@@ -212,7 +213,8 @@ impl QueryStage for ZoneQueryStage {
         else {
             return QueryStageResult::Next;
         };
-        if let Some(signing) = self.signing.as_ref().filter(|_| !unsigned.is_empty())
+        if let Some(signing) = &self.signing
+            && !unsigned.is_empty()
             && let Some(result) = signing.sign(&mut reply, unsigned, request)
         {
             return result;

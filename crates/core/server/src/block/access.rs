@@ -84,9 +84,12 @@ impl AccessRules {
             return Some(response);
         }
         reply.flags.0 &= !Flags::AUTHENTIC_DATA;
-        let qtype = qtype.0.to_be_bytes();
-        let qclass = qclass.0.to_be_bytes();
-        let question = [qname.as_wire(), &qtype, &qclass].concat();
+        let question = [
+            qname.as_wire(),
+            &qtype.0.to_be_bytes(),
+            &qclass.0.to_be_bytes(),
+        ]
+        .concat();
         reply.to_message(&question)
     }
 
@@ -147,8 +150,8 @@ fn cname_target(reply: &DecodedReply, owner: &Name) -> Option<Name> {
     let alias = reply
         .records
         .iter()
-        .filter(|it| it.section == Section::Answer)
-        .find(|it| it.rtype == Rtype::CNAME && it.owner == *owner)?;
+        .filter(|record| record.section == Section::Answer)
+        .find(|record| record.rtype == Rtype::CNAME && record.owner == *owner)?;
     Name::from_wire(&alias.rdata).ok()
 }
 

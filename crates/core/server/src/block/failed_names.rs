@@ -56,8 +56,10 @@ impl FailedNameLog {
     /// Counts a failed query, unless that would mean waiting for another thread.
     #[cold]
     pub(crate) fn count(&self, event: &QueryEvent<'_>) {
-        let names = self.0.try_lock();
-        let Some(mut names) = names.filter(|_| matches!(event.plugin, "forward" | "cache")) else {
+        if !matches!(event.plugin, "forward" | "cache") {
+            return;
+        }
+        let Some(mut names) = self.0.try_lock() else {
             return;
         };
         let failed = FailedDomain {

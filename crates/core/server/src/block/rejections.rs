@@ -40,8 +40,8 @@ pub(crate) fn not_implemented(zone: &Name) -> Problem {
     unknown_zone(zone)
         .with_detail("This server has no dynupdate directive, and does not pass updates on.")
         .with_remedy(format!(
-            "Send the updates to the zone's primary. Only if the zone has none, add dynupdate for it, \
-             which hides the names that other servers have there{CorefileAdvice}."
+            "Send the updates to the zone's primary. Only if the zone has none, add dynupdate \
+             for it, which hides the names that other servers have there{CorefileAdvice}."
         ))
         .with_lifetime(LIFETIME)
 }

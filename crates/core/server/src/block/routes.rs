@@ -60,10 +60,10 @@ impl ZoneRoutes {
         let route = |position: usize| self.routes.get(position).map(|(zone, block)| (zone, block));
         let first = |is_eligible: &dyn Fn(&Name) -> bool| {
             let is_match = |(zone, block): Route<'_>| is_eligible(zone) && accepts(block);
-            route(
-                self.index
-                    .first(qname, client, |it| route(it).is_some_and(is_match))?,
-            )
+            let position = self.index.first(qname, client, |position| {
+                route(position).is_some_and(is_match)
+            })?;
+            route(position)
         };
         let is_accepted = |position| route(position).is_some_and(|(_, block)| accepts(block));
         let mut found = route(self.index.first(qname, client, is_accepted)?)?;

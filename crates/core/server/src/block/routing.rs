@@ -191,10 +191,8 @@ mod tests {
 
     #[test]
     fn of_equal_zones_the_first_answers() {
-        let (first, second) = (
-            Arc::new(RuntimeServerBlock::new(block(Vec::new()))),
-            Arc::new(RuntimeServerBlock::new(block(Vec::new()))),
-        );
+        let first = Arc::new(RuntimeServerBlock::new(block(Vec::new())));
+        let second = Arc::new(RuntimeServerBlock::new(block(Vec::new())));
         let zones = [(Name::root(), Arc::clone(&first)), (Name::root(), second)];
         let routing = ListenerRouting::new(zones, None);
         let (_, block) = routing
@@ -218,10 +216,10 @@ mod tests {
         let blocks = blocks.map(|(zone, conditions)| {
             let conditions = conditions
                 .iter()
-                .map(|text| Expression::parse(text).unwrap());
-            let view = ViewConditions(conditions.collect());
+                .map(|text| Expression::parse(text).unwrap())
+                .collect();
             let parts = ServerBlockComponents {
-                view,
+                view: ViewConditions(conditions),
                 ..block(Vec::new())
             };
             (name(zone), Arc::new(RuntimeServerBlock::new(parts)))

@@ -24,7 +24,10 @@ use crate::{ServerBlockComponents, ServerBlockTelemetry, ServerMetrics, Transpor
 
 proptest! {
     #[test]
-    fn both_paths_give_the_same_responses_and_metrics(messages in vec(message(), 1..24), parts in parts()) {
+    fn both_paths_give_the_same_responses_and_metrics(
+        messages in vec(message(), 1..24),
+        parts in parts(),
+    ) {
         let table = test_table();
         let responder = |is_fast| PathFixture::with_parts(&table, is_fast, &parts);
         let mut fast = responder(true);
@@ -32,7 +35,8 @@ proptest! {
         let messages: Vec<&[u8]> = messages.iter().map(Vec::as_slice).collect();
         let fast_responses = fast.query_batch(&messages);
         let general_responses = general.query_batch(&messages);
-        for ((message, fast), general) in messages.iter().zip(fast_responses).zip(general_responses) {
+        let responses = fast_responses.into_iter().zip(general_responses);
+        for (message, (fast, general)) in messages.iter().zip(responses) {
             prop_assert_eq!(fast.0, general.0, "{:?}", message);
         }
         // With a query log, queries are timed individually, so the duration metrics differ.
@@ -48,11 +52,10 @@ proptest! {
         let messages: Vec<&[u8]> = messages.iter().map(Vec::as_slice).collect();
         for (message, (response, _)) in messages.iter().zip(responder.query_batch(&messages)) {
             let is_filtered = Query::read(message).is_ok_and(|query| query.qtype == Rtype::A);
-            let Some(response) = response.filter(|_| is_filtered) else {
-                continue;
-            };
-            let response = Message::parse(response).unwrap();
-            prop_assert!(response.records().next().is_none(), "{:?}", message);
+            if is_filtered && let Some(response) = response {
+                let response = Message::parse(response).unwrap();
+                prop_assert!(response.records().next().is_none(), "{:?}", message);
+            }
         }
     }
 }
@@ -194,14 +197,14 @@ impl PathFixture {
     ) -> Self {
         let registry = Registry::new();
         let families = ServerMetrics::register(&registry).unwrap();
-        let zones = [
+        let actions = [
             ("test", UnknownNameAction::NxDomain),
             ("other", UnknownNameAction::NoData),
             ("refused", UnknownNameAction::Refused),
             ("failed", UnknownNameAction::ServFail),
             ("dropped", UnknownNameAction::Drop),
         ];
-        let zones = zones.map(|(zone, unknown)| {
+        let zones = actions.map(|(zone, unknown)| {
             let first = LocalRecordLayer {
                 zones: vec![name(zone)],
                 fallthrough: Some(Fallthrough {
@@ -268,26 +271,30 @@ impl PathFixture {
             };
             // Existing buffer contents must be preserved.
             let mut out = b"before".to_vec();
-            let fast_path = read.filter(|_| self.is_fast).map(|read| {
-                batch.answer(
+            let fast_path = match read {
+                Some(read) if self.is_fast => Some(batch.answer(
                     read,
                     (message.len(), client.ip()),
                     || received,
                     tallies,
                     &mut out,
-                )
-            });
+                )),
+                _ => None,
+            };
             assert_eq!(out[..6], *b"before");
             if let Some(FastPathResult::Response) = fast_path {
                 responses.push((Some(out.split_off(6)), true));
                 continue;
             }
             assert_eq!(out, b"before");
-            let shared = &self.shared;
-            let routing = &self.routing;
-            let tallies = Some(&mut *tallies);
             match handle::handle(
-                shared, routing, &snapshot, &received, response, &mut None, tallies,
+                &self.shared,
+                &self.routing,
+                &snapshot,
+                &received,
+                response,
+                &mut None,
+                Some(&mut *tallies),
             ) {
                 MessageDisposition::Respond => responses.push((Some(response.clone()), false)),
                 MessageDisposition::NoResponse => responses.push((None, false)),

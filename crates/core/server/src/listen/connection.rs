@@ -118,10 +118,9 @@ impl ClientConnection {
         &self,
         handshake: impl Future<Output = io::Result<T>>,
     ) -> Option<T> {
-        let result = timeout(handshakes::HANDSHAKE_TIMEOUT, handshake);
         let result = self
             .close
-            .run_until_cancelled(result)
+            .run_until_cancelled(timeout(handshakes::HANDSHAKE_TIMEOUT, handshake))
             .await?
             .unwrap_or_else(|elapsed| Err(elapsed.into()));
         let client = self.client.ip();
@@ -156,7 +155,7 @@ impl ClientConnection {
     fn requested_zone(&self, message: &[u8]) -> Option<(ServedZones, Name)> {
         let query = Query::read(message)
             .ok()
-            .filter(|it| matches!(it.qtype, Rtype::AXFR | Rtype::IXFR))?;
+            .filter(|query| matches!(query.qtype, Rtype::AXFR | Rtype::IXFR))?;
         let routing = self.listener.routing.load();
         let received = self.received(message, self.client);
         let (_, block) = routing.find(&received.request(&query))?;
@@ -197,7 +196,8 @@ impl ClientConnection {
         } = &*self.listener;
         let received = self.received(message, client);
         connections.touch(self.id, received.now);
-        let (routing, snapshot) = (routing.load(), shared.table.load());
+        let routing = routing.load();
+        let snapshot = shared.table.load();
         let mut out = Vec::with_capacity(512);
         let step = handle::handle(
             shared, &routing, &snapshot, &received, &mut out, &mut None, None,
@@ -222,9 +222,10 @@ impl ClientConnection {
     /// Waits for the response to an update, which is finished and logged even if the client
     /// disconnects.
     pub(crate) async fn await_update(&self, update: Box<PendingUpdate>) -> Option<Vec<u8>> {
-        let (respond, response) = oneshot::channel();
-        let respond = |out: &[u8]| drop(respond.send(out.to_vec()));
-        self.listener.queries.spawn_update(update, respond);
+        let (sender, response) = oneshot::channel();
+        self.listener
+            .queries
+            .spawn_update(update, |out| drop(sender.send(out.to_vec())));
         response.await.ok()
     }
 

@@ -63,9 +63,11 @@ async fn run(connection: ClientConnection, stream: impl ByteStream + 'static) {
         // Poll the connection first, because its progress moves the deadline.
         biased;
         _ = &mut http => return,
-        () = session.expired() => if session.activity.lock().has_partial_head() || connection.unsent() > 0 {
-            return;
-        },
+        () = session.expired() => {
+            if session.activity.lock().has_partial_head() || connection.unsent() > 0 {
+                return;
+            }
+        }
         () = connection.close.cancelled() => {}
     }
     http.as_mut().graceful_shutdown();

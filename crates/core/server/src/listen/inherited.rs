@@ -56,37 +56,39 @@ impl InheritedSockets {
         workers: usize,
     ) -> Result<Option<ListenerSockets>, BindError> {
         let is_own = |transport, bound| owner(listeners, transport, bound) == Some(addr);
-        let udp = self
-            .udp
-            .iter()
-            .filter(|(bound, _)| is_own(Transport::Udp, *bound));
-        let tcp = self
-            .tcp
-            .iter()
-            .filter(|(bound, _)| is_own(Transport::Tcp, *bound));
         // The workers share each socket, because only the service manager could open more.
         let workers = match addr.scheme {
             ServerBlockScheme::Dns => options.count.map_or(workers, NonZeroUsize::get),
             ServerBlockScheme::Quic => 1,
             ServerBlockScheme::Https | ServerBlockScheme::Tls => 0,
         };
-        let udp = udp.flat_map(|(bound, socket)| {
-            (0..workers).map(move |_| duplicate_udp(socket, *bound, options))
-        });
-        let tcp = tcp.map(|(_, socket)| {
-            socket
-                .set_nonblocking(true)
-                .and_then(|()| socket.try_clone())
-        });
+
+        let udp = self
+            .udp
+            .iter()
+            .filter(|(bound, _)| is_own(Transport::Udp, *bound))
+            .flat_map(|(bound, socket)| {
+                (0..workers).map(move |_| duplicate_udp(socket, *bound, options))
+            })
+            .collect::<Result<_, _>>()
+            .map_err(|error| addr.error(Transport::Udp, error))?;
+        let tcp = self
+            .tcp
+            .iter()
+            .filter(|(bound, _)| is_own(Transport::Tcp, *bound))
+            .map(|(_, socket)| {
+                socket
+                    .set_nonblocking(true)
+                    .and_then(|()| socket.try_clone())
+            })
+            .collect::<Result<_, _>>()
+            .map_err(|error| addr.error(Transport::Tcp, error))?;
         let mut sockets = ListenerSockets {
-            udp: udp
-                .collect::<Result<_, _>>()
-                .map_err(|it| addr.error(Transport::Udp, it))?,
-            tcp: tcp
-                .collect::<Result<_, _>>()
-                .map_err(|it| addr.error(Transport::Tcp, it))?,
+            udp,
+            tcp,
             is_udp_inherited: true,
         };
+
         match (sockets.udp.is_empty(), sockets.tcp.is_empty()) {
             (true, true) => return Ok(None),
             (true, false) => {
@@ -105,10 +107,9 @@ impl InheritedSockets {
 
     /// Iterates over the addresses of all sockets.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
-        self.udp
-            .iter()
-            .map(|(bound, _)| *bound)
-            .chain(self.tcp.iter().map(|(bound, _)| *bound))
+        let udp = self.udp.iter().map(|(bound, _)| *bound);
+        let tcp = self.tcp.iter().map(|(bound, _)| *bound);
+        udp.chain(tcp)
     }
 
     /// Iterates over the sockets that none of `listeners` serves.

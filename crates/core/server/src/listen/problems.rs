@@ -53,5 +53,8 @@ pub(crate) fn inherited_socket_unused(transport: Transport, bound: SocketAddr) -
     let title = format!("No server block listens on the inherited socket {socket}.");
     Problem::new(INHERITED_SOCKET_UNUSED, socket, title)
         .with_detail("Queries that are sent to it get no answer.")
-        .with_remedy("Give the socket unit the same port as the server block, and the same addresses as its bind directive.")
+        .with_remedy(
+            "Give the socket unit the same port as the server block, and the same addresses as \
+             its bind directive.",
+        )
 }

@@ -98,10 +98,10 @@ impl RateLimiter {
         if !zones.is_empty() {
             for (served, directives) in blocks {
                 let own: HashSet<&Name> = directives.iter().flat_map(|it| &it.zones).collect();
-                let others = served.iter().copied().filter(|zone| {
-                    let mut enclosing = zone.ancestors();
-                    !enclosing.any(|it| own.contains(&it))
-                });
+                let others = served
+                    .iter()
+                    .copied()
+                    .filter(|zone| !zone.ancestors().any(|above| own.contains(&above)));
                 zones.extend(others.map(|zone| (zone.clone(), Arc::clone(&default))));
             }
         }
@@ -152,7 +152,8 @@ impl RateLimiter {
         };
         let network = IpNet::new(client, prefix).map_or_else(|_| client.into(), |it| it.trunc());
         let is_verified = cookie.is_some_and(|cookie| cookie.was_valid);
-        if let Some(rate) = limits.requests.filter(|_| !is_verified)
+        if !is_verified
+            && let Some(rate) = limits.requests
             && !self
                 .accounts
                 .debit(&network, rate, limits.window, received.now)

@@ -32,8 +32,12 @@ pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: std::net::Tcp
         Err(error) => {
             let problem = problems::listener_failed(listener.addr, "TCP", &error);
             reporter.raise_with(problem, |problem| {
-                let (problem, hint) = (problem.kind.code, &problem.remedy);
-                tracing::error!(%error, problem, hint, "cannot listen for TCP connections");
+                tracing::error!(
+                    %error,
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "cannot listen for TCP connections"
+                );
             });
             return listener.stop.cancelled().await;
         }

@@ -234,22 +234,29 @@ fn read_designated(words: &mut ArgumentCursor<'_>) -> Result<DdrSettings, Config
             ),
         )
     };
-    let name = rest.first().map(|token| {
-        // RFC 9462 §4: the target is neither the root nor `resolver.arpa`.
-        let is_fit = |name: &Name| {
-            !name.is_root() && !name.is_wildcard() && name.to_string() != "resolver.arpa."
-        };
-        Name::from_ascii_or_idn(&token.text)
-            .ok()
-            .filter(is_fit)
-            .filter(|_| token.text.parse::<IpAddr>().is_err())
-            .ok_or_else(|| wrong(token, "server name"))
-    });
-    let address = |token: &Token| token.text.parse().map_err(|_| wrong(token, "address"));
+    let name = rest
+        .first()
+        .map(|token| {
+            // RFC 9462 §4: the target is neither the root nor `resolver.arpa`.
+            let is_fit = |name: &Name| {
+                !name.is_root() && !name.is_wildcard() && name.to_string() != "resolver.arpa."
+            };
+            let is_address = token.text.parse::<IpAddr>().is_ok();
+            match Name::from_ascii_or_idn(&token.text) {
+                Ok(name) if is_fit(&name) && !is_address => Ok(name),
+                _ => Err(wrong(token, "server name")),
+            }
+        })
+        .transpose()?;
+    let addresses = rest
+        .iter()
+        .skip(1)
+        .map(|token| token.text.parse().map_err(|_| wrong(token, "address")))
+        .collect::<Result<_, _>>()?;
     Ok(DdrSettings {
         policy,
-        name: name.transpose()?,
-        addresses: rest.iter().skip(1).map(address).collect::<Result<_, _>>()?,
+        name,
+        addresses,
     })
 }
 

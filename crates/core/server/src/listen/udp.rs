@@ -161,8 +161,8 @@ impl UdpWorker {
     #[cold]
     fn sleep(&self) {
         if let Some(stop) = &self.stop_event {
-            let sources = [self.socket.as_fd(), stop.as_fd()];
-            let mut sources = sources.map(|source| PollFd::new(source, PollFlags::POLLIN));
+            let mut sources = [self.socket.as_fd(), stop.as_fd()]
+                .map(|source| PollFd::new(source, PollFlags::POLLIN));
             // After an error, the next read waits for its timeout.
             let _: Result<_, _> = poll(&mut sources, PollTimeout::NONE);
         }
@@ -217,14 +217,14 @@ impl UdpWorker {
                     let query = RemoteClientQuery {
                         datagram: query,
                         received: self.received(query, message, now),
-                        read: read.filter(|_| has_started),
+                        read: if has_started { read } else { None },
                     };
                     self.answer_remote(&batch, limiter, query, (response, tallies), outgoing);
                     return self.flush_if_full(&mut outgoing.outbox);
                 }
                 let received = || self.received(query, message, now);
                 let mut fast_path = FastPathResult::Fallback;
-                if let Some(read) = read.filter(|_| has_started) {
+                if has_started && let Some(read) = read {
                     outgoing.outbox.write(query.peer, query.local, |out| {
                         fast_path =
                             batch.answer(read, (message.len(), client), received, tallies, out);

@@ -50,8 +50,11 @@ impl ClientNetworks {
     /// none of them.
     pub(crate) fn select_for_client(&self, client: IpAddr, set: RrsetRef<'_>) -> Option<Rrset> {
         let addresses: Vec<IpAddr> = set.rdata().filter_map(address_from_rdata).collect();
-        let is_own = |address: &&IpAddr| self.share_network(client, **address);
-        let own: Vec<Rdata> = addresses.iter().filter(is_own).map(rdata).collect();
+        let own: Vec<Rdata> = addresses
+            .iter()
+            .filter(|address| self.share_network(client, **address))
+            .map(rdata)
+            .collect();
         if own.is_empty() || own.len() == set.len() {
             return None;
         }

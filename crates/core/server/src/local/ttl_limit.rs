@@ -73,8 +73,8 @@ pub(crate) fn ttl_limit(
         let Some(history) = snapshot.history(layer.layer) else {
             continue;
         };
-        let may_appear = history.was_local(name, has_returned) && !is_local()
-            || minds_siblings && history.is_next_to_local(name);
+        let is_missing = history.was_local(name, has_returned) && !is_local();
+        let may_appear = is_missing || (minds_siblings && history.is_next_to_local(name));
         if may_appear && layer.serves(qname, qtype) {
             limit = limit.min(layer.negative_ttl);
         }
@@ -109,9 +109,11 @@ impl AnswerKind {
     /// uses it for names that do not exist.
     #[inline]
     pub(crate) fn forwarded(response: &Message) -> Self {
-        let first = || response.records().next();
         let is_denial = response.rcode() == Rcode::NXDOMAIN
-            || first().is_none_or(|record| record.section != Section::Answer);
+            || response
+                .records()
+                .next()
+                .is_none_or(|record| record.section != Section::Answer);
         Self::Forwarded { is_denial }
     }
 }

@@ -72,11 +72,14 @@ impl WorkerMetrics {
     /// Records one UDP query for the server block that owns `metrics`.
     #[inline]
     pub(crate) fn observe(&mut self, metrics: &Arc<ServerBlockMetrics>, count: QuerySample) {
-        let is_same = |tally: &WorkerBlockMetrics| Arc::ptr_eq(&tally.metrics, metrics);
-        let index = self.0.iter().position(is_same).unwrap_or_else(|| {
-            self.0.push(WorkerBlockMetrics::new(Arc::clone(metrics)));
-            self.0.len() - 1
-        });
+        let index = self
+            .0
+            .iter()
+            .position(|tally| Arc::ptr_eq(&tally.metrics, metrics))
+            .unwrap_or_else(|| {
+                self.0.push(WorkerBlockMetrics::new(Arc::clone(metrics)));
+                self.0.len() - 1
+            });
         if let Some(tally) = self.0.get_mut(index) {
             tally.observe(count);
         }

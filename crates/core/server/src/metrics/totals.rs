@@ -99,10 +99,12 @@ impl QueryTotals {
     /// latency. Returns `None` if no queries were counted.
     pub fn p99(&self) -> Option<f64> {
         let (_, all) = *self.times.last()?;
+        if all == 0 {
+            return None;
+        }
         self.times
             .iter()
             .find(|(bound, count)| bound.is_finite() && count * 100 >= all * 99)
-            .filter(|_| all > 0)
             .map(|(bound, _)| *bound)
     }
 }

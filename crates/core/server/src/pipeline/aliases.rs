@@ -85,9 +85,10 @@ pub(crate) fn covered_type(record: &ReplyRecord) -> Rtype {
 
 /// Returns a copy of the query `message` with its name replaced by the CNAME `target`.
 pub(crate) fn query_for_target(target: &Name, message: &[u8], query: &Query<'_>) -> Vec<u8> {
-    let t = query.qtype.0.to_be_bytes();
-    let c = query.qclass.0.to_be_bytes();
-    with_question(message, query, &[target.as_wire(), &t, &c].concat())
+    let qtype = query.qtype.0.to_be_bytes();
+    let qclass = query.qclass.0.to_be_bytes();
+    let question = [target.as_wire(), &qtype, &qclass].concat();
+    with_question(message, query, &question)
 }
 
 /// Returns a copy of the query `message` with its question section replaced.
@@ -119,21 +120,22 @@ pub(crate) fn redirected(
 ) -> Option<PartialResponse> {
     let may_repeat = may_repeat && matches!(message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN);
     let mut reply = DecodedReply::from_message(message);
-    let (last, target, unchanged_alias) =
-        reply
-            .records
-            .iter_mut()
-            .enumerate()
-            .find_map(|(at, record)| {
-                let is_alias = record.section == Section::Answer && record.rtype == Rtype::CNAME;
-                let target = Name::from_wire(&record.rdata).ok().filter(|_| is_alias)?;
-                let other = redirect(reverts, &target)?;
-                if other == target {
-                    return may_repeat.then(|| (at, other, Some(record.owner.clone())));
-                }
-                record.rdata = other.as_wire().to_vec();
-                Some((at, other, None))
-            })?;
+    let first_match = reply
+        .records
+        .iter_mut()
+        .enumerate()
+        .filter(|(_, record)| record.section == Section::Answer && record.rtype == Rtype::CNAME)
+        .find_map(|(at, record)| {
+            let target = Name::from_wire(&record.rdata).ok()?;
+            let other = redirect(reverts, &target)?;
+            if other == target {
+                return may_repeat.then(|| (at, other, Some(record.owner.clone())));
+            }
+            record.rdata = other.as_wire().to_vec();
+            Some((at, other, None))
+        });
+    let (last, target, unchanged_alias) = first_match?;
+
     let rest = reply.records.split_off(last + 1);
     if let Some(alias) = unchanged_alias {
         // The signature and the wildcard proof of an unchanged record stay valid.
@@ -144,11 +146,10 @@ pub(crate) fn redirected(
         reply.records.extend(valid);
     }
     reply.rcode = Rcode::NOERROR;
-    let kind = PartialResponseKind::Alias;
     Some(PartialResponse {
         reply,
         target,
-        kind,
+        kind: PartialResponseKind::Alias,
     })
 }
 

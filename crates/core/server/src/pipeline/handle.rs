@@ -55,12 +55,13 @@ pub(crate) fn handle(
         Ok(query) => query,
         Err(error) => return handle_other(shared, routing, received, error, out),
     };
-    let block = routing.find(&received.request(&query));
-    let block = block.map(|(_, block)| block);
+    let block = routing
+        .find(&received.request(&query))
+        .map(|(_, block)| block);
     // RFC 6891 §6.1.3: only EDNS version 0 is supported, whatever the question.
     let is_supported_version = query.edns.is_none_or(|edns| edns.version == 0);
     let mut signing = None;
-    if let Some(block) = block.filter(|_| is_supported_version) {
+    if is_supported_version && let Some(block) = block {
         match signed::verify(routing, block, &query, received, out) {
             Ok(verified) => signing = verified,
             Err(outcome) => {

@@ -125,9 +125,8 @@ impl QueryLimiter {
             |waiter: &WaitingQuery| now.saturating_duration_since(waiter.since) >= self.grace;
         let mut state = self.state.lock();
         if state.client(client).total >= self.per_client {
-            let is_theirs = |waiter: &WaitingQuery| waiter.client == client;
             state
-                .evict_oldest(is_past_grace, is_theirs)
+                .evict_oldest(is_past_grace, |waiter| waiter.client == client)
                 .ok_or(QueryLimitExceeded::PerClient)?;
         }
         while state.permits.total + size > self.max_permits {

@@ -70,11 +70,16 @@ pub(crate) fn response_params<'a>(
     let tcp = matches!(received.transport, Transport::Tcp | Transport::Tls);
     // RFC 7828 §3.2.1: over TCP only, and only to a client that sent it.
     let has_option = |option| {
-        let edns = query.edns.as_ref();
-        edns.is_some_and(|edns| edns.options.find(option).is_some())
+        query
+            .edns
+            .as_ref()
+            .is_some_and(|edns| edns.options.find(option).is_some())
     };
     let keepalive = tcp && has_option(OPTION_TCP_KEEPALIVE);
-    let nsid = block.and_then(RuntimeServerBlock::nsid);
+    let nsid = match block.and_then(RuntimeServerBlock::nsid) {
+        Some(nsid) if has_option(OPTION_NSID) => Some(nsid),
+        _ => None,
+    };
     let is_compact = |block: &RuntimeServerBlock| {
         block
             .zones()
@@ -91,7 +96,7 @@ pub(crate) fn response_params<'a>(
         recursion_available: block.is_some_and(RuntimeServerBlock::recursion_available),
         tcp_keepalive: keepalive.then_some(received.tcp_idle),
         ede: None,
-        nsid: nsid.filter(|_| has_option(OPTION_NSID)),
+        nsid,
         compact_ok: query.compact_ok() && block.is_some_and(is_compact),
     }
 }

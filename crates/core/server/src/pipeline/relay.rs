@@ -44,9 +44,8 @@ pub(crate) fn write_cached(
     let message = hit.message();
     let params = hit.ede().map_or(*params, |ede| params.with_ede(ede, ""));
     let head = head(query, message);
-    let limit = params.limit;
     let message = (message, |ttl| hit.ttl(ttl).min(max_ttl));
-    ResponseWriter::relay_cached(out, query, head, message, limit, &params.edns());
+    ResponseWriter::relay_cached(out, query, head, message, params.limit, &params.edns());
     head.rcode
 }
 

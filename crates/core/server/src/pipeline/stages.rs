@@ -351,9 +351,8 @@ impl<'a> QueryStageRunner<'a> {
         };
         let params = self.params.with_optional_ede(ede.as_ref());
         let head = params.head(reply.rcode, reply.flags.has(Flags::AUTHORITATIVE));
-        let limit = params.limit;
         let edns = params.edns();
-        ResponseWriter::relay(out, self.query, head, &message, limit, &edns);
+        ResponseWriter::relay(out, self.query, head, &message, params.limit, &edns);
         QueryOutcome {
             ede: ede.map(|(ede, text)| (ede, text.into())),
             ..QueryOutcome::answered(plugin, reply.rcode)

@@ -1,6 +1,6 @@
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_expression::Expression;
-use portolan_proto::{Class, Name, Rdata, ReplyRecord, Rtype, Section};
+use portolan_proto::{Class, ExtendedDnsError, Name, Rdata, ReplyRecord, Rtype, Section};
 use proptest::prelude::*;
 
 use super::*;
@@ -38,9 +38,10 @@ impl QueryFilter for RefuseTypeFilter {
         if request.query.qtype != self.0 {
             return QueryFilterVerdict::Pass;
         }
-        let rcode = Rcode::REFUSED;
-        let ede = ExtendedDnsError::BLOCKED;
-        QueryFilterVerdict::Deny { rcode, ede }
+        QueryFilterVerdict::Deny {
+            rcode: Rcode::REFUSED,
+            ede: ExtendedDnsError::BLOCKED,
+        }
     }
 }
 

@@ -104,7 +104,9 @@ fn accepts(port: u16) -> bool {
 #[test]
 fn reconfiguration_keeps_adds_and_stops_listeners() {
     let (server, runtime) = server();
-    let [stays, ends, begins] = [free_port(), free_port(), free_port()];
+    let stays = free_port();
+    let ends = free_port();
+    let begins = free_port();
     serve(&server, &[stays, ends]);
     assert_eq!(query_port(stays).unwrap().rcode(), Rcode::NOERROR);
     assert_eq!(query_port(ends).unwrap().rcode(), Rcode::NOERROR);
@@ -121,7 +123,8 @@ fn reconfiguration_keeps_adds_and_stops_listeners() {
 #[test]
 fn a_listener_stops_although_queries_keep_coming() {
     let (server, _runtime) = server();
-    let [stays, ends] = [free_port(), free_port()];
+    let stays = free_port();
+    let ends = free_port();
     serve(&server, &[stays, ends]);
     let done = AtomicBool::new(false);
     let ended = thread::scope(|scope| {

@@ -25,7 +25,7 @@ impl QueryTrace {
         let QueryTraceResult::Response(message) = &self.result else {
             return Vec::new();
         };
-        let records = DecodedReply::from_message(message)
+        DecodedReply::from_message(message)
             .records
             .into_iter()
             .filter(|record| record.section == Section::Answer)
@@ -34,7 +34,7 @@ impl QueryTrace {
                 ttl: record.ttl,
                 rtype: record.rtype,
                 value: value_text(record.rtype, &record.rdata),
-            });
-        records.collect()
+            })
+            .collect()
     }
 }

@@ -92,7 +92,7 @@ impl TracedServerBlocks {
     ) -> Option<&Arc<RuntimeServerBlock>> {
         self.blocks
             .iter()
-            .find(|(_, it)| Arc::ptr_eq(it, copy))
+            .find(|(_, instrumented)| Arc::ptr_eq(instrumented, copy))
             .map(|(original, _)| original)
     }
 }
@@ -120,7 +120,12 @@ fn copy(block: &RuntimeServerBlock, recorder: &QueryTraceRecorder) -> RuntimeSer
     let response_filters = block
         .response_filters()
         .iter()
-        .map(|it| it.without_metrics().unwrap_or_else(|| Arc::clone(it)));
+        .map(|filter| {
+            filter
+                .without_metrics()
+                .unwrap_or_else(|| Arc::clone(filter))
+        })
+        .collect();
     RuntimeServerBlock::new(ServerBlockComponents {
         view: block.view().clone(),
         query_timeout: block.query_timeout(),
@@ -131,7 +136,7 @@ fn copy(block: &RuntimeServerBlock, recorder: &QueryTraceRecorder) -> RuntimeSer
         forward_policy: block.forward_policy().map(ForwardPolicy::without_metrics),
         resolver: block.resolver().map(Resolver::without_cache),
         late_stages: stages(block.late_stages()),
-        response_filters: response_filters.collect(),
+        response_filters,
         tsig: block.tsig().cloned(),
         // A trace does not send, fetch or change zones.
         transfers: None,

@@ -1,6 +1,6 @@
 //! The result of the local layers for a traced query.
 
-use portolan_proto::{Name, Qname, RrsetRef, Rtype};
+use portolan_proto::{Name, Qname, Rtype};
 use portolan_table::{LayerLookupResult, TableLayerId, TableSnapshot};
 
 use crate::local::{CnameChainEnd, LocalLookupResult};
@@ -68,7 +68,6 @@ impl LocalLookupTrace {
                 ),
             }
         };
-        let target = |alias: &RrsetRef<'_>| alias.target().map(Qname::to_name);
         let (decider, end, aliases) = match local::look_up(layers, snapshot, find, &qname, qtype) {
             LocalLookupResult::Known { layer, chain, end } => {
                 let end = match end {
@@ -77,7 +76,10 @@ impl LocalLookupTrace {
                     CnameChainEnd::External => TracedLookupResult::External,
                     CnameChainEnd::Loop => TracedLookupResult::Loop,
                 };
-                let aliases = chain.iter().filter_map(target).collect();
+                let aliases = chain
+                    .iter()
+                    .filter_map(|alias| alias.target().map(Qname::to_name))
+                    .collect();
                 (Some(layer.layer), Some(end), aliases)
             }
             LocalLookupResult::Unknown { layer, .. } => (Some(layer.layer), None, Vec::new()),

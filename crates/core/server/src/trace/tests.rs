@@ -90,8 +90,14 @@ fn records_are_formatted_as_in_a_zone_file() {
 proptest! {
     #[test]
     fn a_trace_gives_the_same_response_as_a_real_query(
-        first in "[a-d]|z", second in "[xyz]", qtype in prop_oneof![
-            Just(Rtype::A), Just(Rtype::AAAA), Just(Rtype::CNAME), Just(Rtype::ANY), Just(Rtype::AXFR)
+        first in "[a-d]|z",
+        second in "[xyz]",
+        qtype in prop_oneof![
+            Just(Rtype::A),
+            Just(Rtype::AAAA),
+            Just(Rtype::CNAME),
+            Just(Rtype::ANY),
+            Just(Rtype::AXFR),
         ],
     ) {
         let (table, routing) = fixture();
@@ -100,12 +106,18 @@ proptest! {
         let shared = testing::shared(Arc::clone(&table));
         let answer = testing::run_query(&shared, &routing, &qname, qtype);
         let records = |message: &Message| -> Vec<_> {
-            message.records().map(|record| (record.rtype, record.ttl, record.rdata().to_vec())).collect()
+            message
+                .records()
+                .map(|record| (record.rtype, record.ttl, record.rdata().to_vec()))
+                .collect()
         };
         let traced_response = match &trace.result {
             QueryTraceResult::Response(message) => Some((message.rcode(), records(message))),
             _ => None,
         };
-        prop_assert_eq!(traced_response, answer.map(|message| (message.rcode(), records(&message))));
+        prop_assert_eq!(
+            traced_response,
+            answer.map(|message| (message.rcode(), records(&message)))
+        );
     }
 }

@@ -40,9 +40,12 @@ impl SimpleStageQuery<'_> {
         soa: RrsetRef<'_>,
         out: &mut Vec<u8>,
     ) -> SimpleStageResult {
-        let set = soa;
-        let ttl = soa.ttl();
-        write_denial(self, rcode, AuthorityRrset { apex, set, ttl }, out)
+        let authority = AuthorityRrset {
+            apex,
+            set: soa,
+            ttl: soa.ttl(),
+        };
+        write_denial(self, rcode, authority, out)
     }
 }
 
@@ -59,17 +62,17 @@ pub(super) fn write_answer(
     let count = set.len();
     let has_order = count > 1 && is_address_type(query.qtype);
     let length = set.as_wire().len() + count * QNAME_POINTER.len();
-    if length > query.record_space(UDP_PAYLOAD) || has_order && simple.selects_addresses {
+    if length > query.record_space(UDP_PAYLOAD) || (has_order && simple.selects_addresses) {
         return SimpleStageResult::Fallback;
     }
     let start = out.len();
     if count == 1 {
         query.answer(out, simple.head, [set.as_wire()], UDP_PAYLOAD);
     } else {
-        let turn = simple
-            .rotation
-            .filter(|_| has_order)
-            .map_or(0, |it| it.next_offset(qname, query.qtype));
+        let turn = match simple.rotation {
+            Some(rotation) if has_order => rotation.next_offset(qname, query.qtype),
+            _ => 0,
+        };
         query.answer(out, simple.head, set.rotated(turn), UDP_PAYLOAD);
     }
     if let Some(servers) = name_servers {
@@ -124,10 +127,11 @@ impl AuthorityRrset<'_> {
     /// Adds the records to the response that begins at `start`, before its OPT record.
     #[inline]
     fn add_to(&self, simple: &SimpleStageQuery<'_>, start: usize, out: &mut Vec<u8>) {
-        let opt = out
-            .last_chunk::<OPT_LEN>()
-            .copied()
-            .filter(|_| simple.query.opt.is_some());
+        let opt = if simple.query.opt.is_some() {
+            out.last_chunk::<OPT_LEN>().copied()
+        } else {
+            None
+        };
         if opt.is_some() {
             out.truncate(out.len() - OPT_LEN);
         }

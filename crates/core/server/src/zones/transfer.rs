@@ -125,15 +125,18 @@ impl TransferHandler {
             return (TransferContent::Full(current), "axfr");
         }
         let journals = self.journals.load();
-        // The journal may lag slightly. Its version is good enough, because the next one has its
-        // own NOTIFY.
-        let journal = journals.get(zone.apex()).filter(|it| {
-            Arc::ptr_eq(it.zone(), zone) || is_newer(zone.soa().serial, it.zone().soa().serial)
-        });
-        // The client may have that serial from an earlier process, with other records.
-        let journal = journal.filter(|journal| {
-            journal.first_serial() != serial || self.history.has_received(zone.apex(), client)
-        });
+        let journal = journals
+            .get(zone.apex())
+            .filter(|journal| {
+                // The journal may lag slightly. Its version is good enough, because the next one
+                // has its own NOTIFY.
+                Arc::ptr_eq(journal.zone(), zone)
+                    || is_newer(zone.soa().serial, journal.zone().soa().serial)
+            })
+            .filter(|journal| {
+                // The client may have that serial from an earlier process, with other records.
+                journal.first_serial() != serial || self.history.has_received(zone.apex(), client)
+            });
         match journal.and_then(|it| Some((it.zone(), it.since(serial)?))) {
             Some((last, steps)) => (
                 TransferContent::Incremental(Arc::clone(last), steps),
@@ -221,12 +224,12 @@ mod tests {
 
     /// Returns a zone that contains only an SOA record with this serial.
     fn version(serial: u32) -> Arc<Zone> {
-        let name = "db".into();
-        let octets = format!("@ 60 SOA a b {serial} 2 3 4 5\n").into_bytes();
+        let file = InputFile {
+            name: "db".into(),
+            octets: format!("@ 60 SOA a b {serial} 2 3 4 5\n").into_bytes(),
+        };
         let apex = "example.org".parse().unwrap();
-        let loaded = Zone::read(&apex, InputFile { name, octets }, &mut |_, _| {
-            Err(String::new())
-        });
+        let loaded = Zone::read(&apex, file, &mut |_, _| Err(String::new()));
         Arc::new(loaded.unwrap().zone)
     }
 }

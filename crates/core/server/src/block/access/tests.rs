@@ -115,7 +115,10 @@ proptest! {
         root_rules in rules(),
         own_rules in prop::option::of(rules()),
     ) {
-        let next = |at: usize| Some(at + steps[at]).filter(|next| *next > at && *next < order.len());
+        let next = |at: usize| {
+            let next = at + steps[at];
+            (next > at && next < order.len()).then_some(next)
+        };
         let rows: Vec<_> = (0..order.len())
             .map(|at| (0, order[at], next(at).map_or_else(|| a(1), |next| cname(order[next]))))
             .collect();
@@ -125,7 +128,11 @@ proptest! {
         let routing = ListenerRouting::new(std::iter::once(root).chain(own), None);
         let owners = |at: usize| -> Vec<Name> {
             let response = run_query(&shared, &routing, order[at], Rtype::A);
-            response.iter().flat_map(Message::records).filter_map(|record| record.owner()).collect()
+            response
+                .iter()
+                .flat_map(Message::records)
+                .filter_map(|record| record.owner())
+                .collect()
         };
         for start in 0..order.len() {
             let expected: Vec<Name> = std::iter::successors(Some(start), |at| next(*at))

@@ -131,10 +131,11 @@ pub fn setup(
                 let file = words.expect()?;
                 words.end()?;
                 let keys = key_file::read(&scope.path(&file.text))
-                    .map_err(|error| words.error_at(file, error))?
-                    .into_iter()
-                    .map(|key| Located::new(key, &file.position));
-                tsig.keys.extend(keys);
+                    .map_err(|error| words.error_at(file, error))?;
+                tsig.keys.extend(
+                    keys.into_iter()
+                        .map(|key| Located::new(key, &file.position)),
+                );
             }
             "require" => {
                 let types = read_required(words, |text| {
@@ -171,15 +172,13 @@ fn read_secret(words: &mut ArgumentCursor<'_>) -> Result<Located<TsigKey>, Confi
             return Err(words.error_at(property, message));
         }
     };
-    let algorithm = algorithm
-        .map(|token| {
-            token
-                .text
-                .parse::<TsigAlgorithm>()
-                .map_err(|error| words.error_at(token, format!("the algorithm is {error}")))
-        })
-        .transpose()?
-        .unwrap_or_default();
+    let algorithm = match algorithm {
+        Some(token) => token
+            .text
+            .parse::<TsigAlgorithm>()
+            .map_err(|error| words.error_at(token, format!("the algorithm is {error}")))?,
+        None => TsigAlgorithm::default(),
+    };
     let key = parse_key_name(&name.text).zip(decode_secret(&secret.text));
     let Some((name, octets)) = key else {
         let message = "the key name is not a valid domain name, or its secret is not valid \

@@ -63,13 +63,15 @@ pub fn listeners_among(
             .flat_map(|target| resolve(target, interfaces, scheme, port))
             .collect()
     };
+
     let mut is_complete = true;
     for directive in bind {
         let is_resolved = |target| !resolve(std::slice::from_ref(target)).is_empty();
         is_complete &= directive.addresses.iter().all(is_resolved);
         for address in resolve(&directive.addresses) {
-            let first = || Some(bind_location(directive));
-            found.entry(address).or_insert_with(first);
+            found
+                .entry(address)
+                .or_insert_with(|| Some(bind_location(directive)));
         }
     }
     for directive in bind {
@@ -77,14 +79,17 @@ pub fn listeners_among(
             found.remove(&address);
         }
     }
+
     // A wildcard address already receives for the others of its family, and leaves them no port.
     let all: Vec<_> = found.keys().filter_map(|address| address.ip).collect();
     let is_covered = |ip: IpAddr| {
-        let is_its_wildcard =
-            |other: &IpAddr| other.is_unspecified() && other.is_ipv4() == ip.is_ipv4();
-        !ip.is_unspecified() && all.iter().any(is_its_wildcard)
+        !ip.is_unspecified()
+            && all
+                .iter()
+                .any(|other| other.is_unspecified() && other.is_ipv4() == ip.is_ipv4())
     };
     found.retain(|address, _| !address.ip.is_some_and(is_covered));
+
     match bind.first() {
         Some(first) if found.is_empty() && is_complete => {
             Err(BindResolutionError::NoAddressLeft(bind_location(first)))
@@ -118,7 +123,10 @@ fn resolve(
         BindTarget::Address {
             address,
             scope: Some(name),
-        } => Vec::from_iter(interface_index(name).map(|index| listen(*address, index))),
+        } => interface_index(name)
+            .map(|index| listen(*address, index))
+            .into_iter()
+            .collect(),
         BindTarget::Interface(name) => interfaces
             .iter()
             .filter(|own| own.interface == *name)

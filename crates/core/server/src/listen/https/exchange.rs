@@ -89,8 +89,9 @@ async fn answer(
         (MessageDisposition::Update(update), _) => connection.await_update(update).await,
         (MessageDisposition::NoResponse | MessageDisposition::Transfer(_), _) => None,
     };
-    let response = response.ok_or(StatusCode::INTERNAL_SERVER_ERROR)?;
-    Ok(padded(response, is_padded))
+    response
+        .map(|response| padded(response, is_padded))
+        .ok_or(StatusCode::INTERNAL_SERVER_ERROR)
 }
 
 /// Returns the client's address: the one in `X-Forwarded-For` if the sender is a trusted proxy, and

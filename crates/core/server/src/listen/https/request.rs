@@ -49,14 +49,18 @@ pub(crate) fn message(head: &Parts) -> Result<Option<Vec<u8>>, StatusCode> {
                 .query()
                 .unwrap_or_default()
                 .split('&')
-                .find_map(|parameter| parameter.strip_prefix("dns="));
-            text.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok())
-                .map(Some)
-                .ok_or(StatusCode::BAD_REQUEST)
+                .find_map(|parameter| parameter.strip_prefix("dns="))
+                .ok_or(StatusCode::BAD_REQUEST)?;
+            let message = URL_SAFE_NO_PAD
+                .decode(text)
+                .map_err(|_| StatusCode::BAD_REQUEST)?;
+            Ok(Some(message))
         }
         Method::POST => {
-            let media = head.headers.get(CONTENT_TYPE);
-            let media = media.and_then(|media| media.to_str().ok()?.split(';').next());
+            let media = head
+                .headers
+                .get(CONTENT_TYPE)
+                .and_then(|media| media.to_str().ok()?.split(';').next());
             match media {
                 Some(media) if media.trim().eq_ignore_ascii_case(DNS_MESSAGE) => Ok(None),
                 _ => Err(StatusCode::UNSUPPORTED_MEDIA_TYPE),
@@ -78,10 +82,10 @@ pub(crate) fn forwarded_for(headers: &HeaderMap) -> Result<Option<SocketAddr>, S
         .and_then(|list| list.rsplit(',').next())
         .unwrap_or_default()
         .trim();
+    // Falling back to the proxy's address would give an unknown client the proxy's rights.
     let address = last
         .parse::<IpAddr>()
-        .or_else(|_| last.parse().map(|it: SocketAddr| it.ip()));
-    // Falling back to the proxy's address would give an unknown client the proxy's rights.
-    let address = address.map_err(|_| StatusCode::BAD_REQUEST)?;
+        .or_else(|_| last.parse().map(|address: SocketAddr| address.ip()))
+        .map_err(|_| StatusCode::BAD_REQUEST)?;
     Ok(Some(SocketAddr::new(address.to_canonical(), 0)))
 }

@@ -38,7 +38,7 @@ impl ParsedProxyHeader {
                 let client = header
                     .proxied_address()
                     .map(|addresses| addresses.source)
-                    .map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
+                    .map(|source| SocketAddr::new(source.ip().to_canonical(), source.port()));
                 Self::Complete { length, client }
             }
             Err(Error::BufferTooShort) if octets.len() < MAX_LENGTH => Self::Incomplete,

@@ -45,11 +45,12 @@ pub fn setup(
     written: &[&RawDirective],
 ) -> Option<Located<TrustedProxies>> {
     let directive = written.first()?;
-    let mut proxies = TrustedProxies::default();
-    let mut has_allow = false;
     for directive in written {
         scope.warn_of_arguments(directive);
     }
+
+    let mut proxies = TrustedProxies::default();
+    let mut has_allow = false;
     scope.merged_properties(written, |words, _| {
         match words.current().text.as_str() {
             "allow" => {
@@ -66,6 +67,7 @@ pub fn setup(
         }
         words.end()
     });
+
     if proxies.others == ProxyHeaderPolicy::Use {
         scope
             .sink

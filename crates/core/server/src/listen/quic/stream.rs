@@ -109,11 +109,10 @@ async fn read_query(
 ) -> Result<Vec<u8>, DoqErrorCode> {
     let mut reservation = connection.reserve(ConnectionBufferKind::Unfinished, STREAM_OVERHEAD);
     let mut octets = Vec::new();
-    let cancelled = |_| DoqErrorCode::RequestCancelled;
     while let Some(chunk) = receive
         .read_chunk(usize::MAX, true)
         .await
-        .map_err(cancelled)?
+        .map_err(|_| DoqErrorCode::RequestCancelled)?
     {
         octets.extend_from_slice(&chunk.bytes);
         reservation.set(STREAM_OVERHEAD + octets.capacity());

@@ -79,11 +79,15 @@ fn digest(response: &Message) -> u64 {
     let hasher = BuildHasherDefault::<DefaultHasher>::default();
     response
         .records()
-        .filter(|it| it.section == Section::Answer)
+        .filter(|record| record.section == Section::Answer)
         .map(|record| {
             // The data of an alias or of an NSEC record can be made from the query name.
             let varies = matches!(record.rtype, Rtype::RRSIG | Rtype::NSEC | Rtype::CNAME);
-            let data = record.expanded_rdata().filter(|_| !varies);
+            let data = if varies {
+                None
+            } else {
+                record.expanded_rdata()
+            };
             hasher.hash_one((record.rtype.0, data.map(|it| it.to_ascii_lowercase())))
         })
         .fold(0, u64::wrapping_add)

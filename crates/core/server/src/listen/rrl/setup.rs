@@ -152,16 +152,12 @@ where
     T: FromStr + PartialOrd + Display,
 {
     let property = &words.current().text;
-    words
-        .expect()?
-        .text
-        .parse::<T>()
-        .ok()
-        .filter(|it| range.contains(it))
-        .ok_or_else(|| {
+    match words.expect()?.text.parse::<T>() {
+        Ok(number) if range.contains(&number) => Ok(number),
+        _ => {
             let (min, max) = range.into_inner();
-            words.error(format!(
-                "{property} must be a whole number from {min} to {max}"
-            ))
-        })
+            let message = format!("{property} must be a whole number from {min} to {max}");
+            Err(words.error(message))
+        }
+    }
 }

@@ -61,8 +61,9 @@ impl<P: PeerAddr> UdpReceiveBatch<P> {
     /// Returns the message of one query in the batch.
     #[inline]
     pub(super) fn octets(&self, query: &QueryDatagram<P>) -> &[u8] {
-        let octets = self.receiver.octets();
-        let octets = octets
+        let octets = self
+            .receiver
+            .octets()
             .get(query.start..query.start + query.length)
             .unwrap_or_default();
         // Keep only the header of an oversized query, so that the client gets FORMERR.
@@ -217,7 +218,7 @@ mod tests {
             .queries()
             .iter()
             .map(|query| inbox.octets(query))
-            .map(|o| std::str::from_utf8(o).unwrap())
+            .map(|octets| std::str::from_utf8(octets).unwrap())
             .collect()
     }
 }

@@ -22,8 +22,7 @@ pub(super) fn answer(
         Err(outcome) => (outcome, None),
         Ok(signing) => {
             let apex = query.qname.to_name();
-            let from = received.client.ip();
-            let is_accepted = notified.on_notify(&apex, from);
+            let is_accepted = notified.on_notify(&apex, received.client.ip());
             let rcode = if is_accepted {
                 Rcode::NOERROR
             } else {

@@ -596,7 +596,8 @@ fn a_query_with_a_snapshot_older_than_startup_is_retried() {
     });
     let message = query("x.test", Rtype::A);
     let ask = |received| {
-        let (snapshot, out) = (shared.table.load(), &mut Vec::new());
+        let snapshot = shared.table.load();
+        let out = &mut Vec::new();
         handle(
             &shared, &routing, &snapshot, &received, out, &mut None, None,
         )

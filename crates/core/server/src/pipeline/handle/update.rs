@@ -40,8 +40,9 @@ pub(super) fn begin(
         return reject_signed(shared, routing, received, out).ok_or(Rcode::NOTIMP);
     };
     let query = &read_envelope(state, received)?;
-    let block = routing.find(&received.request(query));
-    let block = block.map(|(_, block)| block);
+    let block = routing
+        .find(&received.request(query))
+        .map(|(_, block)| block);
     let responder = UpdateResponder {
         block: block.map(Arc::as_ref),
         hooks: block.map_or_else(|| routing.unrouted(), |block| block.hooks()),
@@ -179,8 +180,11 @@ fn check_access(
     block: &RuntimeServerBlock,
     request: &DnsRequest<'_>,
 ) -> Result<(), Box<UpdateRejection>> {
-    let filters = block.query_filters().iter();
-    for filter in filters.filter(|filter| filter.controls_access()) {
+    let filters = block
+        .query_filters()
+        .iter()
+        .filter(|filter| filter.controls_access());
+    for filter in filters {
         let rcode = match filter.check(request) {
             QueryFilterVerdict::Pass => continue,
             QueryFilterVerdict::Drop => None,

@@ -71,10 +71,10 @@ impl PendingQuery {
         let message = aliases::query_for_target(&target, &self.message, &query);
         let target_query = Query::read(&message).ok();
         let received = self.received();
-        let block_for = |query| self.block.block_for_target(&received.request(query));
-        let (Some(block), Some(target_query)) =
-            (target_query.as_ref().and_then(block_for), &target_query)
-        else {
+        let block = target_query
+            .as_ref()
+            .and_then(|query| self.block.block_for_target(&received.request(query)));
+        let (Some(block), Some(target_query)) = (block, &target_query) else {
             return with(&reply);
         };
         loop {
@@ -95,9 +95,9 @@ impl PendingQuery {
             });
             match progress {
                 Done(outcome) => {
-                    let found = Message::parse(std::mem::take(out)).ok();
-                    let Some(found) = found.filter(|_| !outcome.is_unanswered()) else {
-                        return with(&reply);
+                    let found = match Message::parse(std::mem::take(out)) {
+                        Ok(found) if !outcome.is_unanswered() => found,
+                        _ => return with(&reply),
                     };
                     let mut whole = DecodedReply::from_message(&found);
                     CnameChain::from_reply(reply).revert(&mut whole);

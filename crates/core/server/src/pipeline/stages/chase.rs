@@ -123,8 +123,10 @@ impl QueryStageRunner<'_> {
             ..*self.received
         };
         let query = Query::read(&message).ok();
-        let block_for = |query| self.block.block_for_target(&received.request(query));
-        let (Some(block), Some(query)) = (query.as_ref().and_then(block_for), &query) else {
+        let block = query
+            .as_ref()
+            .and_then(|query| self.block.block_for_target(&received.request(query)));
+        let (Some(block), Some(query)) = (block, &query) else {
             return Done(self.write(plugin, &reply, None, out));
         };
         self.has_chased.set(Arc::ptr_eq(&block, self.block));

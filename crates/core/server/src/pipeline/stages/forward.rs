@@ -67,11 +67,12 @@ impl QueryStageRunner<'_> {
             });
         }
         pass_options(question, query, self.block);
+
         // The targets of local CNAMEs belong to local names, which are never blocked.
-        let policy = self
-            .block
-            .forward_policy()
-            .filter(|_| self.received.aliases == 0 && !resolver.is_special_use(question));
+        let policy = match self.block.forward_policy() {
+            Some(_) if self.received.aliases > 0 || resolver.is_special_use(question) => None,
+            policy => policy,
+        };
         let request = self.received.request(query);
         let may_wait = !self.received.has_awaited_client;
         match policy.map(|policy| check_query(policy, &request, may_wait)) {
@@ -89,6 +90,7 @@ impl QueryStageRunner<'_> {
                 return self.await_client(&*lookup, out);
             }
         }
+
         let Some(known) = resolver.immediate_answer(question, self.received.now) else {
             return Pending(self.pending("forward"));
         };

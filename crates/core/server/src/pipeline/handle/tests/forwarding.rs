@@ -141,8 +141,9 @@ impl LookupLog for LookupCounter {
 fn summarize(message: &Message) -> (Rcode, Vec<(Rtype, String)>) {
     let records = message
         .records()
-        .map(|record| (record.rtype, record.owner().unwrap().to_string()));
-    (message.rcode(), records.collect())
+        .map(|record| (record.rtype, record.owner().unwrap().to_string()))
+        .collect();
+    (message.rcode(), records)
 }
 
 #[tokio::test]

@@ -85,8 +85,8 @@ impl UpdateListener {
             },
             ..block(Vec::new())
         };
-        let blocks = [("lan", dynamic), ("org", block(Vec::new()))];
-        let blocks = blocks.map(|(zone, it)| (name(zone), Arc::new(RuntimeServerBlock::new(it))));
+        let blocks = [("lan", dynamic), ("org", block(Vec::new()))]
+            .map(|(zone, parts)| (name(zone), Arc::new(RuntimeServerBlock::new(parts))));
         Self {
             routing: ListenerRouting::new(blocks, None),
             handler,
@@ -98,7 +98,8 @@ impl UpdateListener {
     async fn send(&self, message: &[u8]) -> Option<Vec<u8>> {
         let shared = shared(table(&[]));
         let mut out = Vec::new();
-        let (snapshot, received) = (shared.table.load(), received(message, Transport::Udp));
+        let snapshot = shared.table.load();
+        let received = received(message, Transport::Udp);
         match handle(
             &shared,
             &self.routing,

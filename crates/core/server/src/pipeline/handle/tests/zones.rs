@@ -358,7 +358,8 @@ fn a_zone_denial_is_retried_if_startup_ends_during_the_lookup() {
     let message = query("x.a.test", Rtype::A);
     let run = || {
         let received = received(&message, Transport::Udp);
-        let (snapshot, out) = (shared.table.load(), &mut Vec::new());
+        let snapshot = shared.table.load();
+        let out = &mut Vec::new();
         handle(
             &shared, &routing, &snapshot, &received, out, &mut None, None,
         )
