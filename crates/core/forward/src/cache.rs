@@ -211,12 +211,15 @@ impl ResponseCache {
         question: &Question,
         message: &Message,
     ) -> bool {
-        let keeps_positive =
-            || self.prefers_positive() && entry.kind() == CachedResponseKind::Success;
+        if !lifetime::is_refresh(message) {
+            return false;
+        }
         // A truncated response is retried over TCP, and that result decides.
-        let is_truncated = message.flags().has(Flags::TRUNCATED);
-        lifetime::is_refresh(message)
-            && (is_truncated || !keeps_positive() || lifetime::replaces_positive(message, question))
+        if message.flags().has(Flags::TRUNCATED) {
+            return true;
+        }
+        let keeps_positive = self.prefers_positive() && entry.kind() == CachedResponseKind::Success;
+        !keeps_positive || lifetime::replaces_positive(message, question)
     }
 
     /// Builds the answer from an expired entry that the upstreams have not replaced in time.

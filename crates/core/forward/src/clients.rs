@@ -233,15 +233,19 @@ mod tests {
             ),
             ("without IPv4", &["2001:db8:2::7/64"], &[]),
         ] {
-            let found = trusted_networks(&own(addresses));
-            let found: Vec<String> = found.iter().map(ToString::to_string).collect();
+            let found: Vec<String> = trusted_networks(&own(addresses))
+                .iter()
+                .map(ToString::to_string)
+                .collect();
             assert_eq!(found, expected, "{what}");
         }
     }
 
     /// Builds the addresses of one interface.
     fn own(addresses: &[&str]) -> Vec<HostInterfaceAddress> {
-        let own = |text: &&str| HostInterfaceAddress::new("eth0", text.parse().unwrap());
-        addresses.iter().map(own).collect()
+        addresses
+            .iter()
+            .map(|text| HostInterfaceAddress::new("eth0", text.parse().unwrap()))
+            .collect()
     }
 }

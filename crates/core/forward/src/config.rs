@@ -193,8 +193,9 @@ impl ForwardConfig {
             single_label::matches(name.as_wire(), Rtype::A)
                 && self.zones().any(single_label::is_zone)
         };
-        (name.is_within(&self.from) || self.merged_zone_of(name).is_some() || takes_short_name())
-            && !self.except.iter().any(excepted)
+        let is_in_zone =
+            name.is_within(&self.from) || self.merged_zone_of(name).is_some() || takes_short_name();
+        is_in_zone && !self.except.iter().any(excepted)
     }
 
     /// Returns whether `local_zones` keeps an address query for `name` from the upstreams.
@@ -209,8 +210,12 @@ impl ForwardConfig {
 
     /// Returns the closest merged zone that contains `name`, with the position of its line.
     pub fn merged_zone_of(&self, name: &Name) -> Option<&Located<Name>> {
-        let find = |zone| self.merged.binary_search_by(|it| it.value.cmp(&zone)).ok();
-        self.merged.get(name.ancestors().find_map(find)?)
+        let index = name.ancestors().find_map(|zone| {
+            self.merged
+                .binary_search_by(|merged| merged.value.cmp(&zone))
+                .ok()
+        })?;
+        self.merged.get(index)
     }
 
     /// Iterates over the zones that are forwarded: `from`, and those that were merged with it.

@@ -258,18 +258,20 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
 
     /// Returns the index of the state for `upstream`, creating the state if necessary.
     fn index_of(&mut self, upstream: &Arc<Upstream>) -> usize {
-        let is_it = |state: &WorkerUpstreamState| Arc::ptr_eq(&state.upstream, upstream);
-        self.upstreams.iter().position(is_it).unwrap_or_else(|| {
-            self.upstreams.push(WorkerUpstreamState {
-                upstream: Arc::clone(upstream),
-                idle: IdleSockets::default(),
-                invalidations: upstream.transports.invalidations(),
-                sent: VecDeque::new(),
-                unwatched: VecDeque::new(),
-                tally: WorkerUpstreamMetrics::new(upstream.transports.metrics()),
-            });
-            self.upstreams.len() - 1
-        })
+        self.upstreams
+            .iter()
+            .position(|state| Arc::ptr_eq(&state.upstream, upstream))
+            .unwrap_or_else(|| {
+                self.upstreams.push(WorkerUpstreamState {
+                    upstream: Arc::clone(upstream),
+                    idle: IdleSockets::default(),
+                    invalidations: upstream.transports.invalidations(),
+                    sent: VecDeque::new(),
+                    unwatched: VecDeque::new(),
+                    tally: WorkerUpstreamMetrics::new(upstream.transports.metrics()),
+                });
+                self.upstreams.len() - 1
+            })
     }
 
     /// Sends the query in the send buffer to `upstream`, from an idle socket or a new one. Returns
@@ -311,13 +313,15 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     /// Returns the key of an idle socket, unless it received data while idle. That data may be a
     /// spoofed response planted in advance, so the socket is closed.
     fn check_idle_socket(&mut self, idle: IdleSocketRef) -> Option<usize> {
-        let socket = self
-            .sockets
-            .get(idle.key)
-            .filter(|_| idle.is_open(&self.sockets))?;
-        let io = &socket.connected.io;
-        let room = &mut self.receive_buffer[..];
-        let received = rustix::net::recv(io, room, RecvFlags::empty());
+        if !idle.is_open(&self.sockets) {
+            return None;
+        }
+        let socket = self.sockets.get(idle.key)?;
+        let received = rustix::net::recv(
+            &socket.connected.io,
+            &mut self.receive_buffer[..],
+            RecvFlags::empty(),
+        );
         if matches!(received, Err(Errno::AGAIN)) {
             return Some(idle.key);
         }
@@ -355,9 +359,12 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             self.sockets.remove(key);
             return true;
         };
-        let io = &socket.connected.io;
-        let room = &mut self.receive_buffer[..];
-        let received = rustix::net::recv(io, room, RecvFlags::empty());
+
+        let received = rustix::net::recv(
+            &socket.connected.io,
+            &mut self.receive_buffer[..],
+            RecvFlags::empty(),
+        );
         let arrived = match received.map_err(io::Error::from) {
             Ok((length, _)) => {
                 let datagram = self.receive_buffer.get(..length).unwrap_or_default();
@@ -376,6 +383,7 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return false,
             Err(error) => Err(error),
         };
+
         let is_refusal = arrived.is_err();
         let upstream = Arc::clone(pending.inline_query.first.upstream());
         self.hand_over(key, Some(arrived), each);
@@ -414,8 +422,9 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         let index = self.index_of(upstream);
         if let Some(state) = self.upstreams.get_mut(index) {
             let metrics = upstream.transports.metrics();
-            let rcode = message.rcode();
-            state.tally.answered(metrics, rcode, idle.uses > 1, elapsed);
+            state
+                .tally
+                .answered(metrics, message.rcode(), idle.uses > 1, elapsed);
             if let Some(idle) = state
                 .idle
                 .put_back(idle, now, upstream.transports.has_room())
@@ -423,8 +432,10 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
                 close(&mut self.sockets, idle);
             }
         }
-        let question = || pending.item.question();
-        let answer = pending.inline_query.answered(question, message, elapsed);
+
+        let answer = pending
+            .inline_query
+            .answered(|| pending.item.question(), message, elapsed);
         let at = now.into_std();
         each(pending.item, InlineForwardOutcome::Answer { answer, at });
     }

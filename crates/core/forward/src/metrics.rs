@@ -216,15 +216,15 @@ impl ForwardMetrics {
     /// queries.
     pub fn loops(&self) -> Vec<(String, f64)> {
         let families = self.inner.loops.collect();
-        let loops = families
+        families
             .iter()
             .flat_map(|family| family.get_metric())
             .filter_map(|metric| {
                 let to = metric.get_label().first()?;
                 let count = metric.get_counter().get_value();
                 (count > 0.0).then(|| (to.value().to_owned(), count))
-            });
-        loops.collect()
+            })
+            .collect()
     }
 }
 

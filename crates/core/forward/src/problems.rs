@@ -134,6 +134,7 @@ pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
             "In this zone, only local and cached names resolve.",
         ),
     };
+
     let mut by_cause = BTreeMap::<_, Vec<_>>::new();
     for outage in outages {
         by_cause
@@ -141,12 +142,16 @@ pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
             .or_default()
             .push(outage);
     }
+
     let mut sentences = Vec::new();
     let mut remedies = Vec::new();
     for (common_remedy, alike) in by_cause {
         let first = alike[0];
-        let mut others: Vec<_> = alike.iter().map(|outage| &*outage.upstream).collect();
-        others.retain(|upstream| *upstream != first.upstream);
+        let others: Vec<_> = alike
+            .iter()
+            .map(|outage| &*outage.upstream)
+            .filter(|upstream| *upstream != first.upstream)
+            .collect();
         sentences.push(first.sentence());
         if others.is_empty() {
             remedies.push(&*first.remedy);
@@ -155,6 +160,7 @@ pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
             remedies.push(common_remedy);
         }
     }
+
     let problem = new(NO_UPSTREAM, &zone.to_string(), title)
         .with_detail(format!("{consequence} {}", sentences.join(" ")))
         .with_remedy(remedies.join(" "));
@@ -177,7 +183,8 @@ pub(crate) fn upstream_denies_all(address: &str) -> Problem {
     let title = format!("{} denies every name.", short(address));
     new(UPSTREAM_DENIES_ALL, address, title)
         .with_detail(
-            "It answers NXDOMAIN or 0.0.0.0 even for the root or for a.root-servers.net, and clients take that as final.",
+            "It answers NXDOMAIN or 0.0.0.0 even for the root or for a.root-servers.net, and \
+             clients take that as final.",
         )
         .with_remedy(
             "Check the filter rules and the upstreams of that server, or use another one. Then run \
@@ -256,8 +263,10 @@ pub(crate) fn forwarding_loop(address: &str) -> Problem {
         address,
         format!("{} sends queries back.", short(address)),
     )
-    .with_detail("The upstream forwards queries back to this server, so they fail with SERVFAIL. After a fix, \
-         this report ends within 5 minutes.")
+    .with_detail(
+        "The upstream forwards queries back to this server, so they fail with SERVFAIL. After a \
+         fix, this report ends within 5 minutes.",
+    )
     .with_remedy(loop_remedy(address))
 }
 

@@ -101,9 +101,13 @@ impl Question {
     /// Copies the client's EDNS options with these `codes`, to be passed upstream. All other
     /// options are dropped.
     pub fn pass_options(&mut self, query: &Query<'_>, codes: &[u16]) {
-        let options = query.edns.iter().flat_map(|edns| edns.options.iter());
+        let options = query
+            .edns
+            .iter()
+            .flat_map(|edns| edns.options.iter())
+            .filter(|(code, _)| codes.contains(code));
         let mut passed = Vec::new();
-        for (code, data) in options.filter(|(code, _)| codes.contains(code)) {
+        for (code, data) in options {
             write_option(&mut passed, code, data);
         }
         self.options = (!passed.is_empty()).then(|| passed.into());

@@ -191,7 +191,7 @@ impl Resolver {
             let result = fetcher.fetch(&shared_question, Some(origin)).await;
             let is_better = fetcher.refreshes(&stale_entry, &shared_question, &result);
             stale_entry.end_refresh(is_better, clock::now(), fetcher.recheck());
-            result.ok().filter(|_| is_better)
+            if is_better { result.ok() } else { None }
         });
         match tokio::time::timeout(self.fetcher.verify_timeout(question), attempt).await {
             Ok(Ok(Some(answer))) => return Ok(answer),

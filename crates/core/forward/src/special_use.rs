@@ -95,10 +95,8 @@ impl WithheldZones {
     ) -> Option<SpecialUseZone<'q>> {
         let name = qname.as_wire();
         let in_root = || {
-            let kind = self
-                .single_labels
-                .filter(|_| single_label::matches(name, qtype))?;
-            Some((1, kind))
+            let kind = self.single_labels?;
+            single_label::matches(name, qtype).then_some((1, kind))
         };
         let (length, kind) = self
             .zones

@@ -321,9 +321,10 @@ impl ForwardStanza {
             return None;
         }
         // If inline forwarders skipped an upstream with another transport, it would lose its turns.
-        let supports_inline =
-            |upstream: &Arc<Upstream>| upstream.transports.supports_inline(question);
-        if !upstreams.iter().all(supports_inline) {
+        if !upstreams
+            .iter()
+            .all(|upstream| upstream.transports.supports_inline(question))
+        {
             return None;
         }
         // The turn is counted once the query is sent.
@@ -456,11 +457,10 @@ impl ForwardStanza {
     pub fn states(&self) -> Vec<UpstreamStatus> {
         let upstreams = Arc::clone(self.upstreams.load().all());
         let unavailable = self.unavailable.load();
-        let unavailable = unavailable.iter().map(UpstreamStatus::unavailable);
         upstreams
             .iter()
-            .map(|it| it.state())
-            .chain(unavailable)
+            .map(|upstream| upstream.state())
+            .chain(unavailable.iter().map(UpstreamStatus::unavailable))
             .collect()
     }
 
@@ -616,8 +616,7 @@ mod tests {
             upstreams
                 .all()
                 .iter()
-                .map(|it| it.target().addr)
-                .map(|addr| addr.to_string())
+                .map(|upstream| upstream.target().addr.to_string())
                 .collect()
         };
         assert_eq!(now(), ["192.0.2.1:53", "192.0.2.9:54"]);

@@ -258,7 +258,8 @@ impl Upstream {
 
     /// Changes the upstream's health, and tells the tasks that test it and that report it.
     fn update<R>(self: &Arc<Self>, change: impl FnOnce(&mut UpstreamHealth, Instant) -> R) -> R {
-        let (mut health, now) = (self.health.lock(), Instant::now());
+        let mut health = self.health.lock();
+        let now = Instant::now();
         let condition = health.condition(now);
         let due = health.due();
         let result = change(&mut health, now);

@@ -95,12 +95,10 @@ impl CacheEntry {
 
     /// Starts counting the memory of the entry and its key in `metrics`.
     pub(super) fn count_memory(&mut self, key: &CacheKey, metrics: &CacheStoreMetrics) {
-        let key = key.as_octets().len();
-        let message = self.message.heap_sizes();
         self.memory = Some(CacheMemoryGuard::new(
             size_of::<Self>(),
-            key,
-            message,
+            key.as_octets().len(),
+            self.message.heap_sizes(),
             metrics,
         ));
     }

@@ -25,7 +25,8 @@ pub const FORM: DirectiveSyntax = DirectiveSyntax::new("cache [TTL] [ZONES...]")
         PropertySyntax::word("max_size SIZE"),
         PropertySyntax::table("prefetch AMOUNT [DURATION] [PERCENTAGE%]", PREFETCH_PARTS),
         PropertySyntax::table(
-            "serve_stale [DURATION] [immediate [REPLY_TTL [RECHECK]] | verify [TIMEOUT [REPLY_TTL [RECHECK]]]]",
+            "serve_stale [DURATION] [immediate [REPLY_TTL [RECHECK]] | \
+             verify [TIMEOUT [REPLY_TTL [RECHECK]]]]",
             SERVE_STALE_PARTS,
         ),
         PropertySyntax::word("serve_stale_policy prefer_positive"),
@@ -82,6 +83,7 @@ pub fn setup(
         &mut cache,
     );
     scope.sink.ok_or_record(arguments);
+
     let mut prefer_positive = None;
     let mut immediate_addresses = None;
     scope.properties(directive, |words, scope| {
@@ -98,6 +100,7 @@ pub fn setup(
             _ => read_property(words, scope, &mut cache),
         }
     });
+
     let (addresses_token, immediate_addresses) = immediate_addresses.unzip();
     if let Some(stale) = &mut cache.serve_stale {
         stale.prefer_positive = prefer_positive.is_some();
@@ -371,18 +374,16 @@ fn positive_ttl(
 /// Parses a duration that must be a whole number of seconds.
 fn whole_seconds(words: &ArgumentCursor<'_>, token: &Token) -> Result<u32, ConfigError> {
     let duration = words.duration_of(token, "serve_stale TTL")?;
-    u32::try_from(duration.as_secs())
-        .ok()
-        .filter(|_| duration.subsec_nanos() == 0)
-        .ok_or_else(|| {
-            words.error_at(
-                token,
-                format!(
-                    "serve_stale TTL must be a whole number of seconds: {}",
-                    token.text
-                ),
-            )
-        })
+    match u32::try_from(duration.as_secs()) {
+        Ok(seconds) if duration.subsec_nanos() == 0 => Ok(seconds),
+        _ => {
+            let message = format!(
+                "serve_stale TTL must be a whole number of seconds: {}",
+                token.text
+            );
+            Err(words.error_at(token, message))
+        }
+    }
 }
 
 /// The minimum `max_size`, in octets.

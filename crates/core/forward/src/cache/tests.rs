@@ -121,8 +121,8 @@ fn an_unvalidated_answer_to_cd_is_not_served_from_the_cache() {
     cache.store(&disabled, denied, 0.0);
     assert!(cache.hit(&disabled, 0.0).is_none());
 
-    let verified = || unverified().flags(Flags::AUTHENTIC_DATA);
-    cache.store(&disabled, verified(), 1.0);
+    let verified = unverified().flags(Flags::AUTHENTIC_DATA);
+    cache.store(&disabled, verified, 1.0);
     assert!(cache.hit(&disabled, 1.0).is_some());
     // Failures are cached regardless of validation.
     let failing = disabled.with_name(&"b.example".parse().unwrap());
@@ -203,14 +203,15 @@ fn a_denial_is_cached_for_the_lower_of_soa_ttl_and_minimum() {
 #[test]
 fn uncacheable_responses_are_not_cached() {
     type Make = fn(ReplyBuilder) -> ReplyBuilder;
-    let alias = |reply: ReplyBuilder| reply.answer(Rtype::CNAME, 60, b"\x01b\x07example\0");
     let cases: [(&str, Make); 7] = [
         ("NXDOMAIN without SOA", |r| r.rcode(Rcode::NXDOMAIN)),
         ("NODATA without SOA", |r| r),
         ("truncated", |r| r.a([192, 0, 2, 1], 60).truncated()),
         ("REFUSED", |r| r.rcode(Rcode::REFUSED)),
         ("FORMERR", |r| r.rcode(Rcode::FORMERR)),
-        ("an alias to nowhere", alias),
+        ("an alias to nowhere", |r| {
+            r.answer(Rtype::CNAME, 60, b"\x01b\x07example\0")
+        }),
         ("an address of another name", |r| {
             r.answer_of(&"x.example".parse().unwrap(), Rtype::A, 60, &[192, 0, 2, 1])
         }),
@@ -334,7 +335,6 @@ fn servfail_does_not_shadow_a_positive_answer() {
 
 #[test]
 fn a_failure_does_not_replace_a_denial() {
-    let absent = |question: &Question| reply(question).rcode(Rcode::NXDOMAIN).soa(60, 60);
     for (serve_stale, at, expected) in [
         (false, 59.0, Rcode::NXDOMAIN),
         (false, 61.0, Rcode::SERVFAIL),
@@ -346,7 +346,8 @@ fn a_failure_does_not_replace_a_denial() {
                 config.serve_stale = serve_stale.then(ServeStaleConfig::default);
             });
             let question = question("a.example");
-            cache.store(&question, absent(&question), 0.0);
+            let absent = reply(&question).rcode(Rcode::NXDOMAIN).soa(60, 60);
+            cache.store(&question, absent, 0.0);
             if is_ours {
                 cache.0.store_failure(&question, cache.at(at));
             } else {

@@ -27,8 +27,7 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         let Some(epoll) = &self.epoll else {
             return;
         };
-        let wanted = |fd| PollFd::new(fd, PollFlags::POLLIN);
-        let mut fds = [socket, epoll.0.as_fd()].map(wanted);
+        let mut fds = [socket, epoll.0.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
         // An interruption by a signal is treated like a timeout.
         let _: Result<_, _> = poll(&mut fds, self.timeout());
         self.busy = 0;
@@ -74,8 +73,9 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             .upstreams
             .iter()
             .filter_map(|state| state.sent.front())
-            .map(|sent| sent.due.saturating_duration_since(now));
-        let least = least.min().map_or(MAX_WAIT, |least| least.min(MAX_WAIT));
+            .map(|sent| sent.due.saturating_duration_since(now))
+            .min()
+            .map_or(MAX_WAIT, |least| least.min(MAX_WAIT));
         // Round up, so as not to wake before the response is late.
         u16::try_from(least.as_millis() + 1).map_or(PollTimeout::ZERO, PollTimeout::from)
     }
@@ -101,7 +101,7 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         socket.is_watched = self
             .epoll
             .as_ref()
-            .is_some_and(|it| it.add(&socket.connected.io, event).is_ok());
+            .is_some_and(|epoll| epoll.add(&socket.connected.io, event).is_ok());
         if !socket.is_watched {
             self.hand_over(key, None, each);
         }
@@ -146,12 +146,11 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
 
     /// Returns whether a socket's query has been waiting for at least [`WATCH_DELAY`].
     fn is_slow(&self, key: usize, now: Instant) -> bool {
-        let pending = self
-            .sockets
+        self.sockets
             .get(key)
             .and_then(|socket| socket.pending)
-            .and_then(|index| self.pending.get(index));
-        pending.is_some_and(|pending| now.saturating_duration_since(pending.started) >= WATCH_DELAY)
+            .and_then(|index| self.pending.get(index))
+            .is_some_and(|pending| now.saturating_duration_since(pending.started) >= WATCH_DELAY)
     }
 
     /// Reads the watched sockets that the epoll reports as readable.
@@ -170,13 +169,14 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     /// Prefetches the sockets of the first `count` events and their queries into the CPU cache, so
     /// that the memory loads overlap.
     fn prefetch(&self, count: usize) {
-        let pending = self
+        let folded = self
             .events
             .iter()
             .take(count)
             .filter_map(|event| self.sockets.get(socket_key(event)))
-            .filter_map(|socket| self.pending.get(socket.pending?));
-        black_box(pending.fold(0, |folded, it| folded ^ it.item.octets().len()));
+            .filter_map(|socket| self.pending.get(socket.pending?))
+            .fold(0, |folded, pending| folded ^ pending.item.octets().len());
+        black_box(folded);
     }
 }
 

@@ -36,8 +36,9 @@ pub(super) struct IdleSocketRef {
 impl IdleSocketRef {
     /// Returns whether the socket is still open.
     pub(super) fn is_open(&self, sockets: &Slab<InlineUpstreamSocket>) -> bool {
-        let is_it = |socket: &InlineUpstreamSocket| socket.number == self.number;
-        sockets.get(self.key).is_some_and(is_it)
+        sockets
+            .get(self.key)
+            .is_some_and(|socket| socket.number == self.number)
     }
 }
 

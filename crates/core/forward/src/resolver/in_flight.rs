@@ -248,8 +248,8 @@ impl InFlightQueryTable {
     }
 
     fn find(&mut self, hash: u64, key: &InFlightQueryKey) -> Option<&mut InFlightQueryEntry> {
-        let is_it = |&index: &usize| self.entries.get(index).is_some_and(|it| it.key == *key);
-        let index = self.indexes.find(hash, is_it).copied()?;
+        let has_key = |&index: &usize| self.entries.get(index).is_some_and(|it| it.key == *key);
+        let index = self.indexes.find(hash, has_key).copied()?;
         self.entries.get_mut(index)
     }
 
@@ -268,12 +268,12 @@ impl InFlightQueryTable {
 
     /// Removes the entry with this serial number, if it still exists.
     fn remove(&mut self, hash: u64, number: u64) -> Option<InFlightQueryEntry> {
-        let is_it = |&index: &usize| {
+        let has_number = |&index: &usize| {
             self.entries
                 .get(index)
-                .is_some_and(|it| it.number == number)
+                .is_some_and(|entry| entry.number == number)
         };
-        let (index, _) = self.indexes.find_entry(hash, is_it).ok()?.remove();
+        let (index, _) = self.indexes.find_entry(hash, has_number).ok()?.remove();
         self.entries.try_remove(index)
     }
 }
@@ -388,13 +388,13 @@ fn key(question: &Question) -> InFlightQueryKey {
         question.recursion_desired,
         question.transport == Transport::Tcp,
     ];
-    let flags = flags
+    let flag_bits = flags
         .iter()
         .fold(0, |octet, &is_set| octet << 1 | u8::from(is_set));
     let [t0, t1] = question.qtype.0.to_be_bytes();
     let [c0, c1] = question.qclass.0.to_be_bytes();
     let mut key = InFlightQueryKey::from_slice(question.qname.as_wire());
-    key.extend_from_slice(&[t0, t1, c0, c1, flags, question.stanza_limit_bits()]);
+    key.extend_from_slice(&[t0, t1, c0, c1, flag_bits, question.stanza_limit_bits()]);
     key.extend_from_slice(question.options.as_deref().unwrap_or_default());
     key
 }
@@ -435,8 +435,11 @@ mod tests {
         let shared_timer = shared_timer.try_recv().unwrap();
         assert_eq!(shared_timer.due(), None);
         for (seconds, least) in [(3, 3), (1, 1), (2, 1)] {
-            let loop_check_delay = || Duration::from_secs(seconds);
-            let timer = in_flight.join(&question, loop_check_delay, |_| std::future::pending());
+            let timer = in_flight.join(
+                &question,
+                || Duration::from_secs(seconds),
+                |_| std::future::pending(),
+            );
             assert!(timer.now_or_never().is_none());
             assert_eq!(shared_timer.due(), Some(Duration::from_secs(least)));
         }

@@ -58,9 +58,10 @@ impl Resolver {
         };
         let mut matching = std::iter::successors(Some(first), following);
         // A special-use name skips the directives that do not forward it.
-        let usable = self.fetcher.usable_stanzas(question);
-        let mut usable: Vec<_> = usable
-            .filter_map(|usable| matching.find(|(_, it)| Arc::ptr_eq(usable, it)))
+        let mut usable: Vec<_> = self
+            .fetcher
+            .usable_stanzas(question)
+            .filter_map(|usable| matching.find(|(_, stanza)| Arc::ptr_eq(usable, stanza)))
             .collect();
         if usable.is_empty() {
             usable.push(first);

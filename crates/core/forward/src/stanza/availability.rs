@@ -73,9 +73,10 @@ impl ForwardStanza {
     /// Returns whether an upstream fails with a response code that `next` names.
     pub(super) fn passes_its_errors_on(&self) -> bool {
         self.upstreams.load().all().iter().any(|upstream| {
-            let (cause, _) = upstream.failure();
-            upstream.condition().is_failing()
-                && matches!(cause, Some(ExchangeErrorKind::ServerFailure(rcode)) if self.config.next.contains(&rcode))
+            let (Some(ExchangeErrorKind::ServerFailure(rcode)), _) = upstream.failure() else {
+                return false;
+            };
+            upstream.condition().is_failing() && self.config.next.contains(&rcode)
         })
     }
 }

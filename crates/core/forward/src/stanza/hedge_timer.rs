@@ -34,12 +34,15 @@ impl HedgeTimer {
         if is_repeat && transport == Transport::Tcp {
             delay = delay.at_least(MIN_TCP_REPEAT_DELAY);
         }
-        Self {
-            probe_at: round_trip
-                .filter(|_| transport == Transport::Udp)
+        let probe_at = match transport {
+            Transport::Udp => round_trip
                 .map(overdue)
                 .filter(|&overdue| overdue < delay.usual)
                 .map(|overdue| at + overdue),
+            Transport::Tcp => None,
+        };
+        Self {
+            probe_at,
             hedge_at: at + delay.usual,
             hedge_by: at + delay.longest,
         }

@@ -204,11 +204,14 @@ fn inherit(
         .iter()
         .flat_map(|old| old.upstreams.load().all().to_vec())
         .collect();
-    let create = |target| Upstream::new(target, &forward.settings, &old_upstreams);
-    let upstreams = targets(origins).into_iter().take(MAX_UPSTREAMS).map(create);
+    let upstreams = targets(origins)
+        .into_iter()
+        .take(MAX_UPSTREAMS)
+        .map(|target| Upstream::new(target, &forward.settings, &old_upstreams))
+        .collect();
     forward
         .upstreams
-        .store(Arc::new(UpstreamSet::new(upstreams.collect())));
+        .store(Arc::new(UpstreamSet::new(upstreams)));
 }
 
 /// Returns the upstreams that a client's query for `name` would reach, by stanza. Upstreams that
@@ -218,8 +221,11 @@ fn inherit(
 fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<Upstream>>> {
     let qname = Qname::from(name);
     let mut found = Vec::new();
-    let stanzas = block.iter().filter_map(Weak::upgrade);
-    for stanza in stanzas.filter(|it| it.claims(&qname)) {
+    let stanzas = block
+        .iter()
+        .filter_map(Weak::upgrade)
+        .filter(|stanza| stanza.claims(&qname));
+    for stanza in stanzas {
         let is_in_block =
             stanza.zones.is_empty() || stanza.zones.iter().any(|it| name.is_within(it));
         let is_answered_here = stanza.withholds(&qname, Rtype::A).is_some();
@@ -270,8 +276,11 @@ mod tests {
             ("unbound", &[router]),
             ("localhost", &[]),
         ] {
-            let found = lookup_upstreams(&block, &name.parse().unwrap()).concat();
-            let found: Vec<_> = found.iter().map(|it| it.target().addr).collect();
+            let found: Vec<_> = lookup_upstreams(&block, &name.parse().unwrap())
+                .concat()
+                .iter()
+                .map(|upstream| upstream.target().addr)
+                .collect();
             assert_eq!(found, expected, "{name}");
         }
     }

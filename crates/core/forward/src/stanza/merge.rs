@@ -60,16 +60,18 @@ pub(super) fn merge_lines(lines: Vec<Located<ForwardConfig>>) -> Vec<Located<For
                 && group.is_shadowed == is_shadowed
                 && group.settings == line
         };
-        let position = groups
+        let joinable = groups
             .iter()
             .enumerate()
             .skip(overlapping.unwrap_or(0))
             .rev()
             .take(MAX_COMPARED_GROUPS)
-            .find(may_join)
-            .map(|(position, _)| position)
-            .filter(|_| !from.is_root())
-            .unwrap_or(groups.len());
+            .find(may_join);
+        let position = match joinable {
+            Some((position, _)) if !from.is_root() => position,
+            _ => groups.len(),
+        };
+
         let own = last.entry(from.clone()).or_default();
         own.exact = Some(position);
         own.takes_all_names |= takes_all_names(&line);
@@ -141,7 +143,7 @@ mod tests {
     /// Returns a list that alternates between two upstreams.
     fn list(length: u16) -> Vec<Located<ForwardConfig>> {
         (0..length)
-            .map(|it| line(&format!("zone{it}.test"), 1 + it % 2))
+            .map(|number| line(&format!("zone{number}.test"), 1 + number % 2))
             .collect()
     }
 

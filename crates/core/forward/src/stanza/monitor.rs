@@ -86,8 +86,8 @@ impl UpstreamProblemMonitor {
         self.reporter.replace(problems::UPSTREAM_DEGRADED, degraded);
         let denying = upstreams
             .iter()
-            .filter(|it| it.condition() == UpstreamCondition::DeniesAll)
-            .map(|it| problems::upstream_denies_all(it.label()));
+            .filter(|upstream| upstream.condition() == UpstreamCondition::DeniesAll)
+            .map(|upstream| problems::upstream_denies_all(upstream.label()));
         self.reporter
             .replace(problems::UPSTREAM_DENIES_ALL, denying);
         self.report_loops(upstreams);
@@ -120,7 +120,14 @@ impl UpstreamProblemMonitor {
                 remedy,
                 ..
             } = outage;
-            tracing::warn!(plugin = "forward", to = %upstream, cause, problem = kind.code, hint = remedy, "upstream is down");
+            tracing::warn!(
+                plugin = "forward",
+                to = %upstream,
+                cause,
+                problem = kind.code,
+                hint = remedy,
+                "upstream is down"
+            );
         }
         for upstream in upstreams.iter().map(|it| &**it.label()) {
             if before.contains(upstream) && !self.down.contains(upstream) {
@@ -132,19 +139,22 @@ impl UpstreamProblemMonitor {
             self.reporter.supersede(problems::UPSTREAM_FAILS);
         }
         // Each upstream has its line above, whichever of the two problems it belongs to.
-        let partial = outages
+        let partial_outages: &[UpstreamOutage] = if is_total { &[] } else { &outages };
+        let partial = partial_outages
             .iter()
-            .filter(|_| !is_total)
             .map(|outage| self.scoped(problems::upstream_fails(outage)));
         self.reporter
             .replace_with(problems::UPSTREAM_FAILS, partial, |_| {});
 
         outages.extend(stanza.unavailable.load().iter().cloned());
-        let total = self
-            .zones
+        let failing_zones: &[Name] = if is_total && !outages.is_empty() {
+            &self.zones
+        } else {
+            &[]
+        };
+        let total = failing_zones
             .iter()
             .take(MAX_ZONES)
-            .filter(|_| is_total && !outages.is_empty())
             .map(|zone| problems::no_upstream(zone, &outages));
         self.reporter.replace(problems::NO_UPSTREAM, total);
     }
@@ -152,7 +162,7 @@ impl UpstreamProblemMonitor {
     fn report_tcp(&self, upstreams: &[Arc<Upstream>]) {
         let failures = upstreams
             .iter()
-            .filter(|it| !self.down.contains(&**it.label()))
+            .filter(|upstream| !self.down.contains(&**upstream.label()))
             .filter_map(|upstream| {
                 let cause = upstream.inspect(|health, now| health.transport.tcp_error(now))?;
                 Some(self.scoped(problems::upstream_tcp_fails(upstream.label(), &cause)))
@@ -164,8 +174,8 @@ impl UpstreamProblemMonitor {
     fn report_loops(&self, upstreams: &[Arc<Upstream>]) {
         let loops = upstreams
             .iter()
-            .filter(|it| it.inspect(UpstreamHealth::has_looped))
-            .map(|it| self.scoped(problems::forwarding_loop(it.label())));
+            .filter(|upstream| upstream.inspect(UpstreamHealth::has_looped))
+            .map(|upstream| self.scoped(problems::forwarding_loop(upstream.label())));
         self.reporter
             .replace_with(problems::LOOP, loops, |problem| {
                 tracing::warn!(
@@ -224,7 +234,9 @@ impl UpstreamProblemMonitor {
                 &line,
             ))
         });
-        let [all, stray] = [problems::ALL_CLIENTS_REFUSED, problems::CLIENT_REFUSED];
+
+        let all = problems::ALL_CLIENTS_REFUSED;
+        let stray = problems::CLIENT_REFUSED;
         let of_kind = |kind| problem.clone().filter(|problem| problem.kind == kind);
         // The remedy changes with each client, and the server logs clients within its own limit.
         let is_raised = self

@@ -115,8 +115,8 @@ impl UpstreamAddressSource {
     pub(crate) fn outage(&self) -> Option<UpstreamOutage> {
         match self {
             Self::Host(host) if host.addrs.is_empty() => {
-                let via = host.protection.via();
                 let reason = host.error.as_ref()?;
+                let via = host.protection.via();
                 Some(UpstreamOutage::for_host(&host.name, host.port, via, reason))
             }
             Self::File(followed) if followed.addrs.is_empty() => followed.outage.clone(),
@@ -207,7 +207,7 @@ pub(crate) fn report(
     let scoped = |problem| problems::within(problem, zones);
     let unresolved = origins
         .iter()
-        .filter(|it| it.awaits_look_up())
+        .filter(|origin| origin.awaits_look_up())
         .filter_map(UpstreamAddressSource::outage)
         .map(|outage| scoped(problems::upstream_unresolved(&outage)));
     reporter.replace(problems::UPSTREAM_UNRESOLVED, unresolved);
@@ -217,10 +217,9 @@ pub(crate) fn report(
         let UpstreamAddressSource::File(file) = origin else {
             continue;
         };
-        let skipped = file.skipped.iter();
-        lines.extend(
-            skipped.map(|(line, server)| problems::bad_upstream_line(&file.path, *line, server)),
-        );
+        for (line, server) in &file.skipped {
+            lines.push(problems::bad_upstream_line(&file.path, *line, server));
+        }
         let Some(outage) = &file.outage else {
             reporter.clear(problems::BAD_UPSTREAM_FILE, &file.path.to_string_lossy());
             continue;

@@ -211,7 +211,10 @@ impl UpstreamAttemptPlan {
 fn is_second_much_faster(order: &[usize], candidates: &[UpstreamCandidate]) -> bool {
     let round_trip = |position: usize| {
         let candidate = candidates.get(*order.get(position)?)?;
-        candidate.round_trip.filter(|_| candidate.condition.works())
+        if !candidate.condition.works() {
+            return None;
+        }
+        candidate.round_trip
     };
     round_trip(0)
         .zip(round_trip(1))

@@ -79,7 +79,8 @@ impl FailureSample {
         let sent = counts.sent.saturating_sub(self.start.sent);
         if sent >= SAMPLE_SIZE {
             let failed = (counts.failed - self.start.failed).min(sent);
-            (self.start, self.last) = (counts, QueryCounts { sent, failed });
+            self.start = counts;
+            self.last = QueryCounts { sent, failed };
         }
         self.last
     }

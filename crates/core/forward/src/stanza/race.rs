@@ -182,7 +182,9 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
                 }
                 () = tokio::time::sleep_until(wake) => {
                     if wake >= self.deadline {
-                        attempts.fallback.error = attempts.fallback.error.or_else(|| self.timeout());
+                        if attempts.fallback.error.is_none() {
+                            attempts.fallback.error = self.timeout();
+                        }
                         self.continue_late(attempts.running);
                         break;
                     }
@@ -286,8 +288,10 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         let question = Arc::clone(self.question);
         let until = self.until(at);
         attempts.running.0.push(Box::pin(async move {
-            let exchange = upstream.attempt(&question, role, options, resumed, until);
-            (number, index, exchange.await)
+            let result = upstream
+                .attempt(&question, role, options, resumed, until)
+                .await;
+            (number, index, result)
         }));
     }
 
@@ -379,11 +383,10 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         newest.upstream.probe_soon();
         // Several silent upstreams in a row must not cost the time of a probe each.
         if let Some(exclusive) = attempts.exclusive {
-            self.upstreams
-                .get(exclusive.index + 1..self.upstreams.len() - 1)
-                .into_iter()
-                .flatten()
-                .for_each(Upstream::probe_soon);
+            let between = exclusive.index + 1..self.upstreams.len() - 1;
+            for upstream in self.upstreams.get(between).unwrap_or_default() {
+                upstream.probe_soon();
+            }
         }
     }
 
@@ -424,7 +427,10 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
 
     /// Continues the attempts after the deadline, so that a late answer can be cached.
     fn continue_late(&self, mut running: RunningUpstreamAttempts) {
-        let Some(late) = self.late.clone().filter(|_| !self.may_fall_through) else {
+        if self.may_fall_through {
+            return;
+        }
+        let Some(late) = self.late.clone() else {
             return;
         };
         let Some(permit) = self.background() else {
@@ -450,8 +456,11 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
     /// Returns a permit to continue attempts in the background, unless none is free or descriptors
     /// are scarce.
     fn background(&self) -> Option<OwnedSemaphorePermit> {
-        let permit = self.hedging.background();
-        permit.filter(|_| !self.context.sockets.are_scarce())
+        let permit = self.hedging.background()?;
+        if self.context.sockets.are_scarce() {
+            return None;
+        }
+        Some(permit)
     }
 
     /// Builds the timeout error for attempts that are still running at the deadline.
@@ -560,10 +569,12 @@ impl UpstreamFallbackResult {
 /// Completes when the exclusive upstream fails a probe, or when the newest one refuses any datagram
 /// (ICMP). That shows that its process has exited, which a query that it had accepted would never reveal.
 async fn gone(newest: Option<&NewestUpstreamAttempt<'_>>, exclusive: Option<&Arc<Upstream>>) {
+    let unreachable = newest.map(|newest| newest.upstream.unreachable.notified());
+    let probe_failure = exclusive.map(|upstream| upstream.probe_failure.notified());
     tokio::select! {
         () = ready(()), if newest.is_some_and(|newest| newest.is_refused) => {}
-        Some(()) = OptionFuture::from(newest.map(|newest| newest.upstream.unreachable.notified())) => {}
-        Some(()) = OptionFuture::from(exclusive.map(|upstream| upstream.probe_failure.notified())) => {}
+        Some(()) = OptionFuture::from(unreachable) => {}
+        Some(()) = OptionFuture::from(probe_failure) => {}
         else => pending().await,
     }
 }

@@ -60,8 +60,10 @@ impl ResolvConfFile {
             Err(error) => (ResolvConf::default(), Some(error)),
         };
         self.skipped = conf.skipped.into_iter().take(MAX_SKIPPED).collect();
-        let outage = || UpstreamOutage::for_file(&self.path, error.as_ref());
-        self.outage = conf.name_servers.is_empty().then(outage);
+        self.outage = conf
+            .name_servers
+            .is_empty()
+            .then(|| UpstreamOutage::for_file(&self.path, error.as_ref()));
         conf.name_servers
     }
 }

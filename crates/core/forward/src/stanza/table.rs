@@ -34,12 +34,14 @@ impl StanzaTable {
                     .push(position);
             }
         }
-        let names = stanzas
+        let upstream_names = stanzas
             .iter()
             .flat_map(|stanza| &stanza.config.upstreams)
-            .filter_map(UpstreamConfig::host_name);
+            .filter_map(UpstreamConfig::host_name)
+            .map(|name| name.as_wire().into())
+            .collect();
         Self {
-            upstream_names: names.map(|name| name.as_wire().into()).collect(),
+            upstream_names,
             stanzas,
             positions,
             withheld_zones,
@@ -77,8 +79,8 @@ impl StanzaTable {
         let is_match =
             |position: &usize| *position >= from && !self.stanzas[*position].excepts(qname, qtype);
         let first_in = |name| {
-            let zones = self.positions.enclosing(name);
-            zones
+            self.positions
+                .enclosing(name)
                 .filter_map(|positions| positions.iter().copied().find(is_match))
                 .min()
         };

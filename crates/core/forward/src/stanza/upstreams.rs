@@ -17,9 +17,13 @@ pub(crate) struct UpstreamSet {
 
 impl UpstreamSet {
     pub(crate) fn new(all: Vec<Arc<Upstream>>) -> Self {
-        let is_private = |upstream: &&Arc<Upstream>| special_use::is_private(address(upstream));
+        let private = all
+            .iter()
+            .filter(|upstream| special_use::is_private(address(upstream)))
+            .cloned()
+            .collect();
         Self {
-            private: Arc::new(all.iter().filter(is_private).cloned().collect()),
+            private: Arc::new(private),
             all: Arc::new(all),
         }
     }
@@ -51,8 +55,9 @@ impl UpstreamSet {
 
     /// Returns whether one of the upstreams has the address `sought`.
     pub(crate) fn contains_address(&self, sought: IpAddr) -> bool {
-        let is_it = |upstream: &Arc<Upstream>| address(upstream).to_canonical() == sought;
-        self.all.iter().any(is_it)
+        self.all
+            .iter()
+            .any(|upstream| address(upstream).to_canonical() == sought)
     }
 }
 
@@ -94,10 +99,10 @@ mod tests {
             assert!(found.has_private());
             let name: Name = name.parse().unwrap();
             let qname = Qname::from(&name);
-            let found = found.for_zone(|| special_use::zone(&qname));
             let found: Vec<_> = found
+                .for_zone(|| special_use::zone(&qname))
                 .iter()
-                .map(|it| it.target().addr.to_string())
+                .map(|upstream| upstream.target().addr.to_string())
                 .collect();
             assert_eq!(found, expected, "{name}");
         }

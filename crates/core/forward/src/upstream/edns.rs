@@ -43,7 +43,10 @@ impl EdnsSupport {
         } else {
             (self.ignores.is_set(now), 1)
         };
-        !self.refuses.is_set(now) && !is_ignored && (sent < max_sent || !self.is_unconfirmed())
+        if self.refuses.is_set(now) || is_ignored {
+            return false;
+        }
+        sent < max_sent || !self.is_unconfirmed()
     }
 
     /// Returns whether EDNS support is unconfirmed, because the upstream has not sent an OPT record

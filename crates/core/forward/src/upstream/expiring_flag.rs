@@ -33,9 +33,12 @@ impl ExpiringFlag {
     /// Returns whether the flag is set and has not expired.
     pub(crate) fn is_set(&self, now: Instant) -> bool {
         let millis = self.millis.load(Ordering::Acquire);
-        let is_before =
-            |first| now.saturating_duration_since(first) < Duration::from_millis(millis);
-        millis > 0 && self.first.get().copied().is_some_and(is_before)
+        if millis == 0 {
+            return false;
+        }
+        self.first.get().is_some_and(|&first| {
+            now.saturating_duration_since(first) < Duration::from_millis(millis)
+        })
     }
 }
 

@@ -263,7 +263,8 @@ impl UpstreamHealth {
 
     /// Records a forwarding loop, which explains the failures so far.
     pub(crate) fn on_loop(&mut self, now: Instant) {
-        (self.last_loop, self.loops) = (Some(now), self.loops.saturating_add(1));
+        self.last_loop = Some(now);
+        self.loops = self.loops.saturating_add(1);
         self.streak = None;
     }
 
@@ -298,7 +299,10 @@ impl UpstreamHealth {
                 self.denies_all = self.denials > 0;
             }
             (UpstreamTest::Root, Ok(_)) => self.follow_up = Some(UpstreamTest::RootServer),
-            (UpstreamTest::RootServer, Ok(_)) => (self.denials, self.denies_all) = (0, false),
+            (UpstreamTest::RootServer, Ok(_)) => {
+                self.denials = 0;
+                self.denies_all = false;
+            }
             (_, Ok(message)) if is_usable_rcode(message.rcode()) => self.test_passed(test, now),
             (_, Ok(message)) => self.test_failed(
                 test,
@@ -404,7 +408,8 @@ impl UpstreamHealth {
     }
 
     fn count_error(&mut self, error: &ExchangeError) {
-        (self.last_error, self.errors) = (Some(error.cause.clone()), self.errors + 1);
+        self.last_error = Some(error.cause.clone());
+        self.errors += 1;
     }
 
     fn recover(&mut self, now: Instant) {
@@ -478,8 +483,10 @@ impl UpstreamHealth {
 
     /// Returns the time of the next test other than a probe. It waits while probes fail.
     fn test_due(&self) -> Option<Instant> {
-        let can_test = self.rules.max_fails > 0 && !self.probes.is_failing();
-        self.test_at.filter(|_| can_test)
+        if self.rules.max_fails == 0 || self.probes.is_failing() {
+            return None;
+        }
+        self.test_at
     }
 
     fn finding(&self) -> Option<UpstreamCondition> {
@@ -508,7 +515,8 @@ impl FailureStreak {
     }
 
     fn extend(&mut self, cause: &ExchangeErrorKind, qname: Option<&Qname>) {
-        (self.cause, self.count) = (cause.clone(), self.count + 1);
+        self.cause = cause.clone();
+        self.count += 1;
         self.lacks_a_response |= !cause.is_error_response();
         if !cause.can_depend_on_name() {
             self.transport_errors = self.transport_errors.saturating_add(1);
@@ -534,7 +542,9 @@ impl FailureStreak {
 /// Returns the last two labels of a name.
 fn domain(qname: &Qname) -> Name {
     let mut name = qname.to_name();
-    while let Some(parent) = name.parent().filter(|_| name.label_count() > 2) {
+    while name.label_count() > 2
+        && let Some(parent) = name.parent()
+    {
         name = parent;
     }
     name

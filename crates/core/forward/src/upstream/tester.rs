@@ -90,7 +90,7 @@ impl Upstream {
             other => other.err(),
         };
         let has_failed = self.update(|health, now| health.on_probe(error.as_ref(), now));
-        if let Some(error) = error.filter(|_| has_failed) {
+        if has_failed && let Some(error) = error {
             tracing::debug!(plugin = "forward", to = %self.label, %error, "probe failed");
             self.transports.metrics().probe_failed();
             self.notify_unreachable(&error);
@@ -124,7 +124,8 @@ async fn test_when_due(
             changed = due.changed() => changed.ok()?,
             () = clock::sleep_until(at.map(Instant::into_std)) => {
                 let upstream = upstream.upgrade()?;
-                if let Some(test) = upstream.update(|health, now| health.next_test(now, rand::random())) {
+                let test = upstream.update(|health, now| health.next_test(now, rand::random()));
+                if let Some(test) = test {
                     Box::pin(upstream.test(test)).await;
                 }
             }

@@ -80,8 +80,8 @@ pub(crate) async fn exchange(
         }
     };
     let read = |datagram: &[u8]| {
-        let has_other_case = || exact_case && !question.is_echoed_exactly(datagram);
-        if has_other_case() && question.is_answered_by(datagram, id) {
+        let has_other_case = exact_case && !question.is_echoed_exactly(datagram);
+        if has_other_case && question.is_answered_by(datagram, id) {
             return Some(Err(ExchangeErrorKind::CaseMismatch));
         }
         match question.read(datagram, id) {
@@ -128,9 +128,8 @@ pub(crate) async fn probe(
         question.write_query(&mut query, id, None, UpstreamProtocol::Udp);
         send(pool, &query)?
     };
-    let read = |datagram: &[u8]| response_rcode(datagram, id);
     socket
-        .receive(deadline, read)
+        .receive(deadline, |datagram| response_rcode(datagram, id))
         .await
         .map_err(|cause| failed(pool, UpstreamExchangeStep::Read, Some(socket.local), cause))
 }

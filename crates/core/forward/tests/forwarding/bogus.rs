@@ -22,8 +22,9 @@ async fn only_a_verdict_keeps_servfail_from_the_next_upstream() {
     ];
     for change in changes {
         for code in [0, 5, 6, 7, 8, 9, 10, 11, 12, 13, 22] {
-            let first = FakeUpstream::start(move |query| servfail(query, code));
-            let first = first.await.unwrap();
+            let first = FakeUpstream::start(move |query| servfail(query, code))
+                .await
+                .unwrap();
             let lax = answering().await;
             let setup = ResolverFixture::new(&[&first, &lax], |config| {
                 round_robin(config);
@@ -43,8 +44,9 @@ async fn only_a_verdict_keeps_servfail_from_the_next_upstream() {
 #[tokio::test(start_paused = true)]
 async fn next_does_not_pass_a_verdict_on() {
     for (code, expected) in [(6, Rcode::SERVFAIL), (22, Rcode::NOERROR)] {
-        let first = FakeUpstream::start(move |query| servfail(query, code));
-        let first = first.await.unwrap();
+        let first = FakeUpstream::start(move |query| servfail(query, code))
+            .await
+            .unwrap();
         let lax = answering().await;
         let passes_on = config(&[&first], |config| config.next = vec![Rcode::SERVFAIL]);
         let setup =
@@ -143,11 +145,14 @@ async fn verdicts_do_not_count_against_the_upstream() {
     let validator = FakeUpstream::start(|query| match query.is_probe() {
         true => ReplyBuilder::to(query).send(),
         false => bogus(query),
-    });
-    let validator = validator.await.unwrap();
+    })
+    .await
+    .unwrap();
     let lax = answering().await;
-    let strict = |config: &mut ForwardConfig| config.health_check.strict = true;
-    let setup = ResolverFixture::new(&[&validator, &lax], strict).await;
+    let setup = ResolverFixture::new(&[&validator, &lax], |config| {
+        config.health_check.strict = true;
+    })
+    .await;
     for number in 0..40 {
         let name = format!("domain{number}.example");
         let answer = setup.ask(&name).await;
@@ -209,10 +214,6 @@ async fn with_cache(
 
 /// Returns the response code for `a.example`.
 async fn rcode(setup: &ResolverFixture) -> Rcode {
-    setup
-        .query(&question("a.example"))
-        .await
-        .unwrap()
-        .message
-        .rcode()
+    let answer = setup.query(&question("a.example")).await.unwrap();
+    answer.message.rcode()
 }

@@ -204,8 +204,8 @@ async fn an_expired_private_name_is_asked_for_first() {
         ("lan", ".", "laptop.lan", false, PUBLIC, true),
     ] {
         let flags = 0x8180 | (u16::from(has_authority) * Flags::AUTHORITATIVE);
-        let reply = move |query: &_| ReplyBuilder::to(query).flags(flags).a(octets, 60).send();
-        let router = scripted(reply).await;
+        let router =
+            scripted(move |query| ReplyBuilder::to(query).flags(flags).a(octets, 60).send()).await;
         let setup = with_cache(&router, immediate_addresses).await;
         let config = config(&[&router], |config| {
             config.from = from.parse().unwrap();

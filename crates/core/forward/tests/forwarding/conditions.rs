@@ -107,7 +107,8 @@ async fn failover_replaces_the_errors_that_reach_a_backup() {
         (SomeNames(Some(REFUSED)), Some(REFUSED), NOERROR),
     ] {
         let change = |config: &mut ForwardConfig| {
-            (config.failover, config.failover_none) = (Vec::from_iter(listed), listed.is_none());
+            config.failover = listed.into_iter().collect();
+            config.failover_none = listed.is_none();
         };
         let site = Site::start(setup, fault, change).await;
         for (name, response, _) in site.ask_many(0, 7).await {

@@ -111,8 +111,11 @@ pub(crate) async fn assert_connections_drain(setup: ResolverFixture) {
 #[tokio::test(start_paused = true)]
 async fn three_hundred_large_answers_at_once_all_pass() {
     let upstream = scripted(|query| {
-        let add = |reply: ReplyBuilder, _| reply.answer(Rtype::TXT, 60, &[255; 256]);
-        (0..234).fold(ReplyBuilder::to(query), add).send()
+        (0..234)
+            .fold(ReplyBuilder::to(query), |reply, _| {
+                reply.answer(Rtype::TXT, 60, &[255; 256])
+            })
+            .send()
     })
     .await;
     let setup = &ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;

@@ -573,10 +573,11 @@ async fn stanzas_share_one_total_time_budget() {
     })
     .await;
     let silent = scripted(|_| UpstreamAction::Drop).await;
-    let next = |config: &mut ForwardConfig| config.next = vec![Rcode::NXDOMAIN];
-    let setup =
-        ResolverFixture::with_stanzas(None, &[config(&[&first], next), config(&[&silent], |_| {})])
-            .await;
+    let stanzas = [
+        config(&[&first], |config| config.next = vec![Rcode::NXDOMAIN]),
+        config(&[&silent], |_| {}),
+    ];
+    let setup = ResolverFixture::with_stanzas(None, &stanzas).await;
     let started = Instant::now();
     let failure = setup.query(&question("a.example")).await.unwrap_err();
     let elapsed = started.elapsed();
@@ -666,9 +667,11 @@ async fn host_names_are_resolved_through_the_resolver() {
     setup.ask("a.example").await;
     setup.ask("b.example").await;
     // A query that is sent again keeps its ID.
-    let queries = resolver.queries();
-    let queries: std::collections::HashSet<_> =
-        queries.iter().map(|it| (it.qtype, it.id)).collect();
+    let queries: std::collections::HashSet<_> = resolver
+        .queries()
+        .iter()
+        .map(|query| (query.qtype, query.id))
+        .collect();
     assert_eq!(queries.len(), 2, "one A and one AAAA");
     assert_eq!(upstream.count(), 2);
 }

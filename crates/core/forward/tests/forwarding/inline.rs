@@ -84,10 +84,8 @@ async fn round_robin_is_even_on_both_paths() {
     type Change = fn(&mut portolan_forward::ForwardConfig);
     let changes: [Change; 2] = [|_| {}, |config| config.force_tcp = true];
     for change in changes {
-        let one = FakeUpstream::answering();
-        let other = FakeUpstream::answering();
-        let one = one.await.unwrap();
-        let other = other.await.unwrap();
+        let one = FakeUpstream::answering().await.unwrap();
+        let other = FakeUpstream::answering().await.unwrap();
         let setup = ResolverFixture::new(&[&one, &other], |config| {
             config.policy = UpstreamSelectionPolicy::RoundRobin;
             change(config);
@@ -337,7 +335,9 @@ async fn inline_answers_are_cached() {
 #[tokio::test(start_paused = true)]
 async fn a_response_that_needs_a_retry_moves_to_the_general_path() {
     let failing =
-        FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send());
+        FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
+            .await
+            .unwrap();
     let old = FakeUpstream::start(|query| {
         let is_plain = query.edns_payload.is_none();
         let reply = ReplyBuilder::to(query);
@@ -346,9 +346,9 @@ async fn a_response_that_needs_a_retry_moves_to_the_general_path() {
         } else {
             reply.rcode(Rcode::FORMERR).without_edns().send()
         }
-    });
-    let failing = failing.await.unwrap();
-    let old = old.await.unwrap();
+    })
+    .await
+    .unwrap();
     let setup = ResolverFixture::new(&[&failing, &old], round_robin).await;
     let answer = setup.ask("a.example").await;
     assert_eq!(answer.message.rcode(), Rcode::NOERROR);
@@ -376,8 +376,8 @@ async fn collect_source_ports(
             answer.unwrap();
         }
     }
-    let queries = upstream.queries();
-    queries
+    upstream
+        .queries()
         .iter()
         .skip(before)
         .map(|query| query.source.port())

@@ -108,12 +108,13 @@ async fn without_probes_the_backup_is_asked_after_the_read_timeout() {
 async fn a_client_with_a_connection_is_answered_by_a_router_without_tcp() {
     let router = FakeUpstream::start_udp_only(address).await.unwrap();
     let backup = FakeUpstream::answering().await.unwrap();
-    let questions = (0..8).map(|number| {
-        let mut question = question(&format!("laptop{number}.lan"));
-        question.transport = Transport::Tcp;
-        question
-    });
-    let questions = Vec::from_iter(questions);
+    let questions: Vec<_> = (0..8)
+        .map(|number| {
+            let mut question = question(&format!("laptop{number}.lan"));
+            question.transport = Transport::Tcp;
+            question
+        })
+        .collect();
     for upstreams in [&[&router][..], &[&router, &backup]] {
         let setup = ResolverFixture::new(upstreams, |_| {}).await;
         for result in join_all(questions.iter().map(|question| setup.query(question))).await {

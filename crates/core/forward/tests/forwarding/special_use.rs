@@ -60,7 +60,7 @@ async fn local_zones_reach_no_upstream_and_private_zones_reach_a_private_one() {
         ("laptop", Rcode::NXDOMAIN),
     ] {
         let answer = setup.ask(name).await;
-        let ttls = Vec::from_iter(answer.message.records().map(|record| record.ttl));
+        let ttls: Vec<_> = answer.message.records().map(|record| record.ttl).collect();
         assert_eq!((answer.message.rcode(), ttls), (rcode, vec![10]), "{name}");
     }
     assert_eq!(upstream.count(), 0);

@@ -263,7 +263,7 @@ impl ResolverFixture {
         let families = self.registry.gather();
         families
             .iter()
-            .filter(|it| it.name() == "coredns_cache_entries")
+            .filter(|family| family.name() == "coredns_cache_entries")
             .flat_map(|family| family.get_metric())
             .map(|metric| metric.get_gauge().get_value())
             .sum()

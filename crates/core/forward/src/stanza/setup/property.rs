@@ -206,13 +206,15 @@ fn read_tls(
     tls: &mut UpstreamTlsConfig,
 ) -> Result<(), ConfigError> {
     let path = |token: &Token| root.join(&token.text);
-    (tls.identity, tls.authority) = match words.rest() {
+    let (identity, authority) = match words.rest() {
         [] => (None, None),
         [ca] => (None, Some(path(ca))),
         [cert, key] => (Some((path(cert), path(key))), None),
         [cert, key, ca] => (Some((path(cert), path(key))), Some(path(ca))),
         _ => return Err(words.argument_error()),
     };
+    tls.identity = identity;
+    tls.authority = authority;
     Ok(())
 }
 

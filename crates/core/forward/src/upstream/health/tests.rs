@@ -106,10 +106,11 @@ struct HealthFixture {
 
 impl HealthFixture {
     fn new(rules: HealthRules) -> Self {
-        let health = UpstreamHealth::new(rules);
-        let now = Instant::now();
-        let role = AttemptRole::First;
-        let mut fixture = Self { health, now, role };
+        let mut fixture = Self {
+            health: UpstreamHealth::new(rules),
+            now: Instant::now(),
+            role: AttemptRole::First,
+        };
         fixture.ask("known.example.", ANSWER);
         fixture
     }

@@ -143,7 +143,8 @@ impl ConnectionActivity {
     pub(super) async fn idle(&self) {
         loop {
             let due = {
-                let (traffic, now) = (self.traffic.lock(), Instant::now());
+                let traffic = self.traffic.lock();
+                let now = Instant::now();
                 let expire = traffic
                     .keepalive
                     .map(|theirs| theirs - KEEPALIVE_MARGIN.min(theirs / 2))

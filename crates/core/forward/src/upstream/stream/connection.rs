@@ -344,7 +344,9 @@ async fn drive(
     let error = tokio::select! {
         error = read(reader, &state) => error,
         error = write(writer, frames) => error,
-        () = activity.idle() => ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Closed),
+        () = activity.idle() => {
+            ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Closed)
+        }
     };
     state.lock().close(&error);
 }
@@ -474,7 +476,7 @@ mod tests {
             let now = Instant::now();
             queries
                 .iter()
-                .map(|queries| queries.is_held_up(stall_timeout, now))
+                .map(|query| query.is_held_up(stall_timeout, now))
                 .collect::<Vec<_>>()
         };
         assert_eq!(held_up(&queries), [false; 3], "not yet");

@@ -87,8 +87,9 @@ impl ConnectionPool {
             .iter()
             .rev()
             .map(|connection| (connection, connection.status(now)))
-            .filter(|(_, status)| status.waiting == 0);
-        if let Some((connection, status)) = idle.max_by_key(|(_, status)| status.open) {
+            .filter(|(_, status)| status.waiting == 0)
+            .max_by_key(|(_, status)| status.open);
+        if let Some((connection, status)) = idle {
             return Some(ChosenConnection::known(connection, status));
         }
         (connections.len() < MAX_CONNECTIONS)
@@ -257,8 +258,8 @@ mod tests {
 
     /// Adds a query that never gets a response to the pool.
     async fn wait_on(connections: &ConnectionPool) {
-        let open = || open_with(connections.limits);
-        hold(connections.choose(Instant::now(), open).connection).await;
+        let chosen = connections.choose(Instant::now(), || open_with(connections.limits));
+        hold(chosen.connection).await;
     }
 
     /// Adds a query that never gets a response to `connection`.

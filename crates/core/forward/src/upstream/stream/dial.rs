@@ -114,9 +114,9 @@ pub(super) async fn with_timeout<T>(
     time: Duration,
     step: impl Future<Output = T>,
 ) -> Result<T, ExchangeStepError> {
-    let timed_out =
-        |_| ExchangeStepError::new(UpstreamExchangeStep::Dial, ExchangeErrorKind::Timeout);
-    timeout(time, step).await.map_err(timed_out)
+    timeout(time, step)
+        .await
+        .map_err(|_| ExchangeStepError::new(UpstreamExchangeStep::Dial, ExchangeErrorKind::Timeout))
 }
 
 fn dial_error(error: io::Error) -> ExchangeStepError {

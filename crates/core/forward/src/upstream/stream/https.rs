@@ -220,21 +220,19 @@ impl HttpsTransport {
 
     /// Stops using `connection` for new queries.
     fn retire(&self, connection: &HttpConnection) {
-        let is_it =
-            |current: &mut HttpConnection| Arc::ptr_eq(&current.activity, &connection.activity);
-        self.current.lock().take_if(is_it);
+        self.current
+            .lock()
+            .take_if(|current| Arc::ptr_eq(&current.activity, &connection.activity));
     }
 
     /// Starts establishing a new connection.
     fn open(&self, step_timeout: Duration) -> HttpConnection {
         let (sender, phase) = watch::channel(HttpConnectionPhase::Dialing);
         let activity = ConnectionActivity::new(self.limits, Instant::now());
-        let dialer = self.dialer.clone();
-        let spawner = self.spawner.clone();
         self.spawner.run(drive(
-            dialer,
+            self.dialer.clone(),
             step_timeout,
-            spawner,
+            self.spawner.clone(),
             sender,
             Arc::clone(&activity),
         ));
@@ -365,13 +363,15 @@ async fn drive(
         Ok(Ok((sender, connection))) => {
             activity.on_open(Instant::now());
             phase.send_replace(HttpConnectionPhase::Open(sender));
+            // A query that gets this error has not been sent.
+            let declined =
+                || ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Declined);
             tokio::select! {
-                // A query that gets this error has not been sent.
-                result = connection => result.err().map_or_else(
-                    || ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Declined),
-                    |error| http_error(error_chain(&error)),
-                ),
-                () = activity.idle() => ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Declined),
+                result = connection => match result {
+                    Ok(()) => declined(),
+                    Err(error) => http_error(error_chain(&error)),
+                },
+                () = activity.idle() => declined(),
                 () = phase.closed() => return,
             }
         }

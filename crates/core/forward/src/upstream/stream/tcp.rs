@@ -135,7 +135,10 @@ impl TcpTransport {
                         *chosen = other;
                         Ok(answer)
                     }
-                    else => Err(ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Closed)),
+                    else => Err(ExchangeStepError::new(
+                        UpstreamExchangeStep::Read,
+                        ExchangeErrorKind::Closed,
+                    )),
                 };
             }
         }

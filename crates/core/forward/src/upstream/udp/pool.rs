@@ -403,8 +403,10 @@ mod tests {
             assert_eq!(client, socket.local);
             self.socket.send_to(b"answer", client).unwrap();
             let deadline = Instant::now() + Duration::from_secs(5);
-            let read = |datagram: &[u8]| (datagram == b"answer").then_some(());
-            socket.receive(deadline, read).await.unwrap();
+            socket
+                .receive(deadline, |datagram| (datagram == b"answer").then_some(()))
+                .await
+                .unwrap();
             pool.put_back(socket);
             client.port()
         }

@@ -48,8 +48,10 @@ where
     B: Body<Data = Bytes>,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
-    let length = body.size_hint().upper();
-    let length = length.and_then(|length| u16::try_from(length).ok());
+    let length = body
+        .size_hint()
+        .upper()
+        .and_then(|length| u16::try_from(length).ok());
     let reading = Limited::new(body, MAX_MESSAGE).collect();
     // From here on the message is processed without waiting, so the reservation can be released.
     let (body, _reservation) = memory.read(length.unwrap_or(u16::MAX), reading).await;
@@ -76,8 +78,10 @@ pub(super) fn check(response: &Response<Incoming>) -> Result<(), ExchangeStepErr
 
 /// Returns the seconds that a response spent in HTTP caches (RFC 9111 §5.1).
 pub(super) fn age(headers: &HeaderMap) -> u32 {
-    let value = headers.get(header::AGE);
-    let value = value.and_then(|value| value.to_str().ok()).map(str::trim);
+    let value = headers
+        .get(header::AGE)
+        .and_then(|value| value.to_str().ok())
+        .map(str::trim);
     value.map_or(0, |value| match value.parse() {
         Ok(age) => age,
         // RFC 9111 §1.2.2: a value that overflows is treated as the maximum.
