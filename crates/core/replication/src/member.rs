@@ -139,10 +139,11 @@ impl MemberId {
 
     /// Returns the 64-bit FNV-1a hash of the ID, which stands for it in a short digest.
     pub(crate) fn short(&self) -> ShortMemberId {
-        let add = |hash: u64, octet| (hash ^ u64::from(octet)).wrapping_mul(0x100_0000_01b3);
         self.0
             .bytes()
-            .fold(0xcbf2_9ce4_8422_2325, add)
+            .fold(0xcbf2_9ce4_8422_2325_u64, |hash, octet| {
+                (hash ^ u64::from(octet)).wrapping_mul(0x100_0000_01b3)
+            })
             .to_be_bytes()
     }
 

@@ -295,7 +295,11 @@ impl ReplicationState {
     /// Returns the time at which [`tick`](Self::tick) must be called next.
     pub fn due(&self) -> Option<Instant> {
         let members = self.members.values().filter_map(RemoteMember::due);
-        let flush = self.own.flush_at().filter(|_| !self.has_left);
+        let flush = if self.has_left {
+            None
+        } else {
+            self.own.flush_at()
+        };
         members.chain(flush).chain([self.beat_at]).min()
     }
 

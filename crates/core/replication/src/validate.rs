@@ -79,8 +79,9 @@ fn check_target(name: &Name) -> Result<(), &'static str> {
 
 /// Returns whether a label consists only of letters, digits, hyphens and underscores.
 fn is_host_label(label: &[u8]) -> bool {
-    let plain = |octet: &u8| octet.is_ascii_alphanumeric() || matches!(octet, b'-' | b'_');
-    label.iter().all(plain)
+    label
+        .iter()
+        .all(|octet| octet.is_ascii_alphanumeric() || matches!(octet, b'-' | b'_'))
 }
 
 /// Rejects unspecified, loopback, multicast and broadcast addresses.
@@ -113,8 +114,8 @@ fn parse_reverse_name(name: &Name) -> Option<IpAddr> {
         [digits @ .., b"ip6", b"arpa"] if digits.len() == 32 => {
             let bits = digits.iter().rev().try_fold(0_u128, |bits, label| {
                 Some(bits << 4 | u128::from(number(label, 16)?))
-            });
-            bits.map(|bits| Ipv6Addr::from_bits(bits).into())
+            })?;
+            Some(Ipv6Addr::from_bits(bits).into())
         }
         _ => None,
     }

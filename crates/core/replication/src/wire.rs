@@ -335,14 +335,18 @@ impl SourceRecords {
     /// Estimates the encoded size of the source in octets. The estimate may be a few octets too
     /// high.
     pub(crate) fn encoded_size(&self) -> usize {
-        let rdata = |rdata: &Rdata| match rdata {
+        let rdata_size = |rdata: &Rdata| match rdata {
             Rdata::A(_) => 4,
             Rdata::Aaaa(_) => 16,
             Rdata::Cname(name) | Rdata::Ptr(name) => name.as_wire().len(),
         };
         // Includes the type and the TTL.
-        let row = |row: &RecordRow| row.owner.as_wire().len() + 6 + rdata(&row.rdata);
-        12 + self.origin.as_str().len() + self.rows.iter().map(row).sum::<usize>()
+        let rows_size: usize = self
+            .rows
+            .iter()
+            .map(|row| row.owner.as_wire().len() + 6 + rdata_size(&row.rdata))
+            .sum();
+        12 + self.origin.as_str().len() + rows_size
     }
 }
 

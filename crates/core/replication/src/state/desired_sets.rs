@@ -121,7 +121,7 @@ impl ReplicationState {
         let missing = missing.or_else(|| {
             self.members
                 .iter()
-                .find(|(_, it)| it.should_hold(now))
+                .find(|(_, member)| member.should_hold(now))
                 .map(|(id, _)| id.clone())
         });
         let all = &mut self.desired_sets;
@@ -171,6 +171,7 @@ impl ReplicationState {
                 .filter_map(|(id, _)| received.get(id))
                 .chain([own])
         };
+
         let is_decided = now >= *offering + ELECTION_TIMEOUT
             || live.clone().all(|(id, _)| received.contains_key(id));
         let leader = |job: &u64| {
@@ -185,6 +186,7 @@ impl ReplicationState {
                 },
             ))
         };
+
         let missing = live_sets()
             .find_map(|it| it.missing.as_ref())
             .map(|id| format!("the member {} is missing (for up to an hour)", id.name()));
@@ -192,6 +194,7 @@ impl ReplicationState {
             .clone()
             .find(|(id, _)| received.get(id).is_none_or(|it| !it.is_complete))
             .map(|(id, _)| format!("the member {} has not sent all its names", id.name()));
+
         let served = |is_held: bool| {
             self.members
                 .iter()
@@ -199,15 +202,16 @@ impl ReplicationState {
                 .filter_map(|(id, _)| Some(Arc::clone(&received.get(id)?.wanted)))
                 .collect()
         };
+        let leaders = if is_decided {
+            own.offers.keys().filter_map(leader).collect()
+        } else {
+            BTreeMap::new()
+        };
+
         PeerPublishState {
             wanted: served(false),
             held: served(true),
-            leaders: own
-                .offers
-                .keys()
-                .filter(|_| is_decided)
-                .filter_map(leader)
-                .collect(),
+            leaders,
             zones: self.rules.allowed_zones.clone(),
             incomplete_reason: missing.or(incomplete),
         }

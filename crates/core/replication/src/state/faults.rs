@@ -58,40 +58,39 @@ impl ReplicationState {
     /// Returns the first sensitive name, such as a public suffix, that an online member claims with
     /// a valid record.
     pub fn sensitive_name(&self, id: &MemberId) -> Option<Name> {
-        let row = self
-            .online(id)?
-            .set
-            .sources()
+        let sources = self.online(id)?.set.sources();
+        sources
             .values()
-            .flat_map(|it| &it.rows)
+            .flat_map(|source| &source.rows)
             .find(|row| {
                 SensitiveNameKind::classify(&row.owner).is_some()
                     && validate::check(row, &[]).is_ok()
-            });
-        Some(row?.owner.clone())
+            })
+            .map(|row| row.owner.clone())
     }
 
     /// Returns the active records of this member and of all online members.
     pub fn active_records(&self) -> impl Iterator<Item = ActiveRecord<'_>> + Clone {
-        let records = self
+        let sets = self
             .members
             .iter()
             .filter(|(_, member)| member.is_online() && member.served)
             .map(|(id, member)| (id, member.set.sources()))
-            .chain([(&self.me, self.own.sources())])
-            .flat_map(|(member, sources)| {
-                sources.iter().flat_map(move |(key, source)| {
-                    source.rows.iter().map(move |row| ActiveRecord {
-                        member,
-                        key: *key,
-                        origin: &source.origin,
-                        row,
-                    })
+            .chain([(&self.me, self.own.sources())]);
+        sets.flat_map(|(member, sources)| {
+            sources.iter().flat_map(move |(key, source)| {
+                source.rows.iter().map(move |row| ActiveRecord {
+                    member,
+                    key: *key,
+                    origin: &source.origin,
+                    row,
                 })
-            });
-        records.filter(|record| {
-            let is_accepted = || validate::check(record.row, &self.rules.allowed_zones).is_ok();
-            !record.row.is_standby() && (*record.member == self.me || is_accepted())
+            })
+        })
+        .filter(|record| !record.row.is_standby())
+        .filter(|record| {
+            *record.member == self.me
+                || validate::check(record.row, &self.rules.allowed_zones).is_ok()
         })
     }
 

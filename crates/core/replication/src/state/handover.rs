@@ -29,7 +29,10 @@ impl ReplicationState {
             .collect();
         for id in held {
             let recipients = self.take_recipients(&id);
-            let owner = self.members.get(&id).filter(|_| !recipients.is_empty());
+            if recipients.is_empty() {
+                continue;
+            }
+            let owner = self.members.get(&id);
             let Some(message) = owner.and_then(|owner| held_set(&id, owner, now)) else {
                 continue;
             };
@@ -70,10 +73,12 @@ impl ReplicationState {
             return self.on_snapshot(held.set, now, actions);
         }
         let remaining = Duration::from_millis(held.remaining_ms).min(HOLD_LIMIT);
-        let is_wanted = (held.has_left || self.rules.dead_hold.is_none())
+        let may_hold = held.has_left || self.rules.dead_hold.is_none();
+        let has_room = self.members.len() < MAX_MEMBERS || self.members.contains_key(&id);
+        let is_wanted = may_hold
             && !remaining.is_zero()
             && !held.address.ip().is_unspecified()
-            && (self.members.len() < MAX_MEMBERS || self.members.contains_key(&id))
+            && has_room
             && !self.has_successor(&id, held.address, now);
         if !is_wanted {
             return;

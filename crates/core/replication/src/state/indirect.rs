@@ -40,6 +40,7 @@ impl ReplicationState {
         {
             member.unheard_beats += 1;
         }
+
         let (unheard, heard): (Vec<_>, Vec<_>) = self
             .members
             .iter()
@@ -55,11 +56,13 @@ impl ReplicationState {
             let entries: Vec<_> = [self.own_entry()].into_iter().chain(outdated).collect();
             self.send_entries(to.clone(), member.address, false, &entries, actions);
         };
+
         for &owner in &unheard {
             request(owner, &[owner]);
         }
-        let latest = heard.into_iter().max_by_key(|(_, member)| member.heard_at);
-        if let Some(hub) = latest.filter(|_| !unheard.is_empty()) {
+        if !unheard.is_empty()
+            && let Some(hub) = heard.into_iter().max_by_key(|(_, member)| member.heard_at)
+        {
             request(hub, &unheard);
         }
     }

@@ -174,8 +174,12 @@ impl LocalRecordSet {
     /// Adds to the replicated record set all sources that were left out for lack of room and now
     /// fit. An oversized source does not block later ones.
     pub(super) fn admit(&mut self, now: Instant) {
-        let fits = |(key, source): &(&u64, &SourceRecords)| self.has_room(**key, source);
-        if self.records >= self.max_records || !self.waiting.iter().any(|entry| fits(&entry)) {
+        if self.records >= self.max_records
+            || !self
+                .waiting
+                .iter()
+                .any(|(key, source)| self.has_room(*key, source))
+        {
             return;
         }
         for (key, source) in std::mem::take(&mut self.waiting) {
@@ -218,18 +222,16 @@ impl LocalRecordSet {
         now: Instant,
     ) -> Vec<Bytes> {
         let needed = std::mem::take(&mut self.needed);
-        let ops = self
-            .pending
-            .replace(Vec::new())
-            .filter(|_| all.contains(needed));
+        let pending = self.pending.replace(Vec::new());
+        let ops = if all.contains(needed) { pending } else { None };
         self.flush_at = None;
         self.flushed = Some(now);
+
         let RecordSetVersion { epoch, version } = self.stamp;
-        let max_len = MAX_GOSSIP;
         let deltas = RecordSetDeltaPacker {
             owner: me,
             epoch,
-            max_size: max_len,
+            max_size: MAX_GOSSIP,
         };
         let packed = ops.and_then(|ops| {
             let count = u64::try_from(ops.len()).ok()?;

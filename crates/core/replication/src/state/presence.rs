@@ -290,9 +290,12 @@ impl ReplicationState {
     /// Withdraws the records of this member's earlier processes and announces their replacement,
     /// once our initial sync has finished.
     pub(super) fn replace_formers(&mut self, now: Instant, actions: &mut ReplicationActions) {
-        let Some(address) = self.address.filter(|_| self.own.is_complete()) else {
+        let Some(address) = self.address else {
             return;
         };
+        if !self.own.is_complete() {
+            return;
+        }
         let is_former = |(id, member): &(&MemberId, &RemoteMember)| {
             member.address == address && id.name() == self.me.name()
         };
@@ -379,9 +382,11 @@ impl ReplicationState {
         if self.members.len() < MAX_MEMBERS {
             return true;
         }
-        let is_past =
-            |(_, member): &(&MemberId, &RemoteMember)| !member.is_online() && !member.served;
-        let past = self.members.iter().find(is_past).map(|(id, _)| id.clone());
+        let past = self
+            .members
+            .iter()
+            .find(|(_, member)| !member.is_online() && !member.served)
+            .map(|(id, _)| id.clone());
         let held = self.members.iter().find(|(_, member)| member.is_held);
         let evicted = past.or_else(|| held.map(|(id, _)| id.clone()));
         let Some((id, mut member)) = evicted.and_then(|id| self.members.remove_entry(&id)) else {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
+use super::member::RemoteMember;
 use super::rounds::RecordPullDelay;
 use super::set::RecordSetUpdateOutcome;
 use super::{MAX_GOSSIP, ReplicationActions, ReplicationNotice, ReplicationState, serve};
@@ -149,24 +150,31 @@ impl ReplicationState {
     /// Handles the zone versions that a member announces.
     fn on_zones(&self, zones: ZoneAnnouncement, actions: &mut ReplicationActions) {
         let allowed = &self.rules.allowed_zones;
-        let is_online = |member: &super::member::RemoteMember| member.is_online();
-        if self.members.get(&zones.from).is_some_and(is_online) {
+        if self
+            .members
+            .get(&zones.from)
+            .is_some_and(RemoteMember::is_online)
+        {
             let name: Arc<str> = zones.from.name().into();
-            let mut versions = zones.versions;
-            versions.retain(|version| {
-                allowed.is_empty() || allowed.iter().any(|zone| version.zone.is_within(zone))
-            });
-            let versions = versions.into_iter();
-            actions
+            let versions = zones
                 .versions
-                .extend(versions.map(|it| (Arc::clone(&name), it)));
+                .into_iter()
+                .filter(|version| {
+                    allowed.is_empty() || allowed.iter().any(|zone| version.zone.is_within(zone))
+                })
+                .map(|version| (Arc::clone(&name), version));
+            actions.versions.extend(versions);
         }
     }
 
     /// Replaces the hashes in a short digest with IDs, and leaves out the entries of unknown members.
     fn expand(&self, digest: Digest<ShortMemberId>) -> Digest {
-        let known = self.members.keys().chain([&self.me]);
-        let ids = BTreeMap::from_iter(known.map(|id| (id.short(), id)));
+        let ids: BTreeMap<_, _> = self
+            .members
+            .keys()
+            .chain([&self.me])
+            .map(|id| (id.short(), id))
+            .collect();
         let entries = digest.entries.into_iter().filter_map(|entry| {
             Some(wire::AntiEntropyDigestEntry {
                 owner: (*ids.get(&entry.owner)?).clone(),
@@ -239,8 +247,13 @@ impl ReplicationState {
                 );
             }
         }
-        let requester = self.members.get(&from).filter(|member| member.is_online());
-        if let Some(requester) = requester.filter(|_| !reply && !self.has_left) {
+
+        if reply || self.has_left {
+            return;
+        }
+        if let Some(requester) = self.members.get(&from)
+            && requester.is_online()
+        {
             let address = requester.address;
             self.send_entries(from, address, true, &newer, actions);
         }

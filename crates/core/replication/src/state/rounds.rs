@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
-use super::member::PendingRecordPull;
+use super::member::{PendingRecordPull, RemoteMember};
 use super::{OutgoingMessage, ReplicationActions, ReplicationNotice, ReplicationState, serve};
 use crate::member::MemberId;
 use crate::wire::{ClusterMessage, MAX_VERSION, RecordSetRequest, RecordSetVersion};
@@ -67,12 +67,8 @@ impl ReplicationState {
         self.awaited
             .retain(|_, since| now < *since + AWAIT_JOIN_TIMEOUT);
         self.members.retain(|_, member| !member.is_forgettable(now));
-        let is_late = |(since, _): &(Instant, RecordSetRequest)| *since + EARLY_PULL_TTL < now;
-        while self
-            .early_pulls
-            .pop_front_if(|early| is_late(early))
-            .is_some()
-        {}
+        let is_late = |(since, _): &mut (Instant, RecordSetRequest)| *since + EARLY_PULL_TTL < now;
+        while self.early_pulls.pop_front_if(is_late).is_some() {}
         self.report_name_clashes(now, actions);
         if !self.has_left {
             self.beat = (self.beat + 1).min(MAX_VERSION);
@@ -143,8 +139,11 @@ impl ReplicationState {
 
     /// Schedules the first request for a member's record set, unless we already have it.
     pub(super) fn schedule_first_pull(&mut self, id: &MemberId, now: Instant) {
-        let is_known = |member: &super::member::RemoteMember| member.set.is_known();
-        if !self.members.get(id).is_none_or(is_known) {
+        if self
+            .members
+            .get(id)
+            .is_some_and(|member| !member.set.is_known())
+        {
             let target = RecordSetVersion {
                 epoch: 1,
                 version: 0,
@@ -165,10 +164,11 @@ impl ReplicationState {
                 member.pending_pull = None;
                 continue;
             }
-            let reported_by = pending
-                .reported_by
-                .clone()
-                .filter(|_| pending.tries % 2 == 1);
+            let reported_by = if pending.tries % 2 == 1 {
+                pending.reported_by.clone()
+            } else {
+                None
+            };
             pending.tries += 1;
             pending.is_in_flight = true;
             pending.at = now + PULL_TIMEOUT + jitter(&mut self.rng);
@@ -177,11 +177,12 @@ impl ReplicationState {
         for (owner, reported_by) in pulls {
             let features = self.members.get(&owner).map(|member| member.features);
             // A member with fewer features than the owner has an incomplete copy of the set.
-            let has_all = |member: &super::member::RemoteMember| {
+            let has_all = |member: &RemoteMember| {
                 member.is_online() && features.is_some_and(|all| member.features.contains(all))
             };
-            let is_apt = |id: &MemberId| self.members.get(id).is_some_and(has_all);
-            let to = reported_by.filter(is_apt).unwrap_or_else(|| owner.clone());
+            let to = reported_by
+                .filter(|id| self.members.get(id).is_some_and(has_all))
+                .unwrap_or_else(|| owner.clone());
             if let Some(address) = self.members.get(&to).map(|member| member.address) {
                 self.send_pull(&owner, to, address, actions);
             }
@@ -230,7 +231,10 @@ impl ReplicationState {
         address: std::net::SocketAddr,
         actions: &mut ReplicationActions,
     ) {
-        let Some(member) = self.members.get(owner).filter(|_| !self.has_left) else {
+        if self.has_left {
+            return;
+        }
+        let Some(member) = self.members.get(owner) else {
             return;
         };
         let message = ClusterMessage::Pull(RecordSetRequest {
@@ -316,10 +320,9 @@ impl ReplicationState {
         let octets = if pull.owner == self.me {
             (self.own.stamp() > pull.have).then(|| self.own.snapshot(&self.me, features))
         } else {
-            let member = self.members.get_mut(&pull.owner);
-            let member = member.filter(|member| member.is_online());
-            member
-                .filter(|member| member.set.stamp() > pull.have)
+            self.members
+                .get_mut(&pull.owner)
+                .filter(|member| member.is_online() && member.set.stamp() > pull.have)
                 .map(|member| member.set.snapshot(&pull.owner, features))
         };
         let (Some(octets), Some(requester)) = (octets, self.members.get_mut(&pull.from)) else {

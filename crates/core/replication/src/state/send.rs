@@ -205,19 +205,15 @@ impl ReplicationState {
     /// Returns the digest entries (version and heartbeat) of all online members whose record set we
     /// have.
     fn entries(&self) -> Vec<AntiEntropyDigestEntry> {
-        let is_included =
-            |member: &super::member::RemoteMember| member.is_online() && member.set.is_known();
-        let included = self
-            .members
+        self.members
             .iter()
-            .filter(|(_, member)| is_included(member));
-        let entry =
-            |(id, member): (&MemberId, &super::member::RemoteMember)| AntiEntropyDigestEntry {
+            .filter(|(_, member)| member.is_online() && member.set.is_known())
+            .map(|(id, member)| AntiEntropyDigestEntry {
                 owner: id.clone(),
                 stamp: member.set.stamp(),
                 beat: member.beat,
-            };
-        included.map(entry).collect()
+            })
+            .collect()
     }
 }
 

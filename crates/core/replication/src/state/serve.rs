@@ -34,8 +34,12 @@ pub(super) fn retain_valid(
 
 /// Returns the valid rows of a source.
 pub(super) fn valid_rows(source: &SourceRecords, zones: &[Name]) -> Vec<RecordRow> {
-    let fits = |row: &&RecordRow| validate::check(row, zones).is_ok();
-    source.rows.iter().filter(fits).cloned().collect()
+    source
+        .rows
+        .iter()
+        .filter(|row| validate::check(row, zones).is_ok())
+        .cloned()
+        .collect()
 }
 
 /// Returns a member's rows in the form in which they are in the table.
@@ -51,9 +55,13 @@ pub(super) fn as_served(member: &RemoteMember, rows: Vec<RecordRow>) -> Vec<Reco
 
 /// Returns whether a member has records and all of them are invalid.
 pub(super) fn is_ignored(member: &RemoteMember, rules: &ReplicationRules) -> bool {
-    let mut rows = member.set.sources().values().flat_map(|it| &it.rows);
-    let fits = |row: &RecordRow| validate::check(row, &rules.allowed_zones).is_ok();
-    member.set.records() > 0 && !rows.any(fits)
+    member.set.records() > 0
+        && member
+            .set
+            .sources()
+            .values()
+            .flat_map(|source| &source.rows)
+            .all(|row| validate::check(row, &rules.allowed_zones).is_err())
 }
 
 /// Adds a notice for each reason why records of a member were rejected.

@@ -7,8 +7,7 @@ use bytes::Bytes;
 use portolan_proto::{Name, Rdata};
 use portolan_table::{
     DesiredRecord, DesiredRecordsBySource, MAX_PROPERTIES, MAX_PROPERTY_LENGTH, ProviderProperties,
-    PublishJobOffers, PublishPrecedence, RecordPriority, RecordRow, RecordSource,
-    RemoteSourceDescription,
+    PublishPrecedence, RecordPriority, RecordRow, RecordSource, RemoteSourceDescription,
 };
 use portolan_target::{HealthBallot, MAX_VOTES};
 
@@ -379,27 +378,27 @@ impl<'a> WireReader<'a> {
         if !offers.is_sorted_by(|one, next| one.0 < next.0) {
             return Err(WireError::Number);
         }
-        let read_record = |reader: &mut Self| reader.desired_record(kind);
-        let sources = self.list(|it| Ok((it.text(MAX_ORIGIN)?, it.list(read_record)?)))?;
+        let sources = self.list(|reader| {
+            let origin = reader.text(MAX_ORIGIN)?;
+            let records = reader.list(|reader| reader.desired_record(kind))?;
+            Ok((origin, records))
+        })?;
+
         let mut wanted = DesiredRecordsBySource::new();
         for (key, (origin, records)) in (0..).zip(sources) {
-            let member = from.shared();
-            let caption = RemoteSourceDescription(origin.into());
-            wanted.insert(
-                RecordSource::Remote {
-                    member,
-                    key,
-                    caption,
-                },
-                records.into(),
-            );
+            let source = RecordSource::Remote {
+                member: from.shared(),
+                key,
+                caption: RemoteSourceDescription(origin.into()),
+            };
+            wanted.insert(source, records.into());
         }
         let desired_set = DesiredRecordsMessage {
             from,
             version,
             is_complete,
             missing,
-            offers: PublishJobOffers::from_iter(offers),
+            offers: offers.into_iter().collect(),
             wanted: Arc::new(wanted),
         };
         match desired_set.kind(ProtocolFeatures::OURS) == kind {

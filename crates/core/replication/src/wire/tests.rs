@@ -171,74 +171,72 @@ fn any_octets() -> impl Strategy<Value = Vec<u8>> {
 }
 
 pub(crate) fn messages() -> impl Strategy<Value = ClusterMessage> {
-    let delta = (member(), 0..=MAX_EPOCH, 1..=MAX_VERSION, vec(op(), 0..5));
-    let delta = delta.prop_map(|(owner, epoch, first, ops)| {
-        ClusterMessage::Delta(RecordSetDelta {
-            owner,
-            epoch,
-            first,
-            ops,
-        })
-    });
-    let entry = (member(), set_version(), 0..MAX_VERSION);
-    let entry =
-        entry.prop_map(|(owner, stamp, beat)| AntiEntropyDigestEntry { owner, stamp, beat });
-    let digest = (member(), any::<[bool; 2]>(), vec(entry, 0..5));
-    let digest = digest.prop_map(|(from, [reply, is_short], entries)| {
-        if is_short {
-            let entries: Vec<_> = entries
-                .iter()
-                .map(|entry| AntiEntropyDigestEntry {
-                    owner: entry.owner.short(),
-                    stamp: entry.stamp,
-                    beat: entry.beat,
-                })
-                .collect();
-            return ClusterMessage::ShortDigest(Digest {
+    let delta = (member(), 0..=MAX_EPOCH, 1..=MAX_VERSION, vec(op(), 0..5)).prop_map(
+        |(owner, epoch, first, ops)| {
+            ClusterMessage::Delta(RecordSetDelta {
+                owner,
+                epoch,
+                first,
+                ops,
+            })
+        },
+    );
+    let entry = (member(), set_version(), 0..MAX_VERSION)
+        .prop_map(|(owner, stamp, beat)| AntiEntropyDigestEntry { owner, stamp, beat });
+    let digest = (member(), any::<[bool; 2]>(), vec(entry, 0..5)).prop_map(
+        |(from, [reply, is_short], entries)| {
+            if is_short {
+                let entries: Vec<_> = entries
+                    .iter()
+                    .map(|entry| AntiEntropyDigestEntry {
+                        owner: entry.owner.short(),
+                        stamp: entry.stamp,
+                        beat: entry.beat,
+                    })
+                    .collect();
+                return ClusterMessage::ShortDigest(Digest {
+                    from,
+                    reply,
+                    entries,
+                });
+            }
+            ClusterMessage::Digest(Digest {
                 from,
                 reply,
                 entries,
-            });
-        }
-        ClusterMessage::Digest(Digest {
-            from,
-            reply,
-            entries,
-        })
-    });
-    let pull = (member(), member(), set_version());
-    let pull = pull.prop_map(|(from, owner, have)| {
+            })
+        },
+    );
+    let pull = (member(), member(), set_version()).prop_map(|(from, owner, have)| {
         ClusterMessage::Pull(RecordSetRequest { from, owner, have })
     });
     let snapshot = record_set().prop_map(ClusterMessage::Snapshot);
-    let held = (any::<(IpAddr, u16, bool, u64)>(), record_set());
-    let held = held.prop_map(|((ip, port, has_left, remaining_ms), set)| {
-        ClusterMessage::HeldSet(HeldRecordSet {
-            address: SocketAddr::new(ip, port),
-            has_left,
-            remaining_ms,
-            set,
-        })
-    });
-    let version = (name(), any::<u32>(), any::<u64>());
-    let version = version.prop_map(|(zone, serial, content)| ZoneVersion {
-        zone,
-        serial,
-        content,
-    });
-    let zones = (member(), vec(version, 0..5));
-    let zones = zones
+    let held = (any::<(IpAddr, u16, bool, u64)>(), record_set()).prop_map(
+        |((ip, port, has_left, remaining_ms), set)| {
+            ClusterMessage::HeldSet(HeldRecordSet {
+                address: SocketAddr::new(ip, port),
+                has_left,
+                remaining_ms,
+                set,
+            })
+        },
+    );
+    let version =
+        (name(), any::<u32>(), any::<u64>()).prop_map(|(zone, serial, content)| ZoneVersion {
+            zone,
+            serial,
+            content,
+        });
+    let zones = (member(), vec(version, 0..5))
         .prop_map(|(from, versions)| ClusterMessage::Zones(ZoneAnnouncement { from, versions }));
-    let bye = (member(), set_version(), any::<u64>());
-    let bye = bye.prop_map(|(owner, stamp, hold_ms)| {
+    let bye = (member(), set_version(), any::<u64>()).prop_map(|(owner, stamp, hold_ms)| {
         ClusterMessage::Bye(LeaveNotice {
             owner,
             stamp,
             hold_ms,
         })
     });
-    let restarted = (member(), member());
-    let restarted = restarted
+    let restarted = (member(), member())
         .prop_map(|(owner, former)| ClusterMessage::Restarted(RestartNotice { owner, former }));
     prop_oneof![delta, digest, pull, snapshot, bye, restarted, zones, held]
 }

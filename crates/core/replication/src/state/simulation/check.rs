@@ -67,9 +67,12 @@ impl ClusterSimulation<'_> {
                 && self.is_direct(*viewer, old)
                 && stable.iter().all(|since| since.is_some_and(long_ago))
         };
-        let had = |(key, _): &(&u64, &Vec<RecordRow>)| long_ago(process.changed[*key]);
-        let rows = process.local_rows.iter().filter(had);
-        let rows = rows.map(|(key, rows)| (*key, rows.clone())).collect();
+        let rows = process
+            .local_rows
+            .iter()
+            .filter(|(key, _)| long_ago(process.changed[*key]))
+            .map(|(key, rows)| (*key, rows.clone()))
+            .collect();
         let restart = QuickRestart {
             old,
             killed: self.now,

@@ -157,6 +157,7 @@ fn step() -> impl Strategy<Value = HistoryStep> {
         1 => (host(), host()).prop_map(|(one, other)| HistoryStep::Unplug(one, other)),
         2 => any::<u64>().prop_map(HistoryStep::Split),
         3 => Just(HistoryStep::Heal),
-        2 => (host(), host()).prop_map(|(viewer, subject)| HistoryStep::FalseFailure(viewer, subject)),
+        2 => (host(), host())
+            .prop_map(|(viewer, subject)| HistoryStep::FalseFailure(viewer, subject)),
     ]
 }

@@ -33,7 +33,7 @@ impl ClusterSimulation<'_> {
         let owner = self
             .processes
             .iter()
-            .position(|it| it.id == *subject)
+            .position(|process| process.id == *subject)
             .unwrap();
         let host = self.processes[owner].host;
         let is_up = self.is_direct(viewer, owner) && !self.switched_off.contains_key(&host);
@@ -118,20 +118,20 @@ impl ClusterSimulation<'_> {
         let missed = self.outages.iter().find_map(|outage| {
             let old = &self.processes[outage.process];
             let next = self.hosts[old.host].map(|next| &self.processes[next]);
-            let rows = outage.rows.iter();
-            let rows = rows
-                .filter(|(key, rows)| next.is_none_or(|it| it.local_rows.get(key) == Some(rows)));
+            let rows = outage.rows.iter().filter(|(key, rows)| {
+                next.is_none_or(|next| next.local_rows.get(key) == Some(rows))
+            });
             outage
                 .viewers
                 .iter()
                 .map(|viewer| &self.processes[*viewer])
                 .find_map(|viewer| {
                     let (key, _) = rows.clone().find(|(key, rows)| {
-                        let mut served = [Some(old), next]
+                        ![Some(old), next]
                             .into_iter()
                             .flatten()
-                            .filter_map(|it| viewer.table.get(&(it.id.clone(), **key)));
-                        !served.any(|served| is_same(served, rows))
+                            .filter_map(|owner| viewer.table.get(&(owner.id.clone(), **key)))
+                            .any(|served| is_same(served, rows))
                     })?;
                     Some(format!("{} does not hold {key} of {}", viewer.id, old.id))
                 })

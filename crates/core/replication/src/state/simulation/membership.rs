@@ -281,8 +281,9 @@ impl ClusterSimulation<'_> {
 
     /// Returns whether a probe and its reply get through, possibly through a third process.
     fn reaches(&self, one: usize, other: usize, alive: &[usize]) -> bool {
-        let is_up = |one: usize, other: usize| self.is_direct(one, other);
-        let helps = |third: &usize| is_up(one, *third) && is_up(*third, other);
-        is_up(one, other) || alive.iter().any(helps)
+        self.is_direct(one, other)
+            || alive
+                .iter()
+                .any(|&third| self.is_direct(one, third) && self.is_direct(third, other))
     }
 }

@@ -49,7 +49,7 @@ impl ClusterSimulation<'_> {
         let mut served: BTreeSet<_> = actions
             .changes
             .iter()
-            .filter(|it| !it.rows.is_empty())
+            .filter(|change| !change.rows.is_empty())
             .map(|change| change.member.clone())
             .collect();
         for change in actions.changes {
@@ -144,10 +144,8 @@ impl ClusterSimulation<'_> {
     pub(super) fn exchange(&mut self, one: usize, other: usize) {
         let here = self.processes[one].host;
         let there = self.processes[other].host;
-        let (push, pull) = {
-            let octets = |process: usize| self.processes[process].replication.exchange();
-            (octets(one), octets(other))
-        };
+        let push = self.processes[one].replication.exchange();
+        let pull = self.processes[other].replication.exchange();
         self.transmit(here, there, vec![push], true);
         self.transmit(there, here, vec![pull], true);
     }

@@ -56,8 +56,10 @@ impl ClusterSimulation<'_> {
                 .map(|count| (process, count)),
         );
 
-        let tally = |target| voting.counts[&process].tally(target, sees(target));
-        let is_withdrawn = |target| tally(target).is_up(50) != Some(true);
+        let is_withdrawn = |target| {
+            let tally = voting.counts[&process].tally(target, sees(target));
+            tally.is_up(50) != Some(true)
+        };
         let is_old = |host| {
             actions
                 .sends

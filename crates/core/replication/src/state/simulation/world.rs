@@ -518,9 +518,12 @@ impl<'a> ClusterSimulation<'a> {
     }
 
     fn deliver(&mut self, from: usize, to: usize, messages: Vec<Bytes>) {
-        let Some(process) = self.hosts[to].filter(|_| self.links.is_up(from, to)) else {
+        let Some(process) = self.hosts[to] else {
             return;
         };
+        if !self.links.is_up(from, to) {
+            return;
+        }
         let owner = &mut self.processes[process];
         if owner.state == SimulatedProcessState::Paused {
             if owner.inbox.len() < MAX_INBOX {

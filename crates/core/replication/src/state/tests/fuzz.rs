@@ -7,7 +7,10 @@ use crate::wire::tests::messages;
 proptest! {
     #[test]
     fn arbitrary_messages_are_harmless(
-        messages in vec((messages(), any::<prop::sample::Index>(), any::<Option<u8>>(), 0..2_000u64), 1..40),
+        messages in vec(
+            (messages(), any::<prop::sample::Index>(), any::<Option<u8>>(), 0..2_000u64),
+            1..40,
+        ),
     ) {
         let mut fixture = ReplicationFixture::new();
         for node in 0..3u8 {
@@ -20,7 +23,9 @@ proptest! {
                 let at = at.index(octets.len());
                 octets[at] = octet;
             }
-            held_sets += usize::from(matches!(ClusterMessage::decode(&octets), Ok(ClusterMessage::HeldSet(_))));
+            if let Ok(ClusterMessage::HeldSet(_)) = ClusterMessage::decode(&octets) {
+                held_sets += 1;
+            }
             fixture.act(|replication, now| replication.receive(&octets, now));
             let actions = fixture.advance(wait);
             prop_assert!(actions.sends.len() < 500 && actions.gossip.len() < 500);

@@ -376,9 +376,11 @@ fn restart_at_the_same_address_is_not_a_name_collision() {
     fixture.joined(&id("a", 2), 2);
     let actions = fixture.advance(20_000);
     let clashes = |actions: &ReplicationActions| {
-        let is_clash =
-            |notice: &&ReplicationNotice| matches!(notice, ReplicationNotice::NameClash(..));
-        actions.notices.iter().filter(is_clash).count()
+        actions
+            .notices
+            .iter()
+            .filter(|notice| matches!(notice, ReplicationNotice::NameClash(..)))
+            .count()
     };
     assert_eq!(clashes(&actions), 0);
     fixture.joined(&id("a", 3), 3);

@@ -39,11 +39,10 @@ fn change_that_some_members_do_not_support_is_pulled() {
     let mut fixture = ReplicationFixture::new();
     fixture.with_a();
     let me = id("me", 1);
-    let gossiped =
-        |actions: ReplicationActions| ClusterMessage::decode(&actions.gossip[0]).unwrap();
     let change = |fixture: &mut ReplicationFixture, change: LocalRecordChange| {
         fixture.advance(1_000);
-        gossiped(fixture.local(vec![change]))
+        let actions = fixture.local(vec![change]);
+        ClusterMessage::decode(&actions.gossip[0]).unwrap()
     };
     let put = |change: LocalRecordChange| {
         let [(key, source)] = entries(&[change]).try_into().unwrap();
@@ -150,12 +149,16 @@ fn mixed(key: u64) -> LocalRecordChange {
 }
 
 fn entries(changes: &[LocalRecordChange]) -> Vec<(u64, SourceRecords)> {
-    let entry = |change: &LocalRecordChange| {
-        let origin = change.origin.clone();
-        let rows = change.rows.clone();
-        (change.key, SourceRecords { origin, rows })
-    };
-    changes.iter().map(entry).collect()
+    changes
+        .iter()
+        .map(|change| {
+            let source = SourceRecords {
+                origin: change.origin.clone(),
+                rows: change.rows.clone(),
+            };
+            (change.key, source)
+        })
+        .collect()
 }
 
 /// Returns a complete snapshot with these sources.

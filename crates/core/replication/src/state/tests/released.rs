@@ -90,8 +90,9 @@ fn frames() -> Vec<(&'static str, Bytes)> {
     capture("digest", 2, &mut |fixture| fixture.advance(2_000));
     let behind = digest(&a, &old, 0, 0);
     capture("reply", 2, &mut |fixture| fixture.receive(&behind));
-    let many = || (10..400).map(local).collect();
-    capture("announcement", 1, &mut |fixture| fixture.local(many()));
+    capture("announcement", 1, &mut |fixture| {
+        fixture.local((10..400).map(local).collect())
+    });
     capture("bye", 5, &mut |fixture| {
         fixture.act(ReplicationState::leave)
     });

@@ -150,11 +150,9 @@ fn pull_is_answered_by_any_member_with_a_newer_copy() {
     let a = fixture.with_a();
     fixture.local(vec![local(1)]);
     let pull = |from: &MemberId, owner: &MemberId, version: u64| {
-        let from = from.clone();
-        let owner = owner.clone();
         ClusterMessage::Pull(RecordSetRequest {
-            from,
-            owner,
+            from: from.clone(),
+            owner: owner.clone(),
             have: RecordSetVersion { epoch: 1, version },
         })
     };

@@ -122,8 +122,9 @@ fn oversized_source_is_reported_and_does_not_block_others() {
     };
     let actions = fixture.act(|replication, now| replication.set_rules(rules(5), now));
     assert_eq!(limit_notices(&actions), [(10, 2, 5)]);
-    let named = actions.notices.iter().any(|notice| {
-        matches!(notice, ReplicationNotice::TooMany { source: Some(source), .. } if **source == *"the large one")
+    let named = actions.notices.iter().any(|notice| match notice {
+        ReplicationNotice::TooMany { source, .. } => source.as_deref() == Some("the large one"),
+        _ => false,
     });
     assert!(named, "{:?}", actions.notices);
     fixture.advance(100);
