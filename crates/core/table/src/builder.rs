@@ -96,9 +96,13 @@ impl TableBuilder {
 
     /// Removes a layer and all its records from the table.
     pub fn remove_layer(&mut self, id: TableLayerId) {
-        let nothing = |source| (source, PackedRows::default());
-        let gone = self.sources.of_layer(id).into_iter().map(nothing);
-        self.pending.insert(id, gone.collect());
+        let gone = self
+            .sources
+            .of_layer(id)
+            .into_iter()
+            .map(|source| (source, PackedRows::default()))
+            .collect();
+        self.pending.insert(id, gone);
         self.write_pending();
         self.layers.remove(&id);
     }

@@ -111,7 +111,7 @@ impl NameChangeLog {
             .changes
             .iter()
             .rev()
-            .filter(|it| is_wanted(&it.change.name))
+            .filter(|entry| is_wanted(&entry.change.name))
             .take(count)
             .cloned()
             .collect()

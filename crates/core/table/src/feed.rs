@@ -62,9 +62,10 @@ struct PendingFeedChanges {
 impl RecordChangeFeed {
     /// Applies changes atomically and notifies the subscribers.
     pub fn apply(&self, changes: &[SourceRecordsUpdate]) {
-        let is_own =
-            |change: &&SourceRecordsUpdate| !matches!(change.source, RecordSource::Remote { .. });
-        let mut own = changes.iter().filter(is_own).peekable();
+        let mut own = changes
+            .iter()
+            .filter(|change| !matches!(change.source, RecordSource::Remote { .. }))
+            .peekable();
         if own.peek().is_none() {
             return;
         }
@@ -104,16 +105,15 @@ impl RecordFeedSubscription {
     pub fn take(&self) -> Vec<(RecordSource, Arc<[RecordRow]>)> {
         let mut state = self.feed.0.lock();
         let RecordFeedState { rows, pending, .. } = &mut *state;
-        let pending = pending.get_mut(&self.number);
-        let sources = pending.map(|pending| std::mem::take(&mut pending.sources));
-        let with_rows = |source: RecordSource| {
-            let rows = rows.get(&source).cloned().unwrap_or_default();
-            (source, rows)
+        let Some(pending) = pending.get_mut(&self.number) else {
+            return Vec::new();
         };
-        sources
-            .unwrap_or_default()
+        std::mem::take(&mut pending.sources)
             .into_keys()
-            .map(with_rows)
+            .map(|source| {
+                let rows = rows.get(&source).cloned().unwrap_or_default();
+                (source, rows)
+            })
             .collect()
     }
 }

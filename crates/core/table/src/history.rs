@@ -203,9 +203,9 @@ mod tests {
             }
         }
         let kept = |numbers: std::ops::Range<usize>| {
-            let is_kept =
-                |number: &usize| history.was_local(numbered(*number).as_wire(), |_| false);
-            numbers.filter(is_kept).count()
+            numbers
+                .filter(|number| history.was_local(numbered(*number).as_wire(), |_| false))
+                .count()
         };
         assert!(history.was_local(regular.as_wire(), |_| false));
         assert_eq!(kept(total - 1_000..total), 1_000);

@@ -33,9 +33,11 @@ pub(crate) struct PackedRow<'a> {
 impl PackedRows {
     /// Encodes the given rows.
     pub(crate) fn new(rows: &[RecordRow]) -> Self {
-        let length =
-            |row: &RecordRow| ROW_HEADER_LEN + row.owner.as_wire().len() + value_length(&row.rdata);
-        let mut octets = Vec::with_capacity(rows.iter().map(length).sum());
+        let length = rows
+            .iter()
+            .map(|row| ROW_HEADER_LEN + row.owner.as_wire().len() + value_length(&row.rdata))
+            .sum();
+        let mut octets = Vec::with_capacity(length);
         for row in rows {
             let owner = row.owner.as_wire();
             octets.extend_from_slice(&[short(owner.len()), short(value_length(&row.rdata))]);

@@ -152,10 +152,10 @@ impl RecordRow {
     #[must_use]
     pub fn down(self) -> Self {
         let reason = self.hold_reason();
-        let row = self.standby();
+        let standby = self.standby();
         let row = Self {
-            ttl: row.ttl | DOWN,
-            ..row
+            ttl: standby.ttl | DOWN,
+            ..standby
         };
         match reason {
             Some(reason) => row.held(reason),

@@ -220,11 +220,9 @@ impl<'a> ShardView<'a> {
 
     #[inline]
     fn index(self) -> &'a [[u8; INDEX_SLOT_LEN]] {
-        self.0
-            .get(HEADER_LEN..HEADER_LEN + INDEX_SLOT_LEN * self.count())
-            .unwrap_or_default()
-            .as_chunks()
-            .0
+        let end = HEADER_LEN + INDEX_SLOT_LEN * self.count();
+        let octets = self.0.get(HEADER_LEN..end).unwrap_or_default();
+        octets.as_chunks().0
     }
 
     /// Returns the encoded record at index `at`: its owner and entries.
@@ -239,12 +237,10 @@ impl<'a> ShardView<'a> {
     }
 
     fn provenances(self) -> &'a [[u8; U32_LEN]] {
-        let end = self.end();
-        self.0
-            .get(end..end + U32_LEN * self.count())
-            .unwrap_or_default()
-            .as_chunks()
-            .0
+        let start = self.end();
+        let end = start + U32_LEN * self.count();
+        let octets = self.0.get(start..end).unwrap_or_default();
+        octets.as_chunks().0
     }
 
     fn chunks(self) -> &'a [u8] {

@@ -285,8 +285,9 @@ impl TableSnapshot {
         let blocks = groups
             .iter()
             .flat_map(|(l, r)| l.0.iter().zip(&r.0))
-            .filter(|(l, r)| !Arc::ptr_eq(l, r));
-        (groups.len(), blocks.count())
+            .filter(|(l, r)| !Arc::ptr_eq(l, r))
+            .count();
+        (groups.len(), blocks)
     }
 }
 

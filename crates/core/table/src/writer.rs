@@ -186,8 +186,8 @@ impl TableBuilderHandle {
         options: TableLayerOptions,
         feed: Option<RecordChangeFeed>,
     ) {
-        let command = |done| TableBuilderCommand::Add(layer, options, feed, done);
-        self.request(command).await;
+        self.request(|done| TableBuilderCommand::Add(layer, options, feed, done))
+            .await;
     }
 
     /// Removes a layer and all its records from the table, and waits until that is done.

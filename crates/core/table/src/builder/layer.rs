@@ -128,6 +128,8 @@ impl TableLayerState {
 }
 
 fn wildcard_parent_length(owner: &Name) -> Option<usize> {
-    let parent = wire::parent(owner.as_wire()).filter(|_| owner.is_wildcard())?;
-    Some(parent.len())
+    if !owner.is_wildcard() {
+        return None;
+    }
+    wire::parent(owner.as_wire()).map(<[u8]>::len)
 }

@@ -215,7 +215,10 @@ impl TableReferenceModel {
     fn zone(&self, layer: TableLayerId) -> RowsByOwner<'_> {
         let mut zone = RowsByOwner::new();
         for ((of, _), rows) in &self.rows {
-            for row in rows.iter().filter(|_| *of == layer) {
+            if *of != layer {
+                continue;
+            }
+            for row in rows {
                 zone.entry(labels(&row.owner)).or_default().push(row);
             }
         }
@@ -243,8 +246,7 @@ impl TableReferenceModel {
             source.push(b"*".to_vec());
             zone.get(&source)
         };
-        let above = || (0..qname.len()).rev().map(|length| &qname[..length]);
-        let mut enclosers = above();
+        let mut enclosers = (0..qname.len()).rev().map(|length| &qname[..length]);
         let encloser = match depth {
             WildcardDepth::One => enclosers.next(),
             WildcardDepth::Any => {

@@ -115,8 +115,10 @@ fn a_standby_record_is_served_only_while_no_other_source_has_the_name() {
     // An active alias also takes precedence over a standby address.
     builder.apply(container("two", &[("a.example", "x.example.", 90)]));
     builder.publish();
-    let hidden = explained(&builder, "a.example").into_iter();
-    let hidden: Vec<_> = hidden.map(|(_, hidden)| hidden).collect();
+    let hidden: Vec<_> = explained(&builder, "a.example")
+        .into_iter()
+        .map(|(_, hidden)| hidden)
+        .collect();
     assert_eq!(hidden, [Some(HiddenRecordReason::Standby), None]);
 
     builder.apply(container("two", &[]));
@@ -188,8 +190,8 @@ fn an_rrset_is_bounded_and_the_rest_is_counted() {
     assert!(values.is_sorted());
     assert_eq!(values.first(), Some(&0));
     assert_eq!(builder.stats().hidden, 200 - MAX_VALUES);
-    let hidden = builder.explain(&name("a.example"));
-    let hidden = hidden
+    let rows = builder.explain(&name("a.example"));
+    let hidden = rows
         .iter()
         .filter(|row| row.hidden == Some(HiddenRecordReason::RrsetFull));
     assert_eq!(hidden.count(), 200 - MAX_VALUES);
@@ -601,9 +603,9 @@ fn octets(snapshot: &TableSnapshot, owner: &str) -> (Vec<u8>, u32) {
     match snapshot.lookup(LAYER, name(owner).as_wire(), Rtype::A) {
         LayerLookupResult::Answer(rrset) => {
             let last = (0..rrset.len())
-                .map(|index| rrset.record(index))
-                .map(|record| *record.last().unwrap());
-            (last.collect(), rrset.ttl())
+                .map(|index| *rrset.record(index).last().unwrap())
+                .collect();
+            (last, rrset.ttl())
         }
         _ => (Vec::new(), 0),
     }

@@ -111,6 +111,7 @@ impl TableBuilder {
             previous.extend(before.iter().map(|hash_slot| (*hash_slot, changed.source)));
         }
         previous.sort_unstable();
+
         let mut writer = TableLayerWriter {
             id,
             changed,
@@ -124,15 +125,13 @@ impl TableBuilder {
             self.sources
                 .recount(changed.source, names, &mut self.name_counts);
         }
+
         let mut previous = &previous[..];
         let mut row_refs = &row_refs[..];
         loop {
-            let first = previous
-                .first()
-                .map(|(hash_slot, _)| *hash_slot)
-                .into_iter()
-                .chain(row_refs.first().map(|row_refs| row_refs.hash_slot));
-            let Some(number) = first.map(|hash_slot| hash_slot.shard).min() else {
+            let first_previous = previous.first().map(|(hash_slot, _)| hash_slot.shard);
+            let first_new = row_refs.first().map(|row_ref| row_ref.hash_slot.shard);
+            let Some(number) = first_previous.into_iter().chain(first_new).min() else {
                 break;
             };
             let previous = split_leading(&mut previous, |(hash_slot, _)| hash_slot.shard == number);
@@ -141,6 +140,7 @@ impl TableBuilder {
             let edits = writer.edits(self.draft.shard(number), previous, row_refs);
             self.replace(number, &edits);
         }
+
         self.name_counts.names = writer.names;
         let TableLayerWriter {
             stale, change_log, ..
@@ -246,8 +246,9 @@ impl<'a> TableLayerWriter<'a> {
     fn sort(&self, row_refs: &mut Vec<PackedRowRef>) {
         row_refs.sort_unstable_by(|left, right| {
             let key = |row_refs: &PackedRowRef| (row_refs.hash_slot, row_refs.source_index);
-            let rows = || self.row(left).cmp(&self.row(right));
-            key(left).cmp(&key(right)).then_with(rows)
+            key(left)
+                .cmp(&key(right))
+                .then_with(|| self.row(left).cmp(&self.row(right)))
         });
         row_refs.dedup_by(|later, first| {
             (later.hash_slot, later.source_index) == (first.hash_slot, first.source_index)
@@ -323,10 +324,9 @@ impl<'a> TableLayerWriter<'a> {
         }
         // New rows sort before the withdrawal of the same source, so deduplication keeps them.
         items.sort_by(|left, right| {
-            let key = |item: &OwnerNameUpdate<'_>| (item.tag, item.source, item.rows.is_empty());
-            let (l, ls, le) = key(left);
-            let (r, rs, re) = key(right);
-            (l, left.owner, ls, le).cmp(&(r, right.owner, rs, re))
+            let left = (left.tag, left.owner, left.source, left.rows.is_empty());
+            let right = (right.tag, right.owner, right.source, right.rows.is_empty());
+            left.cmp(&right)
         });
         items.dedup_by(|later, first| {
             (later.tag, later.source) == (first.tag, first.source) && later.owner == first.owner
@@ -355,8 +355,9 @@ impl<'a> TableLayerWriter<'a> {
             .collect();
         fresh.sort_unstable();
         let is_replaced = |claim: &&SourcedRecord<'_>| {
-            let found = items.binary_search_by_key(&claim.source, |item| item.source);
-            found.is_ok()
+            items
+                .binary_search_by_key(&claim.source, |item| item.source)
+                .is_ok()
         };
         if before.iter().filter(is_replaced).eq(fresh.iter()) {
             return None;

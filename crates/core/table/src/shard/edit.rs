@@ -54,7 +54,8 @@ impl ShardView<'_> {
             };
             chunks = draft.copy(self, copied..at, chunks);
             copied = at + replaced;
-            (_, chunks) = self.split_chunks(at..copied, chunks);
+            let (_, rest) = self.split_chunks(at..copied, chunks);
+            chunks = rest;
             draft.push(edit);
         }
         draft.copy(self, copied..self.count(), chunks);

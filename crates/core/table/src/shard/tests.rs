@@ -17,11 +17,14 @@ proptest! {
         let mut model: BTreeMap<RecordKey, ExpectedRecord> = BTreeMap::new();
         let mut octets: Option<Arc<[u8]>> = None;
         for round in rounds {
-            let edits: Vec<ShardEdit> = round.iter().map(|((tag, owner), held)| ShardEdit {
-                provenance: held.provenance,
-                chunk: held.chunk.clone(),
-                ..edit(*tag, owner, &held.layers)
-            }).collect();
+            let edits: Vec<ShardEdit> = round
+                .iter()
+                .map(|((tag, owner), held)| ShardEdit {
+                    provenance: held.provenance,
+                    chunk: held.chunk.clone(),
+                    ..edit(*tag, owner, &held.layers)
+                })
+                .collect();
             octets = ShardView::new(octets.as_deref().unwrap_or_default()).rebuilt(&edits);
             model.extend(round);
             model.retain(|_, held| !held.layers.is_empty());
@@ -43,7 +46,11 @@ proptest! {
                     let at = shard.position(tag, wire.as_wire()).unwrap();
                     prop_assert_eq!(shard.owner(at), wire.as_wire());
                     prop_assert_eq!(shard.provenance(at), held.provenance);
-                    let chunk = if held.provenance == ShardRecordProvenance::PerRow { &held.chunk[..] } else { &[] };
+                    let chunk = if held.provenance == ShardRecordProvenance::PerRow {
+                        &held.chunk[..]
+                    } else {
+                        &[]
+                    };
                     prop_assert_eq!(shard.chunk(at), chunk);
                 }
             }
