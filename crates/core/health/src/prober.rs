@@ -112,12 +112,15 @@ impl HealthProber {
                 () = self.0.tasks.cancelled() => return,
                 () = sleep_until(next_batch), if has_changes => {
                     self.0.changed.send_replace(());
-                    (has_changes, next_batch) = (false, Instant::now() + NOTIFY_INTERVAL);
+                    has_changes = false;
+                    next_batch = Instant::now() + NOTIFY_INTERVAL;
                 }
                 Some(is_changed) = busy.next() => has_changes |= is_changed,
                 () = sleep_until(due.unwrap_or(next_round)), if due.is_some() => {
-                    let (now, mut schedule) = (Instant::now(), self.0.schedule.lock());
-                    while let Some((probe, due)) = schedule.pop_due(now, busy.len(), self.0.sockets) {
+                    let now = Instant::now();
+                    let sockets = self.0.sockets;
+                    let mut schedule = self.0.schedule.lock();
+                    while let Some((probe, due)) = schedule.pop_due(now, busy.len(), sockets) {
                         families.late.inc_by((now > due + LATE_THRESHOLD).into());
                         busy.push(self.send(probe, &families));
                     }

@@ -130,9 +130,8 @@ async fn dns(
             .question()
             .is_some_and(|(name, rtype, _)| name.as_wire() == qname.as_wire() && rtype == qtype);
         // A refusal may come without the question.
-        message.id() == id
-            && message.flags().has(Flags::RESPONSE)
-            && (matches_question || message.rcode() != Rcode::NOERROR)
+        let may_be_ours = matches_question || message.rcode() != Rcode::NOERROR;
+        message.id() == id && message.flags().has(Flags::RESPONSE) && may_be_ours
     };
     let socket = connect_udp(server).await?;
     for _ in 0..DNS_ATTEMPTS {
