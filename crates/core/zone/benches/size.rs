@@ -99,7 +99,11 @@ fn nth_change(size: u32, number: u32) -> (Name, OverlayRrsets) {
     let index = (number / 2).wrapping_mul(2_654_435_761) % size;
     let name = format!("host{index}-app.example.org").parse();
     let address = Rdata::A([192, 0, 2, 1].into());
-    let sets = Rrset::encode([&address], 60).filter(|_| number.is_multiple_of(2));
+    let sets = if number.is_multiple_of(2) {
+        Rrset::encode([&address], 60)
+    } else {
+        None
+    };
     let claims = OverlayRrsets {
         after: vec![sets.into_iter().collect()],
         ..OverlayRrsets::default()

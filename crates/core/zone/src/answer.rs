@@ -116,7 +116,11 @@ impl Zone {
         let key = NameSortKey::from_name(question.qname, self.apex())?;
         let apex_node = self.tree().node(&[]);
         let has = |rtype| question.dnssec_ok && apex_node.is_some_and(|node| node.has(rtype));
-        let signer = self.signer().filter(|_| question.dnssec_ok);
+        let signer = if question.dnssec_ok {
+            self.signer()
+        } else {
+            None
+        };
         let nsec3 = self
             .nsec3()
             .filter(|it| has(Rtype::RRSIG) && !it.is_empty());
@@ -240,9 +244,11 @@ impl AnswerBuilder<'_> {
             return CnameLookupStep::Done(LookupOutcome::Found);
         }
         let is_about_alias = matches!(self.qtype, Rtype::RRSIG | Rtype::NSEC);
-        let alias = node.set(Rtype::CNAME).filter(|_| !is_about_alias);
-        let target = alias.and_then(|set| Name::from_wire(set.rdata().next()?).ok());
-        if let (Some(set), Some(target)) = (alias, target) {
+        if !is_about_alias
+            && let Some(set) = node.set(Rtype::CNAME)
+            && let Some(rdata) = set.rdata().next()
+            && let Ok(target) = Name::from_wire(rdata)
+        {
             self.add(Section::Answer, &name, node, set);
             return CnameLookupStep::Alias(target);
         }
@@ -259,12 +265,12 @@ impl AnswerBuilder<'_> {
         let prefix = name.as_wire().get(..prefix).unwrap_or_default();
         let rdata = set.rdata().next().unwrap_or_default();
         let wire = [prefix, rdata].concat();
-        let target = Name::from_wire(&wire)
-            .ok()
-            .filter(|_| wire.len() <= MAX_NAME);
-        let Some(target) = target else {
-            self.reply.rcode = Rcode::YXDOMAIN;
-            return CnameLookupStep::Done(LookupOutcome::Found);
+        let target = match Name::from_wire(&wire) {
+            Ok(target) if wire.len() <= MAX_NAME => target,
+            _ => {
+                self.reply.rcode = Rcode::YXDOMAIN;
+                return CnameLookupStep::Done(LookupOutcome::Found);
+            }
         };
         self.push(Section::Answer, name, (Rtype::CNAME, set.ttl(), wire));
         if self.qtype == Rtype::CNAME {
@@ -312,12 +318,12 @@ impl AnswerBuilder<'_> {
             .all(|r| r.section != Section::Answer);
         // RFC 6604 §3: the code is that of the last name.
         self.reply.rcode = rcode;
-        let zone = self.zone;
-        let top = self.apex_node;
-        if let Some((node, set)) = top.and_then(|node| Some((node, node.set(Rtype::SOA)?))) {
+        if let Some(node) = self.apex_node
+            && let Some(set) = node.set(Rtype::SOA)
+        {
             let ttl = negative_ttl(set);
             let start = self.reply.records.len();
-            self.add(Section::Authority, zone.apex(), node, set);
+            self.add(Section::Authority, self.zone.apex(), node, set);
             for record in self.reply.records.iter_mut().skip(start) {
                 record.ttl = ttl;
             }
@@ -344,7 +350,10 @@ impl AnswerBuilder<'_> {
     /// Adds the NSEC that covers the gap after the node `before`, if the zone is signed (RFC 4035
     /// §3.1.3.2).
     fn deny_after(&mut self, before: Option<&ZoneNode>) {
-        let Some(before) = before.filter(|_| self.has_proofs) else {
+        if !self.has_proofs {
+            return;
+        }
+        let Some(before) = before else {
             return;
         };
         let zone = self.zone;
@@ -414,9 +423,12 @@ impl AnswerBuilder<'_> {
 
     /// Adds an RRset and its signatures, unless the reply already contains it.
     fn add(&mut self, section: Section, owner: &Name, node: &ZoneNode, set: RrsetRef<'_>) {
-        let is_duplicate =
-            |record: &ReplyRecord| record.rtype == set.rtype() && record.owner == *owner;
-        if self.reply.records.iter().any(is_duplicate) {
+        let is_duplicate = self
+            .reply
+            .records
+            .iter()
+            .any(|record| record.rtype == set.rtype() && record.owner == *owner);
+        if is_duplicate {
             return;
         }
         let records = set
@@ -426,7 +438,11 @@ impl AnswerBuilder<'_> {
         if let Some(signer) = self.signer {
             return self.request_signatures(signer, section, owner, node, set);
         }
-        let signatures = node.set(Rtype::RRSIG).filter(|_| self.is_signed);
+        if !self.is_signed {
+            return;
+        }
+
+        let signatures = node.set(Rtype::RRSIG);
         let covered = set.rtype().0.to_be_bytes();
         for rdata in signatures.iter().flat_map(|set| set.rdata()) {
             if rdata.starts_with(&covered) && set.rtype() != Rtype::RRSIG {

@@ -69,7 +69,7 @@ fn build_node(
     let alias = keyed
         .iter()
         .find(|(_, record)| record.rtype == Rtype::CNAME);
-    if let Some((_, alias)) = alias.filter(|_| is_apex) {
+    if is_apex && let Some((_, alias)) = alias {
         parsed.warn(
             Some(alias.position),
             ZoneWarningKind::AliasAtApex(alias.owner.clone()),
@@ -148,9 +148,13 @@ pub(crate) fn is_valid_node(key: &NameSortKey, sets: &[Rrset]) -> bool {
     let is_alias = !is_apex && sets.iter().any(|set| set.rtype() == Rtype::CNAME);
     let has_soa = sets.iter().any(|set| set.rtype() == Rtype::SOA);
     let may_stand = |set: &Rrset| {
-        (!is_alias || is_allowed_with_cname(set.rtype()))
-            && (!is_singleton_type(set.rtype()) || set.len() == 1)
-            && set.borrowed().as_wire().len() <= Rrset::MAX_WIRE
+        if is_alias && !is_allowed_with_cname(set.rtype()) {
+            return false;
+        }
+        if is_singleton_type(set.rtype()) && set.len() != 1 {
+            return false;
+        }
+        set.borrowed().as_wire().len() <= Rrset::MAX_WIRE
     };
     has_soa == is_apex && sets.iter().all(may_stand)
 }

@@ -107,9 +107,10 @@ impl ZoneDiff {
                     return None;
                 }
                 let node = (!sets.is_empty()).then(|| {
-                    let key = key.clone();
-                    let sets = sets.into_iter().collect();
-                    Arc::new(ZoneNode { key, sets })
+                    Arc::new(ZoneNode {
+                        key: key.clone(),
+                        sets: sets.into_iter().collect(),
+                    })
                 });
                 Some((key, node))
             })
@@ -282,8 +283,11 @@ mod tests {
             versions in prop::array::uniform2(prop::collection::vec((0..300_u16, 0..3_u8), 0..300)),
         ) {
             let [old, new] = versions.each_ref().map(|records| {
-                let records = records.iter().map(|(name, last)| format!("n{name} A 192.0.2.{last}\n"));
-                zone(u32::try_from(records.len()).unwrap(), &records.collect::<String>())
+                let text: String = records
+                    .iter()
+                    .map(|(name, last)| format!("n{name} A 192.0.2.{last}\n"))
+                    .collect();
+                zone(u32::try_from(records.len()).unwrap(), &text)
             });
             let difference = ZoneDiff::between(&old, &new, usize::MAX).unwrap();
             let applied = difference.apply(&old).unwrap();

@@ -70,15 +70,15 @@ impl ZoneJournal {
             difference: Arc::new(difference),
         });
         let mut sum = 0;
-        let newest = steps
+        let kept = steps
             .iter()
             .rev()
             .take(MAX_JOURNAL_ENTRIES)
             .take_while(|step| {
                 sum += step.difference.removed.len() + step.difference.added.len();
                 sum <= record_budget
-            });
-        let kept = newest.count();
+            })
+            .count();
         steps.drain(..steps.len() - kept);
         Self {
             zone,

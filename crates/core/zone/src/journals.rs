@@ -57,7 +57,8 @@ mod tests {
 
     #[test]
     fn only_new_versions_are_reported() {
-        let [a, b] = [zone("a", 1), zone("b", 1)];
+        let a = zone("a", 1);
+        let b = zone("b", 1);
         let mut zones = ZoneMap::default();
         let mut journals = ZoneJournalSet::default();
         let mut follow = |zone: &Arc<Zone>| {

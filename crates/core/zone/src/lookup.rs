@@ -36,19 +36,21 @@ impl Zone {
             .find_map(|above| {
                 let is_here = above.len() == key.len();
                 let node = self.tree().node(above)?;
-                // RFC 4035 §3.1.4.1, §2.3: DS and the NSEC at a delegation belong to the parent side of
-                // the cut.
+                // RFC 4035 §3.1.4.1, §2.3: DS and the NSEC at a delegation belong to the parent
+                // side of the cut.
                 let is_parental = match qtype {
                     Rtype::DS => is_here,
                     Rtype::NSEC => is_here && node.has(Rtype::NSEC),
                     _ => false,
                 };
                 let is_ours = above.is_empty() || is_parental;
-                let set = node
-                    .set(Rtype::NS)
-                    .filter(|_| !is_ours)
-                    .or_else(|| node.set(Rtype::DNAME).filter(|_| !is_here))?;
-                Some(ZoneCut { node, set })
+                if !is_ours && let Some(set) = node.set(Rtype::NS) {
+                    return Some(ZoneCut { node, set });
+                }
+                if is_here {
+                    return None;
+                }
+                node.set(Rtype::DNAME).map(|set| ZoneCut { node, set })
             })
     }
 

@@ -346,9 +346,9 @@ impl MasterFileParser<'_, '_> {
             && let Some((owner, rest)) = tokens.split_first()
         {
             let wire = absolute(owner, scope)?;
-            let name = Name::from_wire(&wire);
-            scope.owner =
-                Some(name.map_err(|_| (start, ParseErrorKind::BadName("it is too long")))?);
+            let name = Name::from_wire(&wire)
+                .map_err(|_| (start, ParseErrorKind::BadName("it is too long")))?;
+            scope.owner = Some(name);
             written_owner = Some(owner);
             tokens = rest;
         }
@@ -461,9 +461,12 @@ impl MasterFileParser<'_, '_> {
         let is_doubled = wire
             .strip_suffix(apex)
             .is_some_and(|it| it.ends_with(labels));
+        if !is_doubled || self.apex.is_root() {
+            return;
+        }
         // A single label may legitimately repeat the zone's name, as in `home.home`.
-        let has_labels = |text: &str| text.contains('.') && !text.ends_with('.');
-        if is_doubled && !self.apex.is_root() && has_labels(token.ascii()) {
+        let text = token.ascii();
+        if text.contains('.') && !text.ends_with('.') {
             let kind = ZoneWarningKind::DoubledOrigin(self.apex.clone());
             self.parsed
                 .warn(Some((scope.file, token.position.line)), kind);
@@ -475,8 +478,10 @@ impl MasterFileParser<'_, '_> {
         token: &MasterFileToken<'_>,
         scope: &MasterFileScope,
     ) -> Result<u32, PositionedParseError> {
-        let to_error = || ParseErrorKind::Expected("a TTL such as 300 or 1h", token.excerpt());
-        let ttl = time::seconds(token.ascii()).ok_or_else(|| (token.position, to_error()))?;
+        let Some(ttl) = time::seconds(token.ascii()) else {
+            let kind = ParseErrorKind::Expected("a TTL such as 300 or 1h", token.excerpt());
+            return Err((token.position, kind));
+        };
         // RFC 2181 §8: a TTL has 31 bits.
         if ttl > 0x7fff_ffff {
             self.parsed.warn(
@@ -493,10 +498,12 @@ impl MasterFileParser<'_, '_> {
     fn effective_ttl(&mut self, ttl: Option<u32>, rtype: Rtype, rdata: &[u8]) -> u32 {
         self.last_ttl = ttl.or(self.last_ttl);
         let known = ttl.or(self.default_ttl).or(self.last_ttl);
-        let minimum = rdata
-            .last_chunk()
-            .filter(|_| rtype == Rtype::SOA)
-            .map(|octets| u32::from_be_bytes(*octets).min(0x7fff_ffff));
+        let minimum = match rdata.last_chunk() {
+            Some(octets) if rtype == Rtype::SOA => {
+                Some(u32::from_be_bytes(*octets).min(0x7fff_ffff))
+            }
+            _ => None,
+        };
         if let Some(minimum) = minimum {
             for record in self.parsed.records.iter_mut().take(self.without_ttl) {
                 record.ttl = minimum;

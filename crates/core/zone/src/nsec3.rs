@@ -142,8 +142,10 @@ impl Nsec3Parameters {
             .filter(|rdata| rdata.get(1) == Some(&0))
             .filter_map(iterations_and_salt)
             .min()?;
-        let salt = salt.into();
-        Some(Self { iterations, salt })
+        Some(Self {
+            iterations,
+            salt: salt.into(),
+        })
     }
 
     fn has_in_chain(&self, node: &ZoneNode) -> bool {

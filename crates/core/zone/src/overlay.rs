@@ -78,10 +78,14 @@ impl MergedZone {
         let top = self.base.tree().node(&[]);
         let is_signed = top.is_some_and(|node| node.has(Rtype::RRSIG));
         for (name, claims) in claims {
-            let key = NameSortKey::from_name(name, self.base.apex());
-            let Some(key) = key.filter(|_| !is_signed) else {
-                hidden.extend((!claims.is_empty()).then(|| name.clone()));
-                continue;
+            let key = match NameSortKey::from_name(name, self.base.apex()) {
+                Some(key) if !is_signed => key,
+                _ => {
+                    if !claims.is_empty() {
+                        hidden.push(name.clone());
+                    }
+                    continue;
+                }
             };
             let own_sets = sets_at(&self.base, &key);
             let others = self.merge_above_cuts(&key, own_sets, claims);
@@ -91,9 +95,13 @@ impl MergedZone {
             let sets = others.served_with(&claims.dynamic);
             let shared = feeds.iter().find_map(|feed| feed.equal_node(&key, &sets));
             let node = shared.or_else(|| {
-                let key = key.clone();
-                let sets = sets.into();
-                Some(Arc::new(ZoneNode { key, sets })).filter(|node| !node.sets.is_empty())
+                if sets.is_empty() {
+                    return None;
+                }
+                Some(Arc::new(ZoneNode {
+                    key: key.clone(),
+                    sets: sets.into(),
+                }))
             });
             changes.push((key, node));
         }
@@ -115,15 +123,20 @@ impl MergedZone {
     /// must then merge these names again, and the names of other directives below them.
     #[must_use]
     pub fn with_cuts(&self, provided: &Zone, dynamic: &RecordTree, names: &[&Name]) -> Self {
-        let keys = names
-            .iter()
-            .filter(|_| !provided.is_presigned())
-            .filter_map(|name| NameSortKey::from_name(name, provided.apex()));
-        let changes = BTreeSet::from_iter(keys)
+        let keys: BTreeSet<_> = if provided.is_presigned() {
+            BTreeSet::new()
+        } else {
+            names
+                .iter()
+                .filter_map(|name| NameSortKey::from_name(name, provided.apex()))
+                .collect()
+        };
+        let changes: Vec<_> = keys
             .into_iter()
-            .map(|key| dynamic.structured_node(provided, key));
+            .map(|key| dynamic.structured_node(provided, key))
+            .collect();
         Self {
-            base: self.base.with_changes(&changes.collect::<Vec<_>>()),
+            base: self.base.with_changes(&changes),
             zone: self.zone.clone(),
         }
     }
@@ -143,16 +156,17 @@ impl MergedZone {
             let is_dynamic = claims.dynamic.iter().any(|set| set.rtype() == rtype);
             key.octets().is_empty() && is_apex_type(rtype) && is_dynamic
         };
-        let own = sets_at(provided, &key)
+        let own: Vec<_> = sets_at(provided, &key)
             .iter()
             .filter_map(|set| match set.rtype() {
                 rtype if is_replaced(rtype) => None,
                 Rtype::SOA => Some(renumbered(set, self.zone.soa().serial)),
                 _ => Some(set.clone()),
-            });
+            })
+            .collect();
         OtherRrsets {
             is_presigned: provided.is_presigned(),
-            ..self.merge_above_cuts(&key, &own.collect::<Vec<_>>(), claims)
+            ..self.merge_above_cuts(&key, &own, claims)
         }
     }
 
@@ -203,8 +217,10 @@ fn merge(own: &[Rrset], claims: &OverlayRrsets, is_apex: bool) -> OtherRrsets {
     let mut is_alias = None;
     let mut is_withheld = false;
     for (sets, is_own) in stages {
-        let may_be = |rtype: Rtype| is_own || is_claimable(rtype, is_apex);
-        let sets: Vec<&Rrset> = sets.iter().filter(|set| may_be(set.rtype())).collect();
+        let sets: Vec<&Rrset> = sets
+            .iter()
+            .filter(|set| is_own || is_claimable(set.rtype(), is_apex))
+            .collect();
         if sets.is_empty() {
             continue;
         }
@@ -377,8 +393,8 @@ mod tests {
             "a.sub.example.org",
             "a.old.example.org",
             "example.com",
-        ];
-        let names = names.map(|name| name.parse::<Name>().unwrap());
+        ]
+        .map(|name| name.parse::<Name>().unwrap());
         let claims = OverlayRrsets {
             before: Vec::new(),
             after: vec![sets("A 192.0.2.9")],

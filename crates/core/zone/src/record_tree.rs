@@ -30,9 +30,10 @@ impl RecordTree {
 
     /// Creates a tree with all records of a zone, with which it shares its memory.
     pub fn from_zone(zone: &Zone) -> Self {
-        let apex = zone.apex().clone();
-        let tree = zone.tree().clone();
-        Self { apex, tree }
+        Self {
+            apex: zone.apex().clone(),
+            tree: zone.tree().clone(),
+        }
     }
 
     /// Returns whether the tree has no records.
@@ -95,12 +96,13 @@ impl RecordTree {
         if zone.is_presigned() {
             return zone.clone();
         }
-        let changes = self
+        let changes: Vec<_> = self
             .tree
             .nodes()
             .filter(|node| structure(&node.sets).next().is_some())
-            .map(|node| self.structured_node(zone, node.key.clone()));
-        zone.with_changes(&changes.collect::<Vec<_>>())
+            .map(|node| self.structured_node(zone, node.key.clone()))
+            .collect();
+        zone.with_changes(&changes)
     }
 
     /// Returns one node of `zone` as [`Self::apply_structure`] leaves it.
@@ -144,9 +146,10 @@ fn structure(sets: &[Rrset]) -> impl Iterator<Item = Rrset> {
 fn node_change(key: NameSortKey, mut sets: Vec<Rrset>) -> ZoneNodeChange {
     sets.sort_by_key(Rrset::rtype);
     let node = (!sets.is_empty()).then(|| {
-        let key = key.clone();
-        let sets = sets.into();
-        Arc::new(ZoneNode { key, sets })
+        Arc::new(ZoneNode {
+            key: key.clone(),
+            sets: sets.into(),
+        })
     });
     (key, node)
 }

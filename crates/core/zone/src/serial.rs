@@ -369,12 +369,15 @@ mod tests {
 
     /// Generates an arbitrary step for a cluster of `members` members.
     fn step(members: usize) -> impl Strategy<Value = SimulationStep> {
-        prop_oneof![
-            3 => (0..members, 0..4_u64).prop_map(|(member, content)| SimulationStep::Change(member, content)),
-            3 => (0..members, 0..members).prop_map(|(from, to)| SimulationStep::Announce(from, to)),
-            3 => (0..members).prop_map(SimulationStep::Poll),
-            1 => (0..members, any::<bool>()).prop_map(|(member, queries_secondary)| SimulationStep::Restart(member, queries_secondary)),
-        ]
+        let change = (0..members, 0..4_u64)
+            .prop_map(|(member, content)| SimulationStep::Change(member, content));
+        let announce =
+            (0..members, 0..members).prop_map(|(from, to)| SimulationStep::Announce(from, to));
+        let poll = (0..members).prop_map(SimulationStep::Poll);
+        let restart = (0..members, any::<bool>()).prop_map(|(member, queries_secondary)| {
+            SimulationStep::Restart(member, queries_secondary)
+        });
+        prop_oneof![3 => change, 3 => announce, 3 => poll, 1 => restart]
     }
 
     proptest! {
@@ -387,7 +390,8 @@ mod tests {
             last in 0..4_u64,
         ) {
             let mut number = 0..;
-            let mut start = |content, time| SimulatedMember::start(number.next().unwrap(), content, time);
+            let mut start =
+                |content, time| SimulatedMember::start(number.next().unwrap(), content, time);
             let mut members = clocks.map(|clock| start(0, 1_000 + clock));
             let mut secondary: SecondaryVersion = (1, 99);
             let announce = |members: &mut [SimulatedMember; 4], from: usize, to: usize| {

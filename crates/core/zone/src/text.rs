@@ -16,8 +16,9 @@ impl Zone {
     ///
     /// Fails if writing to `out` fails.
     pub fn write_text(&self, out: &mut impl Write) -> io::Result<()> {
-        let soa = self.rrset(self.apex(), Rtype::SOA);
-        let soa = soa.map(|soa| (self.apex().clone(), soa));
+        let soa = self
+            .rrset(self.apex(), Rtype::SOA)
+            .map(|soa| (self.apex().clone(), soa));
         // The only SOA is the one at the apex.
         let others = self.rrsets().filter(|(_, set)| set.rtype() != Rtype::SOA);
         for (owner, set) in soa.into_iter().chain(others) {
@@ -37,9 +38,9 @@ impl Zone {
 fn type_and_rdata(rtype: Rtype, rdata: &[u8]) -> String {
     // Types without a common mnemonic, and empty RDATA, use the generic form, which every parser
     // accepts.
-    match format_fields(rtype, rdata, exact_word).filter(|_| rtype.mnemonic().is_some()) {
-        Some(words) => format!("{rtype} {words}"),
-        None => format!("TYPE{} {}", rtype.0, generic(rdata)),
+    match format_fields(rtype, rdata, exact_word) {
+        Some(words) if rtype.mnemonic().is_some() => format!("{rtype} {words}"),
+        _ => format!("TYPE{} {}", rtype.0, generic(rdata)),
     }
 }
 

@@ -10,13 +10,14 @@ use portolan_proto::{Flags, Message, Name, Rcode, Rtype, Section};
 /// Returns the serial of the zone `apex` from a SOA response, or `None` if it is not an
 /// authoritative answer with that SOA.
 pub fn serial_of(message: &Message, apex: &Name) -> Option<u32> {
-    let is_own = message.rcode() == Rcode::NOERROR && message.flags().has(Flags::AUTHORITATIVE);
-    let mut answers = message.records().filter(|record| {
+    if message.rcode() != Rcode::NOERROR || !message.flags().has(Flags::AUTHORITATIVE) {
+        return None;
+    }
+    let soa = message.records().find(|record| {
         record.section == Section::Answer
             && record.rtype == Rtype::SOA
             && record.owner().as_ref() == Some(apex)
-    });
-    let soa = answers.next().filter(|_| is_own)?;
+    })?;
     // The serial is followed by four more 32-bit fields (RFC 1035 §3.3.13).
     let serial = soa.rdata().last_chunk::<20>()?.first_chunk()?;
     Some(u32::from_be_bytes(*serial))

@@ -110,11 +110,14 @@ impl NameTree {
     /// Builds a tree from nodes that are sorted and free of duplicates.
     pub(crate) fn from_sorted(nodes: &[Arc<ZoneNode>]) -> Self {
         debug_assert!(nodes.is_sorted_by(|a, b| a.key < b.key));
-        let leaves = nodes.chunks(MAX_FANOUT / 2).filter_map(|leaf| {
-            let names = leaf.iter().cloned().map(NameTreeEntry::new);
-            NameSubtree::leaf(names.collect::<Vec<NameTreeEntry>>())
-        });
-        Self::from_subtrees(leaves.collect())
+        let leaves = nodes
+            .chunks(MAX_FANOUT / 2)
+            .filter_map(|leaf| {
+                let names: Vec<_> = leaf.iter().cloned().map(NameTreeEntry::new).collect();
+                NameSubtree::leaf(names)
+            })
+            .collect();
+        Self::from_subtrees(leaves)
     }
 
     /// Builds a tree by adding levels above `top` until the highest level is small enough.
@@ -259,12 +262,13 @@ impl NameTree {
             };
             // Advance only the side that comes first, so that the other side's subtree stays whole
             // and may still be skipped.
-            let was = was.filter(|_| order.is_le());
-            let is = is.filter(|_| order.is_ge());
-            let height =
-                |step: Option<NameTreeCursorItem<'_>>| step.map_or(0, NameTreeCursorItem::height);
-            let old_height = height(was);
-            let new_height = height(is);
+            let (was, is) = match order {
+                Ordering::Less => (was, None),
+                Ordering::Equal => (was, is),
+                Ordering::Greater => (None, is),
+            };
+            let old_height = was.map_or(0, NameTreeCursorItem::height);
+            let new_height = is.map_or(0, NameTreeCursorItem::height);
             if let (Some(was), Some(is)) = (was, is)
                 && was.is_same(is)
             {
@@ -319,8 +323,11 @@ impl NameSubtree {
 
     /// Returns whether all names in the subtree sort before `key`. `prefix` is the prefix of `key`.
     fn is_before(&self, prefix: SortKeyPrefix, key: &[u8]) -> bool {
-        let is_before = || self.last_key().is_some_and(|last| last < key);
-        self.last < prefix || self.last == prefix && is_before()
+        match self.last.cmp(&prefix) {
+            Ordering::Less => true,
+            Ordering::Equal => self.last_key().is_some_and(|last| last < key),
+            Ordering::Greater => false,
+        }
     }
 
     fn first_key(&self) -> Option<&[u8]> {
@@ -535,8 +542,8 @@ fn merge(names: &[NameTreeEntry], changes: &[ZoneNodeChange]) -> Vec<NameTreeEnt
     let mut merged = Vec::with_capacity(names.len() + changes.len());
     let mut rest = names;
     for (key, node) in changes {
-        let prefix = SortKeyPrefix::from_key(key.octets());
         let key = key.octets();
+        let prefix = SortKeyPrefix::from_key(key);
         let at = rest.partition_point(|entry| entry.is_before(prefix, key));
         let (before, here) = rest.split_at(at);
         merged.extend_from_slice(before);

@@ -166,8 +166,9 @@ fn parameter(key: u16, value: &[u8]) -> Option<String> {
 
 /// Decodes a big-endian number.
 fn number(octets: &[u8]) -> u64 {
-    let append = |number, octet: &u8| number << 8 | u64::from(*octet);
-    octets.iter().fold(0, append)
+    octets
+        .iter()
+        .fold(0, |number, octet| number << 8 | u64::from(*octet))
 }
 
 /// Splits length-prefixed character strings. Returns `None` if the last one is truncated.

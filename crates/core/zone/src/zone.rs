@@ -176,9 +176,11 @@ impl Zone {
                 Rtype::SOA => renumbered(set, serial),
                 _ => set.clone(),
             });
-            let key = node.key.clone();
-            let sets = sets.collect();
-            (key.clone(), Some(Arc::new(ZoneNode { key, sets })))
+            let changed = ZoneNode {
+                key: node.key.clone(),
+                sets: sets.collect(),
+            };
+            (node.key.clone(), Some(Arc::new(changed)))
         });
         self.with_changes(top.as_slice())
     }

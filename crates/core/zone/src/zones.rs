@@ -172,13 +172,13 @@ impl ZoneMap {
 
     /// Returns the NS records of the zone that a name is in, for the authority section.
     pub fn name_servers(&self, name: &Name) -> impl Iterator<Item = ReplyRecord> {
-        self.at_or_above(name.as_wire())
-            .and_then(|(apex, zone)| Some((apex, zone.as_ref().ok()?.rrset(apex, Rtype::NS)?)))
-            .into_iter()
-            .flat_map(|(apex, set)| {
-                let records = set.rotated(0);
-                records.filter_map(|record| to_record(Section::Authority, apex, record))
-            })
+        let found = self
+            .at_or_above(name.as_wire())
+            .and_then(|(apex, zone)| Some((apex, zone.as_ref().ok()?.rrset(apex, Rtype::NS)?)));
+        found.into_iter().flat_map(|(apex, set)| {
+            set.rotated(0)
+                .filter_map(|record| to_record(Section::Authority, apex, record))
+        })
     }
 
     /// Returns the zone that answers for a name and type. The DS records of an apex come from the

@@ -85,9 +85,14 @@ impl AnswerBuilder<'_> {
     /// Adds the closest provable encloser proof (RFC 5155 §7.2.1) for the last name of `ancestry`,
     /// or the record that matches that name. `depth` is that of the closest name that exists.
     /// Returns the depth of the name that was matched.
-    fn prove_encloser(&mut self, chain: &Nsec3Chain, ancestry: &[&[u8]], depth: usize) -> usize {
+    fn prove_encloser(
+        &mut self,
+        chain: &Nsec3Chain,
+        ancestry: &[&[u8]],
+        mut depth: usize,
+    ) -> usize {
         let find = |depth: usize| chain.find(ancestry.get(depth)?);
-        let (mut depth, mut encloser) = (depth, find(depth));
+        let mut encloser = find(depth);
         if encloser.is_some_and(|it| !it.is_match) {
             // Opt-out leaves out unsigned delegations and the empty non-terminals above them. All
             // ancestors of a name in the chain are in it too (RFC 5155 §7.1), so bisection works.
@@ -97,7 +102,10 @@ impl AnswerBuilder<'_> {
             while unmatched - depth > 1 {
                 let middle = depth.midpoint(unmatched);
                 match find(middle) {
-                    Some(proof) if proof.is_match => (depth, encloser) = (middle, Some(proof)),
+                    Some(proof) if proof.is_match => {
+                        depth = middle;
+                        encloser = Some(proof);
+                    }
                     _ => unmatched = middle,
                 }
             }
@@ -119,8 +127,7 @@ impl AnswerBuilder<'_> {
 
 fn ancestry<'n>(name: &'n Name, apex: &Name) -> AncestorNames<'n> {
     let parent = |wire: &&'n [u8]| wire.get(1 + usize::from(*wire.first()?)..);
-    let names = iter::successors(Some(name.as_wire()), parent);
-    let mut ancestry: AncestorNames<'n> = names
+    let mut ancestry: AncestorNames<'n> = iter::successors(Some(name.as_wire()), parent)
         .take_while(|wire| wire.len() >= apex.as_wire().len())
         .collect();
     ancestry.reverse();

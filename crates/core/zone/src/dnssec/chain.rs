@@ -82,8 +82,10 @@ impl NsecChainedZone {
             keys.insert(plain.tree().node(&[])?.key.clone());
         }
         let flow = self.plain.tree().compare(plain.tree(), |was, is| {
-            let is_alike = was.is_some_and(is_cut) == is.is_some_and(is_cut);
-            let Some(ZoneNode { key, .. }) = was.or(is).filter(|_| is_alike) else {
+            if was.is_some_and(is_cut) != is.is_some_and(is_cut) {
+                return ControlFlow::Break(());
+            }
+            let Some(ZoneNode { key, .. }) = was.or(is) else {
                 return ControlFlow::Break(());
             };
             if was.is_some() != is.is_some()
@@ -172,10 +174,9 @@ pub(super) fn replace_rrset(node: &mut ZoneNode, set: Rrset) {
 
 /// Returns the highest delegation or DNAME above a name. Such a name is not part of the NSEC chain.
 pub(crate) fn cut_above<'z>(zone: &'z Zone, key: &NameSortKey) -> Option<&'z ZoneNode> {
-    let above = std::iter::once(&[][..])
+    std::iter::once(&[][..])
         .chain(key.path())
-        .take_while(|above| zone.has_cuts() && above.len() < key.octets().len());
-    above
+        .take_while(|above| zone.has_cuts() && above.len() < key.octets().len())
         .filter_map(|above| zone.tree().node(above))
         .find(|node| is_cut(node))
 }

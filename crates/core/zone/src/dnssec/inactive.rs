@@ -30,12 +30,16 @@ impl InactiveKeyDiagnostic {
         };
         // A key that is brought back must lose both of its end times, or it soon stops again.
         let has_ended = passed(deletion).or_else(|| passed(active.until)).is_some();
-        let options = [
+        let needed_options = [
             passed(active.from).is_none().then_some("-A now"),
             (has_ended && active.until.is_some()).then_some("-I none"),
             (has_ended && deletion.is_some()).then_some("-D none"),
         ];
-        let options = options.into_iter().flatten().collect::<Vec<_>>().join(" ");
+        let options = needed_options
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
+            .join(" ");
         let owner = &key.owner;
         let algorithm = key.algorithm;
         let tag = key.tag();

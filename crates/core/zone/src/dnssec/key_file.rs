@@ -214,12 +214,16 @@ impl PrivateKeyFile {
     /// Parses the period between the times in the fields `from` and `until`.
     fn span(&self, from: &str, until: &str) -> Result<TimeSpan, ParseError> {
         let time = |name| {
-            let time = self.field(name).map(|(value, position)| {
-                let time = master::time::date(value).filter(|_| value.len() == 14);
-                let message = "expected a time as YYYYMMDDHHMMSS: set it with dnssec-settime";
-                time.ok_or_else(|| key_error(&self.name, Some(position), message))
-            });
-            time.transpose()
+            let Some((value, position)) = self.field(name) else {
+                return Ok(None);
+            };
+            match master::time::date(value) {
+                Some(time) if value.len() == 14 => Ok(Some(time)),
+                _ => {
+                    let message = "expected a time as YYYYMMDDHHMMSS: set it with dnssec-settime";
+                    Err(key_error(&self.name, Some(position), message))
+                }
+            }
         };
         Ok(TimeSpan {
             from: time(from)?,

@@ -43,9 +43,11 @@ pub(crate) fn rdata(next: &Name, types: impl Iterator<Item = Rtype> + Clone) -> 
 /// Returns the types that the NSEC of `node` lists. Glue at a delegation is excluded (RFC 4035
 /// §2.3).
 pub(crate) fn types(node: &ZoneNode) -> impl Iterator<Item = Rtype> + Clone {
-    let types = node.sets.iter().map(Rrset::rtype);
     let is_ours = !is_delegation(node);
-    types.filter(move |rtype| is_ours || matches!(*rtype, Rtype::NS | Rtype::DS))
+    node.sets
+        .iter()
+        .map(Rrset::rtype)
+        .filter(move |rtype| is_ours || matches!(*rtype, Rtype::NS | Rtype::DS))
 }
 
 /// Returns whether an RRset of a zone with an NSEC chain gets signatures (RFC 4035 §2.2).
@@ -71,8 +73,7 @@ pub(crate) fn successor(name: &Name, apex: &Name) -> Name {
 
 /// Returns the first name in canonical order that follows `name` and all of its descendants.
 pub(crate) fn after_descendants(name: &Name, apex: &Name) -> Name {
-    let names = name.ancestors();
-    names
+    name.ancestors()
         .take_while(|name| name != apex)
         .find_map(|name| next_sibling(&name))
         .unwrap_or_else(|| apex.clone())

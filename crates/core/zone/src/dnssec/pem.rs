@@ -108,10 +108,9 @@ impl ZoneKey {
 /// Returns the key and its public part in the form of RFC 3110 §2.
 fn rsa(der: &PrivateKeyDer<'_>, algorithm: u8) -> Option<(SigningKeyPair, Vec<u8>)> {
     let pair = match der {
-        PrivateKeyDer::Pkcs1(_) => RsaKeyPair::from_der(der.secret_der()),
-        _ => RsaKeyPair::from_pkcs8(der.secret_der()),
+        PrivateKeyDer::Pkcs1(_) => RsaKeyPair::from_der(der.secret_der()).ok()?,
+        _ => RsaKeyPair::from_pkcs8(der.secret_der()).ok()?,
     };
-    let pair = pair.ok()?;
     let PublicKeyComponents::<Vec<u8>> { n, e } = pair.public().into();
     let public = [vec![u8::try_from(e.len()).ok()?], e, n].concat();
     let padding = match algorithm {

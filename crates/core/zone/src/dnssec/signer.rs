@@ -106,14 +106,16 @@ impl ZoneSigner {
             for_keys.keys.is_empty().then_some(SignError::NoActiveKey)
         };
         // The DS record of the parent most likely points to the key-signing key that signed last.
-        let inactive_key = keys
-            .iter()
-            .filter(|_| error == Some(SignError::NoActiveKey))
-            .max_by_key(|key| {
-                let activated = key.timing.active.from.filter(|from| *from <= now);
-                (key.is_entry_point, activated)
-            })
-            .map(|key| InactiveKeyDiagnostic::new(key, now));
+        let inactive_key = if error == Some(SignError::NoActiveKey) {
+            keys.iter()
+                .max_by_key(|key| {
+                    let activated = key.timing.active.from.filter(|from| *from <= now);
+                    (key.is_entry_point, activated)
+                })
+                .map(|key| InactiveKeyDiagnostic::new(key, now))
+        } else {
+            None
+        };
         let for_parent = if policy.has_cds {
             &for_keys.keys[..]
         } else {
@@ -308,11 +310,12 @@ fn apex_sets(
     let published = || keys.iter().filter(|key| key.timing.is_published(now));
     let ttl = published().map(|key| key.ttl).min().unwrap_or_default();
     let mut dnskey = Vec::new();
-    let mut cds = Vec::new();
-    let mut cdnskey = Vec::new();
     for key in published() {
         Rrset::write_record(&mut dnskey, Rtype::DNSKEY, ttl, &key.dnskey);
     }
+
+    let mut cds = Vec::new();
+    let mut cdnskey = Vec::new();
     for key in for_parent
         .iter()
         .filter(|key| key.timing.synced.contains(now))

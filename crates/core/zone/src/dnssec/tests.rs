@@ -219,7 +219,10 @@ proptest! {
 
     #[test]
     fn incremental_signing_equals_signing_from_scratch(
-        toggles in prop::collection::vec(r"([ab*]\.){0,2}[abc] (A 192\.0\.2\.1|TXT x|TXT y|NS n|DNAME d)\n", 1..24),
+        toggles in prop::collection::vec(
+            r"([ab*]\.){0,2}[abc] (A 192\.0\.2\.1|TXT x|TXT y|NS n|DNAME d)\n",
+            1..24,
+        ),
     ) {
         let fixture = SignerFixture::default();
         let mut lines = Vec::new();

@@ -244,7 +244,8 @@ fn digits(text: &str, length: usize) -> Option<Vec<u8>> {
         .split(['-', ':'])
         .map(|group| {
             // The groups of a locator may omit leading zeros, like those of an IPv6 address.
-            let is_whole = group.len() == size || size == 4 && (1..4).contains(&group.len());
+            let is_shortened = size == 4 && (1..4).contains(&group.len());
+            let is_whole = group.len() == size || is_shortened;
             is_whole.then(|| format!("{group:0>size$}"))
         })
         .collect::<Option<_>>()?;

@@ -72,11 +72,8 @@ pub(crate) fn expand(
                 let form = end
                     .and_then(|end| str::from_utf8(tail.get(..end)?).ok())
                     .ok_or(ParseErrorKind::BadModifier)?;
-                out.extend_from_slice(
-                    apply_modifier(form, number)
-                        .ok_or(ParseErrorKind::BadModifier)?
-                        .as_bytes(),
-                );
+                let text = apply_modifier(form, number).ok_or(ParseErrorKind::BadModifier)?;
+                out.extend_from_slice(text.as_bytes());
                 rest = tail.get(form.len() + 1..).unwrap_or_default();
             }
             (b'$', _) => out.extend_from_slice(number.to_string().as_bytes()),

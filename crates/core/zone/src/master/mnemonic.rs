@@ -6,8 +6,9 @@ use super::time;
 
 /// Parses a record type from its mnemonic or from the form `TYPE123`.
 pub fn rtype_of(text: &str) -> Option<Rtype> {
-    let rare = || look_up(&RARE_TYPES, text).map(Rtype);
-    text.parse().ok().or_else(rare)
+    text.parse()
+        .ok()
+        .or_else(|| look_up(&RARE_TYPES, text).map(Rtype))
 }
 
 /// Returns the name of a type as it is written in zone files.

@@ -77,10 +77,10 @@ pub(super) fn doa(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> 
     }
     let location = data.number("a number up to 255")?;
     data.out.push(location);
-    let media_type: Result<Vec<u8>, _> = unescape(data.next("a media type in quotes")?.text)
-        .map(|it| it.map(DecodedOctet::value))
-        .collect();
-    data.push_with_length(&media_type?)?;
+    let media_type: Vec<u8> = unescape(data.next("a media type in quotes")?.text)
+        .map(|octet| octet.map(DecodedOctet::value))
+        .collect::<Result<_, _>>()?;
+    data.push_with_length(&media_type)?;
     match data.join_remaining("base 64 or -")?.as_str() {
         "-" => Ok(()),
         text => append_base64(data, text),

@@ -21,8 +21,9 @@ pub fn read_record(
     class: Class,
 ) -> Result<ReplyRecord, ParseErrorKind> {
     let mut entry = MasterFileEntry::default();
-    let read = MasterFileLexer::new(text.as_bytes()).next(&mut entry);
-    read.map_err(|(_, error)| error)?;
+    MasterFileLexer::new(text.as_bytes())
+        .next(&mut entry)
+        .map_err(|(_, error)| error)?;
     let mut tokens = entry.tokens.iter();
     let mut owner = Vec::new();
     read_name(

@@ -14,11 +14,16 @@ use super::{ParseError, ParseErrorKind, ParsedRecord, ParsedZone};
 /// Returns whether the owner of a SOA record, written as `token` and read as `owner`, is not the
 /// apex but evidently means it.
 pub(super) fn means_apex(token: &MasterFileToken<'_>, owner: &Name, apex: &Name) -> bool {
-    let lacks_final_dot = || {
-        let mut wire = Vec::new();
-        read_name(token, ROOT, &mut wire).is_ok() && wire.eq_ignore_ascii_case(apex.as_wire())
-    };
-    owner != apex && (token.is("@") && owner.is_root() || lacks_final_dot())
+    if owner == apex {
+        return false;
+    }
+    if token.is("@") && owner.is_root() {
+        return true;
+    }
+
+    // The name may be the apex without its final dot.
+    let mut wire = Vec::new();
+    read_name(token, ROOT, &mut wire).is_ok() && wire.eq_ignore_ascii_case(apex.as_wire())
 }
 
 impl ParsedZone {

@@ -92,11 +92,11 @@ fn angle(
     let is_negative = data.word(expected, |text| {
         directions.iter().position(|d| d.eq_ignore_ascii_case(text))
     })? == 1;
+    if total > max_degrees * 3_600_000 {
+        return Err(ParseErrorKind::Missing(expected));
+    }
     let offset = if is_negative { -total } else { total };
-    u32::try_from((1 << 31) + offset)
-        .ok()
-        .filter(|_| total <= max_degrees * 3_600_000)
-        .ok_or(ParseErrorKind::Missing(expected))
+    u32::try_from((1 << 31) + offset).map_err(|_| ParseErrorKind::Missing(expected))
 }
 
 /// Parses a fixed-point number with up to `decimals` fractional digits, scaled to an integer.
@@ -126,9 +126,10 @@ fn power(centimetres: i64) -> Option<u8> {
         digit /= 10;
         exponent += 1;
     }
-    u8::try_from(digit << 4 | exponent)
-        .ok()
-        .filter(|_| exponent <= 9)
+    if exponent > 9 {
+        return None;
+    }
+    u8::try_from(digit << 4 | exponent).ok()
 }
 
 /// Parses APL: prefixes such as `!1:192.0.2.0/24` (RFC 3123 §5).

@@ -358,11 +358,11 @@ fn a_digest_of_the_wrong_length_is_reported_with_its_line_and_left_out_if_bind_r
 
 #[test]
 fn a_transfer_keeps_a_tlsa_record_whose_digest_has_the_wrong_length() {
-    let records = [
+    let lines = [
         "example.org. SOA a b 1 2 3 4 5",
         "example.org. TLSA 3 1 1 ab",
     ];
-    let records = records.map(|it| single::read_record(it, Section::Answer, Class::IN).unwrap());
+    let records = lines.map(|it| single::read_record(it, Section::Answer, Class::IN).unwrap());
     assert!(is_valid_record(records[1].rtype, &records[1].rdata));
     let loaded = Zone::from_records(&records[0].owner.clone(), records).unwrap();
     assert_eq!(loaded.zone.record_count(), 2);
@@ -370,11 +370,11 @@ fn a_transfer_keeps_a_tlsa_record_whose_digest_has_the_wrong_length() {
 
 #[test]
 fn a_transfer_cannot_bring_a_digest_of_the_wrong_length() {
-    let records = [
+    let lines = [
         "example.org. SOA a b 1 2 3 4 5",
         "example.org. SSHFP 4 2 ab",
     ];
-    let records = records.map(|it| single::read_record(it, Section::Answer, Class::IN).unwrap());
+    let records = lines.map(|it| single::read_record(it, Section::Answer, Class::IN).unwrap());
     assert!(!is_valid_record(Rtype::SSHFP, &records[1].rdata));
     let loaded = Zone::from_records(&records[0].owner.clone(), records).unwrap();
     assert_eq!(loaded.zone.record_count(), 1);
@@ -499,19 +499,29 @@ proptest! {
                 0 => octets[at] = octet,
                 1 => octets.insert(at, octet),
                 2 => octets.insert(at, b"\"()\\;${}\n @.0"[usize::from(octet % 13)]),
-                _ => { octets.remove(at); }
+                _ => {
+                    octets.remove(at);
+                }
             }
         }
         if let Ok(loaded) = read_with(&octets, &[("included.db", "x A 192.0.2.1")]) {
             for (owner, set) in loaded.zone.rrsets() {
-                prop_assert!(set.rdata().all(|rdata| fields::matches_layout(set.rtype(), rdata)), "{} {}", owner, set.rtype());
+                prop_assert!(
+                    set.rdata().all(|rdata| fields::matches_layout(set.rtype(), rdata)),
+                    "{} {}",
+                    owner,
+                    set.rtype()
+                );
             }
         }
     }
 
     #[test]
     fn arbitrary_tokens_do_not_panic(
-        lines in prop::collection::vec("(@|a|\\$GENERATE|\\$INCLUDE|)( [-0-9a-zA-Z.$\\\\\"(){}#=,/:*]{1,8}){0,6}", 0..8),
+        lines in prop::collection::vec(
+            "(@|a|\\$GENERATE|\\$INCLUDE|)( [-0-9a-zA-Z.$\\\\\"(){}#=,/:*]{1,8}){0,6}",
+            0..8,
+        ),
     ) {
         let _ = read(&format!("{ZONE}{}", lines.join("\n")));
     }

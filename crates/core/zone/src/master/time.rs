@@ -28,7 +28,10 @@ pub(crate) fn seconds(text: &str) -> Option<u32> {
 /// Parses a number that consists only of digits, without a sign.
 pub(crate) fn number<T: std::str::FromStr>(text: &str) -> Option<T> {
     let is_number = !text.is_empty() && text.bytes().all(|octet| octet.is_ascii_digit());
-    text.parse().ok().filter(|_| is_number)
+    if !is_number {
+        return None;
+    }
+    text.parse().ok()
 }
 
 /// Parses a signature timestamp: `YYYYMMDDHHmmSS`, or seconds since 1970 (RFC 4034 §3.2). The

@@ -48,9 +48,10 @@ fn query(zone: &Zone, label: &str, dnssec_ok: bool) -> (Rcode, Vec<String>) {
     let hashes = reply
         .records
         .iter()
-        .filter(|it| (it.section, it.rtype) == (Section::Authority, Rtype::NSEC3))
-        .map(|it| it.owner.to_string().replace(".example.", ""));
-    (reply.rcode, hashes.collect())
+        .filter(|record| record.section == Section::Authority && record.rtype == Rtype::NSEC3)
+        .map(|record| record.owner.to_string().replace(".example.", ""))
+        .collect();
+    (reply.rcode, hashes)
 }
 
 #[test]

@@ -27,10 +27,16 @@ impl OtherRrsets {
 
     /// Returns whether a dynamic RRset of this type would not be served.
     pub fn hides(&self, rtype: Rtype) -> bool {
-        let conflicts = |own: Rtype| own == rtype || own == Rtype::CNAME || rtype == Rtype::CNAME;
-        self.is_presigned
-            || self.owns_addresses && ADDRESSES.contains(&rtype)
-            || self.sets.iter().map(Rrset::rtype).any(conflicts)
+        if self.is_presigned {
+            return true;
+        }
+        if self.owns_addresses && ADDRESSES.contains(&rtype) {
+            return true;
+        }
+        self.sets
+            .iter()
+            .map(Rrset::rtype)
+            .any(|own| own == rtype || own == Rtype::CNAME || rtype == Rtype::CNAME)
     }
 
     /// Returns the RRsets that the zone serves if the name has these dynamic ones, sorted by type.

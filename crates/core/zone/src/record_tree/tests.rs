@@ -95,7 +95,7 @@ fn other_sources_hide_exactly_the_rrsets_that_are_not_served() {
         let served: Vec<Rrset> = merged
             .zone()
             .rrsets()
-            .filter(|(it, _)| *it == owner)
+            .filter(|(name, _)| *name == owner)
             .map(|(_, set)| set.to_rrset())
             .collect();
         assert_eq!(others.served_with(sets), served, "{label} {record}");

@@ -212,10 +212,9 @@ impl TransferDecoder {
                 let last = steps
                     .iter()
                     .try_fold(first, |zone, step| step.apply(&zone))
-                    .filter(|zone| zone.record_count() <= MAX_RECORDS);
-                Ok(TransferProgress::Changed(Box::new(
-                    last.ok_or(TransferError::BaseMismatch)?,
-                )))
+                    .filter(|zone| zone.record_count() <= MAX_RECORDS)
+                    .ok_or(TransferError::BaseMismatch)?;
+                Ok(TransferProgress::Changed(Box::new(last)))
             }
             TransferDecoderState::OpeningSoa(soa) => {
                 // RFC 1995 §2, §4: a lone SOA that is not newer means that the zone is unchanged. A

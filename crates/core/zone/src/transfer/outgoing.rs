@@ -85,7 +85,11 @@ impl TransferEncoder {
             head,
             opt: query.edns.as_ref().map_or_else(Vec::new, opt),
             next: soa.iter().map(|soa| (apex.clone(), soa.clone())).collect(),
-            soa: soa.filter(|_| !matches!(rest, RemainingTransferContent::End)),
+            soa: if matches!(rest, RemainingTransferContent::End) {
+                None
+            } else {
+                soa
+            },
             apex,
             rest,
             written: 0,
@@ -200,9 +204,12 @@ impl CompressionOffsets {
         let rtype = RrsetRef::from_wire(record).rtype();
         // RFC 3597 §4: names in RDATA are compressed only in the types of RFC 1035.
         let is_old = matches!(rtype.0, 2..=9 | 12 | 14 | 15);
-        let Some((fixed, rdata)) = record.split_first_chunk::<10>().filter(|_| is_old) else {
-            message.extend_from_slice(record);
-            return;
+        let (fixed, rdata) = match record.split_first_chunk::<10>() {
+            Some(parts) if is_old => parts,
+            _ => {
+                message.extend_from_slice(record);
+                return;
+            }
         };
         message.extend_from_slice(fixed);
         let rdata_at = message.len();
@@ -233,11 +240,11 @@ impl CompressionOffsets {
                 message.extend_from_slice(labels);
                 message.extend_from_slice(&(POINTER | at).to_be_bytes());
             }
-            (below, known) => {
-                let here = || pointer_offset(message.len() + below?.0.len());
-                self.apex = known.or_else(here);
+            (Some((labels, _)), None) => {
+                self.apex = pointer_offset(message.len() + labels.len());
                 message.extend_from_slice(name);
             }
+            (None, _) => message.extend_from_slice(name),
         }
     }
 }

@@ -89,27 +89,40 @@ fn a_change_copies_only_one_path_of_the_tree() {
     assert_eq!(new.iter().filter(|part| !old.contains(part)).count(), 3);
 }
 
+/// Returns a change of the name whose labels have these lengths. `last` is the last octet of its
+/// address, or `None` to remove the name.
+fn change(lengths: [u8; 3], last: Option<u8>) -> ZoneNodeChange {
+    let labels: Vec<String> = lengths
+        .into_iter()
+        .filter(|length| *length > 0)
+        .map(|length| "a".repeat(usize::from(length)))
+        .collect();
+    let key = key(&format!("{}.", labels.join(".")));
+    let node = last.map(|last| node(&key, last));
+    (key, node)
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
     #[test]
     fn the_tree_behaves_like_a_sorted_map(
         rounds in prop::collection::vec(
-            prop::collection::vec((0..20_u8, 0..20_u8, 0..4_u8, prop::option::of(any::<u8>())), 0..1_500),
+            prop::collection::vec(
+                (0..20_u8, 0..20_u8, 0..4_u8, prop::option::of(any::<u8>())),
+                0..1_500,
+            ),
             1..4,
         ),
     ) {
         let mut tree = NameTree::default();
         let mut map: BTreeMap<NameSortKey, Arc<ZoneNode>> = BTreeMap::new();
         for round in rounds {
-            let changes: BTreeMap<NameSortKey, Option<Arc<ZoneNode>>> = round.into_iter().map(|(one, two, three, last)| {
-                let labels = [one, two, three].map(|number| "a".repeat(usize::from(number)));
-                let labels: Vec<&str> = labels.iter().map(|l| &**l).filter(|l| !l.is_empty()).collect();
-                let key = key(&format!("{}.", labels.join(".")));
-                let node = last.map(|last| node(&key, last));
-                (key, node)
-            }).collect();
-            let changes: Vec<ZoneNodeChange> = changes.into_iter().collect();
+            let by_key: BTreeMap<_, _> = round
+                .into_iter()
+                .map(|(one, two, three, last)| change([one, two, three], last))
+                .collect();
+            let changes: Vec<ZoneNodeChange> = by_key.into_iter().collect();
             let before = map.clone();
             for (key, node) in &changes {
                 match node {
@@ -128,15 +141,25 @@ proptest! {
                 different.insert(key, (was.cloned(), is.cloned()));
                 ControlFlow::<()>::Continue(())
             });
-            let expected = before.keys().chain(map.keys()).filter(|key| before.get(*key) != map.get(*key)).map(|key| {
-                let pick = |map: &BTreeMap<NameSortKey, Arc<ZoneNode>>| map.get(key).map(|node| (**node).clone());
-                (key.clone(), (pick(&before), pick(&map)))
-            });
+            let expected = before
+                .keys()
+                .chain(map.keys())
+                .filter(|key| before.get(*key) != map.get(*key))
+                .map(|key| {
+                    let was = before.get(key).map(|node| (**node).clone());
+                    let is = map.get(key).map(|node| (**node).clone());
+                    (key.clone(), (was, is))
+                });
             prop_assert_eq!(different, expected.collect::<BTreeMap<_, _>>());
 
             for (name, _) in changes.iter().take(5) {
-                let earlier: Vec<&NameSortKey> = next.before(name.octets()).map(|node| &node.key).collect();
-                let expected: Vec<&NameSortKey> = map.range::<NameSortKey, _>(..name).rev().map(|(key, _)| key).collect();
+                let earlier: Vec<&NameSortKey> =
+                    next.before(name.octets()).map(|node| &node.key).collect();
+                let expected: Vec<&NameSortKey> = map
+                    .range::<NameSortKey, _>(..name)
+                    .rev()
+                    .map(|(key, _)| key)
+                    .collect();
                 prop_assert_eq!(earlier, expected);
             }
             tree = next;

@@ -48,29 +48,30 @@ fn read(file: &str) -> BTreeSet<ComparableRecord> {
     let apex: Name = APEX.parse().expect("a name");
     let source = disk::open(&directory().join(file)).expect("the file is there");
     let loaded = Zone::read(&apex, source, &mut disk::include).expect("the file is right");
-    let sets = loaded.zone.rrsets().flat_map(|(owner, set)| {
-        let rtype = set.rtype().0;
-        let ttl = set.ttl();
-        let records: Vec<ComparableRecord> = set
-            .rdata()
-            .map(|rdata| (owner.to_string(), rtype, ttl, rdata.to_ascii_lowercase()))
-            .collect();
-        records
-    });
-    sets.collect()
+    let mut records = BTreeSet::new();
+    for (owner, set) in loaded.zone.rrsets() {
+        for rdata in set.rdata() {
+            records.insert((
+                owner.to_string(),
+                set.rtype().0,
+                set.ttl(),
+                rdata.to_ascii_lowercase(),
+            ));
+        }
+    }
+    records
 }
 
 /// Parses a file with BIND and returns its records.
 fn compiled(file: &str) -> BTreeSet<ComparableRecord> {
     let compiler = program::find("named-compilezone").expect("it is there");
-    let lenient = ["-i", "none"].into_iter().chain(
-        ["-k", "-n", "-m", "-r", "-M", "-S", "-T", "-W"]
-            .into_iter()
-            .flat_map(|check| [check, "ignore"]),
-    );
+    let ignored_checks = ["-k", "-n", "-m", "-r", "-M", "-S", "-T", "-W"]
+        .into_iter()
+        .flat_map(|check| [check, "ignore"]);
     let output = Command::new(compiler)
         .current_dir(directory())
-        .args(lenient)
+        .args(["-i", "none"])
+        .args(ignored_checks)
         .args(["-q", "-F", "raw", "-o", "-", APEX, file])
         .output()
         .expect("it can be run");
