@@ -101,7 +101,10 @@ pub fn check(settings: &[SavedSetting<'_>], now: Instant) -> Result<CheckedBacku
                 plural,
             });
         }
-        notes.push(format!("There are {count} {plural}, and the limit is {limit}. Remove some before you add another."));
+        notes.push(format!(
+            "There are {count} {plural}, and the limit is {limit}. \
+             Remove some before you add another."
+        ));
     }
     // Compiling takes time, so it comes after the limits.
     let is_invalid = |names: &NamePattern| {

@@ -124,9 +124,9 @@ pub(crate) fn entry(url: &ListUrl) -> Option<&'static CatalogEntry> {
 pub fn mirrors(url: &ListUrl) -> impl Iterator<Item = ListUrl> {
     let path = HAGEZI_ORIGINS
         .iter()
-        .find_map(|origin| url.as_str().strip_prefix(origin));
-    // A query may be a token, which is not for other hosts.
-    let path = path.filter(|path| !path.contains('?'));
+        .find_map(|origin| url.as_str().strip_prefix(origin))
+        // A query may be a token, which is not for other hosts.
+        .filter(|path| !path.contains('?'));
     HAGEZI_MIRRORS
         .iter()
         .filter_map(move |mirror| ListUrl::parse(&format!("{mirror}{}", path?)).ok())

@@ -183,7 +183,6 @@ impl Household {
     /// Lets the removal of a group win against the settings with `keys`, which are for that group.
     fn take_out_uses(&mut self, group: ClientName, mut keys: Vec<String>) {
         let mut clients = Vec::new();
-        let mut lists = Vec::new();
         for client in self
             .clients
             .iter_mut()
@@ -192,6 +191,8 @@ impl Household {
             client.value.group = default_name();
             clients.push(client.name);
         }
+
+        let mut lists = Vec::new();
         for Stored { value: list, .. } in self
             .lists
             .iter_mut()
@@ -204,15 +205,16 @@ impl Household {
             }
             lists.push(list.name.clone());
         }
-        let rules = Vec::from_iter(
-            self.rules
-                .extract_if(.., |rule| rule.audience.group() == Some(group)),
-        );
-        keys.extend(rules.iter().flat_map(|rule| {
+
+        let removed: Vec<_> = self
+            .rules
+            .extract_if(.., |rule| rule.audience.group() == Some(group))
+            .collect();
+        keys.extend(removed.iter().flat_map(|rule| {
             let [comment, mark, _] = rule.keys();
             [comment, mark]
         }));
-        let rules = rules
+        let rules = removed
             .iter()
             .map(|rule| format!("{} {}", rule.action.as_str(), rule.names))
             .collect();
@@ -236,15 +238,14 @@ impl Household {
     fn check_ids(&mut self) {
         let mut owners = HashMap::default();
         let mut gone = HashSet::default();
-        let mut clients = Vec::from_iter(&mut self.clients);
+        let mut clients: Vec<_> = self.clients.iter_mut().collect();
         clients.sort_by_key(|client| Reverse(client.version));
         for Stored { value: client, .. } in clients {
             let name = client.name;
-            let lost = Vec::from_iter(
-                client
-                    .ids
-                    .extract_if(.., |id| *owners.entry(*id).or_insert(name) != name),
-            );
+            let lost: Vec<_> = client
+                .ids
+                .extract_if(.., |id| *owners.entry(*id).or_insert(name) != name)
+                .collect();
             if !lost.is_empty() && client.ids.is_empty() {
                 gone.insert(name);
             }
@@ -274,13 +275,15 @@ impl Household {
             let in_loop = owners
                 .chain(records.target())
                 .map(|name| (name, Rtype::CNAME));
-            let winners = beside.into_iter().chain(in_loop);
+            let winners = beside
+                .into_iter()
+                .chain(in_loop)
+                .map(|(name, rtype)| CustomRrset::key_of(name, rtype))
+                .collect();
             lost.insert((name.clone(), rtype));
             self.conflicts.push(Conflict {
                 kind: ConflictKind::Records(Box::new(records.value.clone()), error),
-                winners: winners
-                    .map(|(name, rtype)| CustomRrset::key_of(name, rtype))
-                    .collect(),
+                winners,
                 losers: vec![records.key()],
             });
         }
@@ -292,7 +295,7 @@ impl Household {
 }
 
 fn latest_first<'a, T>(settings: impl Iterator<Item = &'a Stored<T>>) -> Vec<&'a Stored<T>> {
-    let mut settings = Vec::from_iter(settings);
+    let mut settings: Vec<_> = settings.collect();
     settings.sort_by_key(|setting| Reverse(setting.version));
     settings
 }

@@ -94,8 +94,9 @@ impl Client {
         let value: ClientValue = from_json(value)?;
         skipped.add_fields(&value.unknown);
         let ids = value.ids.iter().filter_map(|text| {
-            let invalid = || format!("{text:?} is not an address, a range or a MAC address");
-            skipped.keep_valid(ClientId::parse(text).ok_or_else(invalid))
+            let id = ClientId::parse(text)
+                .ok_or_else(|| format!("{text:?} is not an address, a range or a MAC address"));
+            skipped.keep_valid(id)
         });
         let client = Self {
             name: parse_name(name)?,

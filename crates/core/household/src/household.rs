@@ -51,15 +51,17 @@ impl Household {
         settings.derived(is_current, || {
             let removed = settings
                 .deleted_below(SettingKind::Group.prefix())
-                .filter_map(|(name, version)| Some((ClientName::parse(name)?, version)));
-            Self::read(settings.active(now), removed.collect())
+                .filter_map(|(name, version)| Some((ClientName::parse(name)?, version)))
+                .collect();
+            Self::read(settings.active(now), removed)
         })
     }
 
     /// Returns the household that some settings would make if they were stored.
     pub fn from_settings<'a>(settings: impl Iterator<Item = &'a Setting>) -> Self {
-        let encoded =
-            BTreeMap::from_iter(settings.map(|setting| (setting.key(), setting.encode())));
+        let encoded: BTreeMap<_, _> = settings
+            .map(|setting| (setting.key(), setting.encode()))
+            .collect();
         let stored = encoded.iter().map(|(key, value)| ActiveSetting {
             key,
             value,

@@ -169,8 +169,11 @@ impl List {
 
     /// Returns whether the list also blocks during a pause. Unless someone has chosen, the catalog decides.
     pub fn is_always(&self) -> bool {
-        let by_catalog = || catalog::entry(&self.url).is_some_and(CatalogEntry::is_protection);
-        !self.is_allowlist && self.always.unwrap_or_else(by_catalog)
+        if self.is_allowlist {
+            return false;
+        }
+        self.always
+            .unwrap_or_else(|| catalog::entry(&self.url).is_some_and(CatalogEntry::is_protection))
     }
 
     /// Returns whether the list is switched on for a group.

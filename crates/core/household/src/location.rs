@@ -219,7 +219,7 @@ mod tests {
         .into_iter()
         .map(|(url, name)| (ListLocation::Url(ListUrl::parse(url).unwrap()), name))
         .unzip();
-        let all = Vec::from_iter(&urls);
+        let all: Vec<_> = urls.iter().collect();
         assert_eq!(
             Vec::from_iter(urls.iter().map(|it| it.distinct_name(&all))),
             expected

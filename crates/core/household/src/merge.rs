@@ -39,22 +39,26 @@ pub fn review(merge: &MergeOutcome<'_>, edits: &mut SettingEdits) {
         .iter()
         .filter(|lost| SettingKind::of(&lost.key).is_some())
     {
-        let text = settle(lost, merge, edits).filter(|_| lost.matters);
-        descriptions.extend(text.map(|text| description(lost.id, text)));
+        let text = settle(lost, merge, edits);
+        if lost.matters
+            && let Some(text) = text
+        {
+            descriptions.push(description(lost.id, text));
+        }
     }
     for (name, _) in merge.before.below(SettingKind::Group.prefix(), merge.now) {
         let is_removed = merge
             .after
             .get(&SettingKind::Group.key(name), merge.now)
             .is_none();
-        let group = ClientName::parse(name).filter(|_| is_removed);
-        descriptions.extend(group.and_then(|group| restore_if_used(group, merge, edits)));
+        if is_removed && let Some(group) = ClientName::parse(name) {
+            descriptions.extend(restore_if_used(group, merge, edits));
+        }
     }
     let room = MAX_LOST_CHANGES.saturating_sub(merge.after.below(LOST_PREFIX, merge.now).count());
-    descriptions
-        .into_iter()
-        .take(room)
-        .for_each(|edit| edit.add_to(edits));
+    for edit in descriptions.into_iter().take(room) {
+        edit.add_to(edits);
+    }
 }
 
 /// Lets the later of two concurrent changes win, and describes the other. The store has kept a value
@@ -77,16 +81,16 @@ fn settle(lost: &LostChange, merge: &MergeOutcome<'_>, edits: &mut SettingEdits)
         value: lost.value.as_deref(),
         member: &lost.member,
     };
-    match (
-        kept.filter(|_| lost.value.is_none()),
-        SettingKind::of(&lost.key)?,
-    ) {
-        (Some(kept), _) if kept.version < lost.version => {
+    let (kind, name) = SettingKind::of(&lost.key)?;
+    if lost.value.is_none()
+        && let Some(kept) = kept
+    {
+        if kept.version < lost.version {
             edits.amend(lost.key.clone(), None, None, Some(lost.version));
             std::mem::swap(&mut winner, &mut loser);
+        } else if kind == SettingKind::Group {
+            restore(ClientName::parse(name)?, merge, edits);
         }
-        (Some(_), (SettingKind::Group, name)) => restore(ClientName::parse(name)?, merge, edits),
-        _ => {}
     }
     describe(&lost.key, loser, winner, merge.now)
 }
@@ -107,14 +111,16 @@ fn with_groups_of_both(lost: &LostChange, kept: &str, merge: &MergeOutcome<'_>) 
     let is_removed = |group: &ClientName| {
         after.removed_groups.contains_key(group) && after.group(*group).is_none()
     };
-    let further = loser.groups.names() - winner.groups.names();
-    let further: Vec<_> = further
-        .into_iter()
+    let further: Vec<_> = loser
+        .groups
+        .names()
+        .difference(winner.groups.names())
+        .copied()
         .filter(|group| !is_removed(group))
         .collect();
-    further
-        .iter()
-        .for_each(|group| winner.groups.set(*group, true));
+    for group in &further {
+        winner.groups.set(*group, true);
+    }
     (!further.is_empty() && winner.check().is_ok()).then_some(winner)
 }
 
@@ -125,10 +131,14 @@ fn restore_if_used(
     edits: &mut SettingEdits,
 ) -> Option<Edit> {
     let after = Household::of(merge.after, merge.now);
-    after
+    let is_used = after
         .conflicts
         .iter()
-        .find(|conflict| matches!(conflict.kind, ConflictKind::GroupKept(name) if name == group))?;
+        .any(|conflict| matches!(conflict.kind, ConflictKind::GroupKept(name) if name == group));
+    if !is_used {
+        return None;
+    }
+
     restore(group, merge, edits);
     let text = format!(
         "The group {group} was removed, but a later change uses it. It is back, with its settings."
@@ -157,14 +167,11 @@ fn restore(group: ClientName, merge: &MergeOutcome<'_>, edits: &mut SettingEdits
         Pause::key(&Audience::Group(group)),
     ];
     for key in own.into_iter().chain(rules).chain(lists) {
-        let (Some(old), new) = (
-            merge.before.get(&key, merge.now),
-            merge.after.get(&key, merge.now),
-        ) else {
+        let Some(old) = merge.before.get(&key, merge.now) else {
             continue;
         };
         // The removal only amends a list that has the group as an exception, which keeps its version.
-        let is_lost = match new {
+        let is_lost = match merge.after.get(&key, merge.now) {
             Some(new) => new.version == old.version && new.value != old.value,
             None => !key.starts_with(SettingKind::List.prefix()),
         };
@@ -281,12 +288,13 @@ fn content(setting: &Setting) -> String {
             format!("{} for {}, always", list.location(), list.groups)
         }
         Setting::List(list) => format!("{} for {}", list.location(), list.groups),
-        Setting::Client(client) => {
-            let ids = client.ids.iter().map(ToString::to_string);
-            ids.chain([format!("group {}", client.group)])
-                .collect::<Vec<_>>()
-                .join(", ")
-        }
+        Setting::Client(client) => client
+            .ids
+            .iter()
+            .map(ToString::to_string)
+            .chain([format!("group {}", client.group)])
+            .collect::<Vec<_>>()
+            .join(", "),
         Setting::Group(group) => {
             let options = [
                 format!("filtering {}", switch(group.filtering)),

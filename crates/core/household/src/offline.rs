@@ -198,7 +198,7 @@ pub(crate) fn state_with<'a>(
     periods: &OfflinePeriods,
     now: Instant,
 ) -> OfflineState {
-    let mut extra = None::<ExtraTime>;
+    let mut extra: Option<ExtraTime> = None;
     let mut offline_until = now;
     let mut is_endless = false;
     for exception in exceptions {

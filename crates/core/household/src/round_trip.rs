@@ -125,7 +125,7 @@ impl Dice {
             3 => draft.pause(self.audience(), hour)?,
             4 | 5 => {
                 let change = ClientChange {
-                    ids: Vec::from_iter(ClientId::parse(self.pick(&IDS))),
+                    ids: ClientId::parse(self.pick(&IDS)).into_iter().collect(),
                     group: Some(group),
                     creates_group: flag,
                     from: self.0.random_ratio(1, 4).then(|| self.name(&CLIENTS)),
@@ -135,16 +135,12 @@ impl Dice {
             }
             6 => _ = draft.remove_client(self.name(&CLIENTS), false),
             7 => {
-                let add_offline = "9pm-7am".parse().ok().filter(|_| flag);
-                let time_zone = Some("UTC".to_owned());
-                draft.set_group(
-                    group,
-                    GroupChange {
-                        add_offline,
-                        time_zone,
-                        ..GroupChange::default()
-                    },
-                )?;
+                let change = GroupChange {
+                    add_offline: if flag { "9pm-7am".parse().ok() } else { None },
+                    time_zone: Some("UTC".to_owned()),
+                    ..GroupChange::default()
+                };
+                draft.set_group(group, change)?;
             }
             8 | 9 => _ = draft.remove_group(group)?,
             10 if flag => draft.take_offline(group, Some(hour))?,
@@ -175,7 +171,11 @@ impl Dice {
                 };
                 let name = self.site();
                 let rtype = value.rtype();
-                let values = Vec::from_iter(self.0.random_ratio(3, 4).then_some(value));
+                let values = if self.0.random_ratio(3, 4) {
+                    vec![value]
+                } else {
+                    Vec::new()
+                };
                 draft.set_records(CustomRrset {
                     name,
                     rtype,
@@ -206,13 +206,12 @@ impl Dice {
 /// Returns everything that decides an answer.
 fn meaning(household: &Household) -> BTreeSet<String> {
     let groups = household.groups().map(|group| {
-        let lists = household
+        let lists: BTreeSet<_> = household
             .lists()
             .iter()
-            .filter(|list| list.applies_to(group.name));
-        let lists = BTreeSet::from_iter(
-            lists.map(|list| (list.url.as_str(), list.groups.names_explicitly(group.name))),
-        );
+            .filter(|list| list.applies_to(group.name))
+            .map(|list| (list.url.as_str(), list.groups.names_explicitly(group.name)))
+            .collect();
         format!(
             "{group:?} {lists:?} {:?}",
             household

@@ -143,7 +143,12 @@ impl FromStr for Schedule {
         let lacks_half = |time: &str| {
             read_time(&format!("{time}pm")).is_some() && !time.trim_start().starts_with('0')
         };
-        if is_long && (has_half(from) && lacks_half(to) || has_half(to) && lacks_half(from)) {
+        let is_mixed = match (has_half(from), has_half(to)) {
+            (true, false) => lacks_half(to),
+            (false, true) => lacks_half(from),
+            _ => false,
+        };
+        if is_long && is_mixed {
             return Err(invalid(
                 "has two readings, because one of its times lacks am or pm",
             ));
@@ -156,7 +161,7 @@ impl FromStr for Schedule {
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_included = |day: usize| self.days[day % 7];
-        let ranges = (0..7)
+        let days = (0..7)
             .filter(|&day| is_included(day) && !is_included(day + 6))
             .map(|first| {
                 let last = (first..).find(|day| !is_included(day + 1)).unwrap_or(first);
@@ -164,8 +169,9 @@ impl fmt::Display for Schedule {
                     true => format!("{:.3}", DAYS[first]),
                     false => format!("{:.3}-{:.3}", DAYS[first], DAYS[last % 7]),
                 }
-            });
-        let days = Vec::from_iter(ranges).join(",");
+            })
+            .collect::<Vec<_>>()
+            .join(",");
         let Self { start, end, .. } = self;
         let space = if days.is_empty() { "" } else { " " };
         write!(
@@ -193,12 +199,16 @@ pub(crate) fn check_count(
 
 /// Parses days and ranges of days that are separated by commas. No text means every day.
 fn read_days(text: &str) -> Option<[bool; 7]> {
+    if text.is_empty() {
+        return Some([true; 7]);
+    }
+
     let day = |word: &str| {
         let word = Some(word.trim()).filter(|word| word.len() >= 3)?;
         DAYS.iter().position(|day| day.starts_with(word))
     };
-    let mut days = [text.is_empty(); 7];
-    for range in text.split(',').filter(|_| !text.is_empty()) {
+    let mut days = [false; 7];
+    for range in text.split(',') {
         let (first, last) = match range.trim() {
             "daily" | "every day" | "everyday" => ("mon", "sun"),
             "weekdays" => ("mon", "fri"),
@@ -224,7 +234,10 @@ fn read_time(text: &str) -> Option<u16> {
         Some((time, _)) => time.split_once(':').unwrap_or((time, "00")),
         None => text.split_once(':')?,
     };
-    let minutes: u8 = minutes.parse().ok().filter(|_| minutes.len() == 2)?;
+    if minutes.len() != 2 {
+        return None;
+    }
+    let minutes: u8 = minutes.parse().ok()?;
     let hours: u8 = match (hours.parse().ok()?, half) {
         (hours, None) => hours,
         (hours @ 1..=12, Some((_, start))) => hours % 12 + start,

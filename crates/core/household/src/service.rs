@@ -41,7 +41,7 @@ impl ServiceId {
 
     /// Returns the few IDs among `known` that are most like this one.
     pub fn nearest<'a>(&self, known: impl Iterator<Item = &'a Self>) -> Vec<&'a Self> {
-        let mut known = Vec::from_iter(known);
+        let mut known: Vec<_> = known.collect();
         known.sort_by_cached_key(|other| {
             (
                 !other.0.contains(&*self.0),

@@ -118,15 +118,11 @@ impl Member {
             .active(now)
             .filter(|setting| SettingKind::of(setting.key).is_some())
             .map(|setting| {
-                (
-                    setting.key.to_owned(),
-                    (
-                        setting.value.to_owned(),
-                        setting.expires.map(|end| end - now),
-                    ),
-                )
-            });
-        corrected(saved.collect(), self.household().corrections(now))
+                let lifetime = setting.expires.map(|end| end - now);
+                (setting.key.to_owned(), (setting.value.to_owned(), lifetime))
+            })
+            .collect();
+        corrected(saved, self.household().corrections(now))
     }
 
     /// Replaces the settings with those of a backup, and returns the notes.
@@ -135,18 +131,22 @@ impl Member {
         file: TestBackup,
     ) -> Result<Vec<String>, backup::RestoreError> {
         let now = now();
-        let saved = file.iter().map(|(key, (value, lifetime))| SavedSetting {
-            key,
-            value,
-            ends: lifetime.map(|time| now + time),
-        });
-        let checked = backup::check(&Vec::from_iter(saved), now)?;
+        let saved: Vec<_> = file
+            .iter()
+            .map(|(key, (value, lifetime))| SavedSetting {
+                key,
+                value,
+                ends: lifetime.map(|time| now + time),
+            })
+            .collect();
+        let checked = backup::check(&saved, now)?;
         let file = corrected(file, checked.corrections);
         let snapshot = self.0.snapshot();
-        let extra = snapshot
+        let deletions: Vec<_> = snapshot
             .active(now)
-            .filter(|old| SettingKind::of(old.key).is_some() && !file.contains_key(old.key));
-        let deletions = Vec::from_iter(extra.map(|old| Edit::delete(old.key.to_owned())));
+            .filter(|old| SettingKind::of(old.key).is_some() && !file.contains_key(old.key))
+            .map(|old| Edit::delete(old.key.to_owned()))
+            .collect();
         let values = file.into_iter().map(|(key, (value, lifetime))| Edit {
             key,
             value: Some(value),
@@ -170,7 +170,7 @@ impl Member {
         group: &str,
     ) -> Result<(), ChangeError> {
         let change = ClientChange {
-            ids: Vec::from_iter(portolan_clients::ClientId::parse(id)),
+            ids: portolan_clients::ClientId::parse(id).into_iter().collect(),
             group: Some(name(group)),
             ..ClientChange::default()
         };

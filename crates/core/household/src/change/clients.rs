@@ -58,7 +58,9 @@ impl Draft {
                 format!("{old} has the same simplified name, {name}: choose a different name");
             return Err(ChangeError::invalid("name", cause));
         }
-        if let Some(from) = from.filter(|_| old.is_none()) {
+        if old.is_none()
+            && let Some(from) = from
+        {
             let cause = format!("no client is called {from}: it may have been renamed");
             return Err(ChangeError::invalid("from", cause));
         }
@@ -84,10 +86,10 @@ impl Draft {
             self.existing_group(group, "group")?;
         }
         // A client that is addressed by its simplified name keeps its label, unless it is renamed.
-        let old_label = old
-            .as_ref()
-            .filter(|_| change.from.is_none())
-            .and_then(|old| old.label.clone());
+        let old_label = match &old {
+            Some(old) if change.from.is_none() => old.label.clone(),
+            _ => None,
+        };
         let (old_ids, old_group) =
             old.map_or_else(|| (Vec::new(), default_name()), |old| (old.ids, old.group));
         let mut client = Client {

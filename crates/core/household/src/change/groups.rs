@@ -48,8 +48,8 @@ impl Draft {
             .as_deref()
             .map(time_zone)
             .transpose()
-            .map_err(|cause| ChangeError::invalid("time_zone", cause))?;
-        let zone = zone.and_then(|zone| zone.iana_name().map(str::to_owned));
+            .map_err(|cause| ChangeError::invalid("time_zone", cause))?
+            .and_then(|zone| zone.iana_name().map(str::to_owned));
         let mut offline = change.offline.unwrap_or_else(|| old.offline.clone());
         offline.retain(|schedule| {
             ![change.remove_offline, change.add_offline].contains(&Some(*schedule))

@@ -45,10 +45,18 @@ impl NewList {
         let entry = CATALOG
             .iter()
             .find(|entry| entry.name.eq_ignore_ascii_case(source));
-        let url = ListUrl::parse(entry.map_or(source, |entry| entry.url)).map_err(|error| match error {
+        let text = entry.map_or(source, |entry| entry.url);
+        let url = ListUrl::parse(text).map_err(|error| match error {
             ListUrlError::NotHttp => {
-                let names = CATALOG.iter().map(|entry| entry.name).collect::<Vec<_>>().join(", ");
-                invalid(format!("write a URL that starts with https://, or one of {names}; only the Corefile can name a file"))
+                let names = CATALOG
+                    .iter()
+                    .map(|entry| entry.name)
+                    .collect::<Vec<_>>()
+                    .join(", ");
+                invalid(format!(
+                    "write a URL that starts with https://, or one of {names}; \
+                     only the Corefile can name a file"
+                ))
             }
             error => invalid(error.to_string()),
         })?;
@@ -117,7 +125,8 @@ impl Draft {
             .chain(new.configured)
             .unzip();
         let name = new.name.or_else(|| former.clone()).unwrap_or_else(|| {
-            ListLocation::Url(new.url.clone()).distinct_name(&Vec::from_iter(&locations))
+            let others: Vec<_> = locations.iter().collect();
+            ListLocation::Url(new.url.clone()).distinct_name(&others)
         });
         let is_one_line =
             !name.is_empty() && name == name.trim() && !name.contains(char::is_control);
@@ -205,9 +214,9 @@ impl Draft {
             list.is_disabled = true;
         } else {
             if std::mem::take(&mut list.is_disabled) {
-                others
-                    .into_iter()
-                    .for_each(|other| list.groups.set(other, false));
+                for other in others {
+                    list.groups.set(other, false);
+                }
             }
             list.groups.set(group, applies);
         }
@@ -220,13 +229,15 @@ impl Draft {
         from: ClientName,
         to: ClientName,
     ) -> Result<(), ChangeError> {
-        let missing = self
+        let missing: Vec<_> = self
             .household
             .lists
             .iter()
             .map(|list| &list.value)
-            .filter(|list| list.groups.includes(from) && !list.groups.includes(to));
-        for mut list in Vec::from_iter(missing.cloned()) {
+            .filter(|list| list.groups.includes(from) && !list.groups.includes(to))
+            .cloned()
+            .collect();
+        for mut list in missing {
             list.groups.set(to, true);
             self.set_list(list, "name")?;
         }
@@ -235,13 +246,15 @@ impl Draft {
 
     /// Takes a group out of the lists that it shares with other groups.
     pub(super) fn leave_shared_lists(&mut self, group: ClientName) -> Result<(), ChangeError> {
-        let shared = self
+        let shared: Vec<_> = self
             .household
             .lists
             .iter()
             .map(|list| &list.value)
-            .filter(|list| list.groups.names_explicitly(group) && list.groups.names().len() > 1);
-        for mut list in Vec::from_iter(shared.cloned()) {
+            .filter(|list| list.groups.names_explicitly(group) && list.groups.names().len() > 1)
+            .cloned()
+            .collect();
+        for mut list in shared {
             list.groups.set(group, false);
             self.set_list(list, "name")?;
         }

@@ -36,12 +36,16 @@ impl Draft {
         let ends = self.end_of_offline_time(duration)?;
         self.existing_group(name, "name")?;
         let household = &self.household;
-        let extra = household.exceptions.iter().filter(|exception| {
-            let audience = exception.audience();
-            let group = household.group_of(&audience);
-            !exception.is_offline() && group.is_none_or(|group| group == name)
-        });
-        let ended = Vec::from_iter(extra.map(|exception| exception.value.clone()));
+        let ended: Vec<_> = household
+            .exceptions
+            .iter()
+            .filter(|exception| {
+                let audience = exception.audience();
+                let group = household.group_of(&audience);
+                !exception.is_offline() && group.is_none_or(|group| group == name)
+            })
+            .map(|exception| exception.value.clone())
+            .collect();
         self.end_exceptions(|exception| ended.contains(exception));
         self.set_override(name, true, ends);
         Ok(())
@@ -157,9 +161,12 @@ impl Draft {
     /// Adapts the time online of a group to a new schedule. It goes on only if it was still lifting the
     /// `old` one, because otherwise it was for an earlier night.
     pub(super) fn reschedule_time_online(&mut self, old: &Group) -> Result<(), ChangeError> {
-        let is_online =
-            |state: &Stored<GroupOverride>| state.group == old.name && !state.is_offline;
-        if self.household.overrides.iter().any(is_online) {
+        let is_online = self
+            .household
+            .overrides
+            .iter()
+            .any(|state| state.group == old.name && !state.is_offline);
+        if is_online {
             match next_start_while_offline(old, self.now) {
                 Some(_) => self.bring_online(old.name)?,
                 None => self.end_override(old.name),
@@ -259,14 +266,15 @@ impl Draft {
         &mut self,
         is_ended: impl Fn(&OfflineException) -> bool,
     ) -> Vec<OfflineException> {
-        let ended = self
+        let ended: Vec<_> = self
             .household
             .exceptions
-            .extract_if(.., |exception| is_ended(exception));
-        let ended = Vec::from_iter(ended.map(|exception| exception.value));
-        ended
-            .iter()
-            .for_each(|exception| self.delete(exception.key()));
+            .extract_if(.., |exception| is_ended(exception))
+            .map(|exception| exception.value)
+            .collect();
+        for exception in &ended {
+            self.delete(exception.key());
+        }
         ended
     }
 }

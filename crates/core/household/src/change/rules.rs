@@ -28,9 +28,11 @@ impl Draft {
         }
         let slot = rule.time.slot();
         let replaced = self.take_rules(|other| {
-            other.is_for(&rule.names, &rule.audience)
-                && (other.rank() >= rule.rank()
-                    || slot == RuleSlot::Weekly && other.action == rule.action)
+            if !other.is_for(&rule.names, &rule.audience) {
+                return false;
+            }
+            let gets_weekly_times = slot == RuleSlot::Weekly && other.action == rule.action;
+            other.rank() >= rule.rank() || gets_weekly_times
         });
         for other in replaced.iter().filter(|other| other.key() != rule.key()) {
             self.delete_rule(other);
@@ -66,12 +68,14 @@ impl Draft {
 
     /// Ends the pauses of all audiences. Returns whether there was one.
     pub fn end_all_pauses(&mut self) -> bool {
-        let paused = self
+        let audiences: Vec<_> = self
             .household
             .pauses
             .iter()
-            .map(|pause| pause.audience.clone());
-        self.end_pauses(&paused.chain([Audience::All]).collect::<Vec<_>>())
+            .map(|pause| pause.audience.clone())
+            .chain([Audience::All])
+            .collect();
+        self.end_pauses(&audiences)
     }
 
     /// Ends the pauses for exactly these `audiences`. Returns whether there was one.
@@ -82,7 +86,8 @@ impl Draft {
             .extract_if(.., |pause| audiences.contains(&pause.audience))
             .count();
         // A pause may have ended only by this host's clock.
-        for audience in BTreeSet::from_iter(audiences) {
+        let distinct: BTreeSet<_> = audiences.iter().collect();
+        for audience in distinct {
             self.delete(Pause::key(audience));
         }
         ended > 0
@@ -93,13 +98,15 @@ impl Draft {
     pub(super) fn move_settings(&mut self, audience: &Audience, new_audience: Option<&Audience>) {
         self.move_exceptions(audience, new_audience);
         let rules = self.take_rules(|rule| rule.audience == *audience);
-        rules.iter().for_each(|rule| self.delete_rule(rule));
-        let pause = self
+        for rule in &rules {
+            self.delete_rule(rule);
+        }
+        let until = self
             .household
             .pauses
             .iter()
-            .find(|pause| pause.audience == *audience);
-        let until = pause.map(|pause| pause.until);
+            .find(|pause| pause.audience == *audience)
+            .map(|pause| pause.until);
         self.end_pauses(std::slice::from_ref(audience));
         let Some(new_audience) = new_audience else {
             return;
@@ -128,12 +135,14 @@ impl Draft {
     /// Gives the rules of one audience to another, which has none. What they allow was not chosen with
     /// the offline times of that audience in mind, and so does not lift those.
     pub(super) fn copy_rules(&mut self, from: &Audience, to: &Audience) {
-        let rules = self
+        let rules: Vec<_> = self
             .household
             .rules
             .iter()
-            .filter(|rule| rule.audience == *from);
-        for rule in Vec::from_iter(rules.cloned()) {
+            .filter(|rule| rule.audience == *from)
+            .cloned()
+            .collect();
+        for rule in rules {
             self.add_rule(
                 Rule {
                     audience: to.clone(),
@@ -146,7 +155,7 @@ impl Draft {
     }
 
     fn add_rule(&mut self, rule: Rule, ends: Option<Instant>) {
-        let settings = Vec::from_iter(rule.settings());
+        let settings: Vec<_> = rule.settings().collect();
         for key in rule.keys() {
             match settings.iter().find(|setting| setting.key() == key) {
                 Some(setting) => self.store(setting, ends),
@@ -205,10 +214,9 @@ impl Draft {
     }
 
     fn check_audience(&self, audience: &Audience) -> Result<(), ChangeError> {
-        audience
-            .group()
-            .map(|name| self.existing_group(name, "group"))
-            .transpose()
-            .map(drop)
+        if let Some(name) = audience.group() {
+            self.existing_group(name, "group")?;
+        }
+        Ok(())
     }
 }

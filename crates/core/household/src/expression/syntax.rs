@@ -45,8 +45,9 @@ impl ExpressionSyntax {
             }
             (Some(start), [text, end]) if is_look(end, Look::End) => {
                 let text = literal(text)?;
-                let name = Name::from_host(&text).ok();
-                let name = name.filter(|name| !name.is_wildcard() && dotted(name) == text)?;
+                let name = Name::from_host(&text)
+                    .ok()
+                    .filter(|name| !name.is_wildcard() && dotted(name) == text)?;
                 Some(match is_label_start(start) {
                     true => NamePattern::Subdomains(name),
                     false => NamePattern::Exact(name),
@@ -122,10 +123,14 @@ fn is_look(hir: &Hir, look: Look) -> bool {
 
 /// Returns whether this is `(\.|^)`, in either order.
 fn is_label_start(hir: &Hir) -> bool {
-    let is_dot = |part: &Hir| literal(part).is_some_and(|text| text == ".");
-    matches!(ungrouped(hir).kind(), HirKind::Alternation(parts) if parts.len() == 2
-        && parts.iter().any(is_dot)
-        && parts.iter().any(|part| is_look(part, Look::Start)))
+    let HirKind::Alternation(parts) = ungrouped(hir).kind() else {
+        return false;
+    };
+    parts.len() == 2
+        && parts
+            .iter()
+            .any(|part| literal(part).is_some_and(|text| text == "."))
+        && parts.iter().any(|part| is_look(part, Look::Start))
 }
 
 /// Returns whether this is `.*` or `.+`.
@@ -171,7 +176,8 @@ fn matches_only_addresses(hir: &Hir) -> bool {
     let properties = hir.properties();
     let is_anchored = properties.look_set_prefix().contains(Look::Start)
         && properties.look_set_suffix().contains(Look::End);
-    requires_colon(hir) || is_anchored && has_dot && !has_other_character
+    let is_for_ipv4 = is_anchored && has_dot && !has_other_character;
+    requires_colon(hir) || is_for_ipv4
 }
 
 fn requires_colon(hir: &Hir) -> bool {
@@ -191,9 +197,10 @@ fn short_match(hir: &Hir) -> Option<Vec<u8>> {
         HirKind::Empty | HirKind::Look(_) => Vec::new(),
         HirKind::Literal(literal) => literal.0.to_vec(),
         HirKind::Class(class) => {
-            let is_contained =
-                |byte: &&u8| contains(class, **byte) || contains(class, byte.to_ascii_uppercase());
-            vec![*NAME_CHARACTERS.iter().find(is_contained)?]
+            let byte = NAME_CHARACTERS.iter().copied().find(|&byte| {
+                contains(class, byte) || contains(class, byte.to_ascii_uppercase())
+            })?;
+            vec![byte]
         }
         HirKind::Repetition(repetition) if repetition.min == 0 => Vec::new(),
         HirKind::Repetition(repetition) => {

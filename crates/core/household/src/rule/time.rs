@@ -143,12 +143,12 @@ impl Household {
                     let zone = zones
                         .entry(&rule.audience)
                         .or_insert_with(|| self.zone_of(rule));
-                    match zone
-                        .as_ref()
-                        .filter(|_| denies || now.time.remembered.is_none())
-                    {
-                        Some(zone) => weekly_state(schedules, zone, now),
-                        None => (denies, None),
+                    let is_clock_trusted = now.time.remembered.is_none();
+                    match zone {
+                        Some(zone) if denies || is_clock_trusted => {
+                            weekly_state(schedules, zone, now)
+                        }
+                        _ => (denies, None),
                     }
                 }
             };
@@ -166,14 +166,15 @@ impl Household {
                 *top = rule.rank().max(*top);
             }
         }
-        let in_effect =
-            self.rules
-                .iter()
-                .filter(|rule| match timed.get(&(&rule.names, &rule.audience)) {
-                    Some(top) => rule.rank() == *top,
-                    None => rule.time == RuleTime::Lasting,
-                });
-        result.rules = in_effect.cloned().collect();
+        result.rules = self
+            .rules
+            .iter()
+            .filter(|rule| match timed.get(&(&rule.names, &rule.audience)) {
+                Some(top) => rule.rank() == *top,
+                None => rule.time == RuleTime::Lasting,
+            })
+            .cloned()
+            .collect();
         result
     }
 }
