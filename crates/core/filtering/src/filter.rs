@@ -132,7 +132,7 @@ impl BlockFilter {
     pub fn new(directives: Vec<FilterDirective>) -> Self {
         let patterns = directives
             .iter()
-            .flat_map(|it| it.clients.iter().chain(&it.except_clients));
+            .flat_map(|directive| directive.clients.iter().chain(&directive.except_clients));
         Self {
             selection: ClientSelection::of(patterns),
             directives,
@@ -142,16 +142,15 @@ impl BlockFilter {
     /// Iterates over the lists of all directives, each with its effect.
     pub fn lists(&self) -> impl Iterator<Item = (&SharedList, RuleAction)> {
         self.directives.iter().flat_map(|directive| {
-            directive
+            let blocking = directive
                 .blocklists
                 .iter()
-                .map(|list| (&**list, RuleAction::Deny))
-                .chain(
-                    directive
-                        .allowlists
-                        .iter()
-                        .map(|list| (&**list, RuleAction::Allow)),
-                )
+                .map(|list| (&**list, RuleAction::Deny));
+            let allowing = directive
+                .allowlists
+                .iter()
+                .map(|list| (&**list, RuleAction::Allow));
+            blocking.chain(allowing)
         })
     }
 
@@ -226,7 +225,11 @@ impl ClientFilter<'_> {
     /// Returns the client if the decision depends on a lookup that has not finished.
     #[inline]
     pub(crate) fn pending_client(&self) -> Option<&ClientIdentity> {
-        self.client.as_ref().filter(|_| self.is_pending)
+        if self.is_pending {
+            self.client.as_ref()
+        } else {
+            None
+        }
     }
 }
 
@@ -299,14 +302,10 @@ impl<'a> ClientFilter<'a> {
     /// Returns the catalog of services if a rule for a service may apply.
     #[inline]
     fn catalog(&self) -> Option<&'a SharedList> {
-        Some(
-            &self
-                .index
-                .catalog
-                .as_ref()
-                .filter(|_| self.group.has_services)?
-                .list,
-        )
+        if !self.group.has_services {
+            return None;
+        }
+        Some(&self.index.catalog.as_ref()?.list)
     }
 
     /// Returns a value that is equal for the clients whose group and directives treat them alike.
@@ -352,7 +351,7 @@ impl<'a> ClientFilter<'a> {
             .pauses()
             .iter()
             .map(|pause| &pause.value)
-            .filter(|it| now < it.until && it.audience.includes(client, group, true))
+            .filter(|pause| now < pause.until && pause.audience.includes(client, group, true))
             .max_by_key(|pause| pause.until);
         self.state = self.index.state_in(self.group, client, now);
         // A TTL of 0 would keep nothing in any cache during the last second of a pause.
@@ -420,6 +419,6 @@ impl<'a> ClientFilter<'a> {
         let applying = self.applying;
         (0..u64::BITS)
             .zip(&self.filter.directives)
-            .filter_map(move |(bit, it)| (applying >> bit & 1 == 1).then_some(it))
+            .filter_map(move |(bit, directive)| (applying >> bit & 1 == 1).then_some(directive))
     }
 }

@@ -36,9 +36,10 @@ pub fn check(input: &[u8]) -> bool {
     }
     for rule in rules.iter().filter(|rule| !rule.is_badfilter) {
         let id = RuleId::of(rule);
-        let mut found = Vec::new();
         let line = find_line(&mut &*input, id).expect("it was read before");
         assert!(line.is_some(), "{rule:?}");
+
+        let mut found = Vec::new();
         let mut visit = |matched: RuleMatch| found.push(matched.id);
         match &rule.target {
             RuleTarget::Name(name, _) => {

@@ -70,7 +70,7 @@ impl HouseholdIndex {
         previous: Option<&Self>,
         mut run: impl FnMut(&ListLocation) -> Arc<RunningList>,
     ) -> Self {
-        let lists: Vec<_> = household
+        let lists = household
             .lists()
             .iter()
             .map(|list| AddedList {
@@ -101,14 +101,20 @@ impl HouseholdIndex {
             .iter()
             .map(|(audience, time)| (household.group_of(audience), *time))
             .collect();
-        let for_services = rules.iter().filter(|rule| rule.names.service().is_some());
-        let with_services = BTreeSet::from_iter(for_services.map(|rule| rule.audience.group()));
+        let with_services: BTreeSet<_> = rules
+            .iter()
+            .filter(|rule| rule.names.service().is_some())
+            .map(|rule| rule.audience.group())
+            .collect();
+
         let index = |group: &Group| {
-            let own = changes
+            let rules_change = changes
                 .iter()
-                .filter(|(name, _)| name.is_none_or(|name| name == group.name));
+                .filter(|(name, _)| name.is_none_or(|name| name == group.name))
+                .map(|(_, time)| *time)
+                .min();
             IndexedGroup {
-                rules_change: own.map(|(_, time)| *time).min(),
+                rules_change,
                 has_services: with_services.contains(&None)
                     || with_services.contains(&Some(group.name)),
                 ..IndexedGroup::new(group, household.offline_periods(group, now), &lists)
@@ -117,12 +123,12 @@ impl HouseholdIndex {
         let default = default_name();
         let unconfigured = Group::new(default_name());
         let default_group = index(household.group(default).unwrap_or(&unconfigured));
-        let groups = Vec::from_iter(
-            household
-                .groups()
-                .filter(|group| group.name != default)
-                .map(index),
-        );
+        let groups: Vec<_> = household
+            .groups()
+            .filter(|group| group.name != default)
+            .map(index)
+            .collect();
+
         let membership: HashMap<_, _> = household
             .clients()
             .iter()
@@ -174,10 +180,9 @@ impl HouseholdIndex {
     /// Returns the group of a client. A name that the device may have chosen does not count.
     #[inline]
     pub fn group_of(&self, client: Option<&ClientIdentity>) -> &IndexedGroup {
-        let position = client
+        client
             .filter(|client| client.is_name_trusted)
-            .and_then(|client| self.membership.get(client.name.as_ref()?));
-        position
+            .and_then(|client| self.membership.get(client.name.as_ref()?))
             .and_then(|position| self.groups.get(*position))
             .unwrap_or(&self.default_group)
     }
@@ -245,14 +250,16 @@ impl HouseholdIndex {
     /// Returns whether a client is a member's host or container that has no entry among the named clients.
     #[inline]
     pub fn is_unnamed_server(&self, client: &ClientIdentity) -> bool {
-        client.role == ClientRole::Server
-            && match client.name.filter(|_| client.is_name_trusted) {
-                Some(name) => {
-                    client.source == Some(ClientNameSource::Container)
-                        && self.household.client(name).is_none()
-                }
-                None => true,
+        if client.role != ClientRole::Server {
+            return false;
+        }
+        match client.name {
+            Some(name) if client.is_name_trusted => {
+                client.source == Some(ClientNameSource::Container)
+                    && self.household.client(name).is_none()
             }
+            _ => true,
+        }
     }
 
     /// Returns the services that rules name and the loaded catalog does not have.

@@ -163,9 +163,10 @@ impl<R: Read> Utf16Reader<R> {
             input.read_to_end(&mut bytes)?;
         }
         let units = bytes.as_chunks().0.iter().copied().map(self.decode_unit);
-        let characters =
-            char::decode_utf16(units).map(|it| it.unwrap_or(char::REPLACEMENT_CHARACTER));
-        self.converted = Cursor::new(characters.collect());
+        let text = char::decode_utf16(units)
+            .map(|decoded| decoded.unwrap_or(char::REPLACEMENT_CHARACTER))
+            .collect();
+        self.converted = Cursor::new(text);
         Ok(())
     }
 }

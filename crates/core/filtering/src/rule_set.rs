@@ -180,7 +180,7 @@ impl RuleSetBuilder {
         let is_unconditional = rule.conditions.is_empty();
         let of_name_or_glob = common_suffix(&rule);
         let mut check_suffix = |suffix: Option<&'static str>| {
-            if let Some(suffix) = suffix.filter(|_| is_unconditional) {
+            if is_unconditional && let Some(suffix) = suffix {
                 self.matched_suffix = Some(suffix);
                 set.held_back.extend((!may_be_broad).then_some(id));
             }
@@ -215,17 +215,20 @@ impl RuleSetBuilder {
                 return Err(SkipReason::TooBroad);
             }
             RuleTarget::Glob(glob) => {
-                check_suffix(of_name_or_glob.filter(|_| !glob.is_broad()));
+                if !glob.is_broad() {
+                    check_suffix(of_name_or_glob);
+                }
                 set.patterns.add_glob(glob, effect);
             }
             RuleTarget::Regex(text) => {
                 let regex = compile_one(&text).ok_or(SkipReason::Regex)?;
-                if regex.is_match(b"") && !may_be_broad {
+                let is_broad = regex.is_match(b"");
+                if is_broad && !may_be_broad {
                     return Err(SkipReason::TooBroad);
                 }
-                check_suffix(
-                    matched_suffix(|name| regex.is_match(name)).filter(|_| !regex.is_match(b"")),
-                );
+                if !is_broad {
+                    check_suffix(matched_suffix(|name| regex.is_match(name)));
+                }
                 set.patterns.add_regex(text, effect);
             }
         }

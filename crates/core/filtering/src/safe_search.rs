@@ -47,7 +47,11 @@ pub(crate) fn alias(name: &CheckedName<'_>) -> Option<Name> {
         Rtype::CNAME,
         Rtype::ANY,
     ];
-    let text = Some(name.text()).filter(|_| types.contains(&name.rtype))?;
+    if !types.contains(&name.rtype) {
+        return None;
+    }
+
+    let text = name.text();
     let has_name = |names: &[&str]| names.iter().any(|name| name.as_bytes() == text);
     let alias = match ALIASES.iter().find(|(_, names)| has_name(names)) {
         Some((alias, _)) => *alias,

@@ -118,10 +118,9 @@ pub(crate) fn parse_catalog(
         }
         if rules > 0 {
             let name = entry.name.as_deref().unwrap_or(&entry.id);
-            let group = entry.group.as_deref();
             table.services.push(Service {
                 name: shown(name),
-                group: group.map(shown),
+                group: entry.group.as_deref().map(shown),
                 id,
                 rules,
                 samples,

@@ -49,10 +49,15 @@ impl<'a> ClientFilter<'a> {
                 }
             }
         }
-        listed.or_else(|| {
-            self.check_rebinding(name, private?)
-                .filter(|_| !response.is_from_zone_upstream())
-        })
+        if listed.is_some() {
+            return listed;
+        }
+
+        let rebinding = self.check_rebinding(name, private?)?;
+        if response.is_from_zone_upstream() {
+            return None;
+        }
+        Some(rebinding)
     }
 
     /// Returns the rule among `found` that blocks a part of the answer, unless the queried name is allowed.
@@ -62,10 +67,12 @@ impl<'a> ClientFilter<'a> {
         name: &CheckedName<'_>,
         found: &StrongestRules<'a>,
     ) -> Option<RuleVerdict<'a>> {
+        let rule = found.blocking(self.pause.is_some())?;
         // The rules for the queried name are searched again only if they can make a difference.
-        found
-            .blocking(self.pause.is_some())
-            .filter(|_| !self.check_name(name).lifts(found))
+        if self.check_name(name).lifts(found) {
+            return None;
+        }
+        Some(rule)
     }
 
     fn check_alias(

@@ -38,8 +38,8 @@ fn svcb_parameters(rdata: &[u8]) -> Option<&[u8]> {
 fn address_hints(mut parameters: &[u8]) -> impl Iterator<Item = &[u8]> {
     let hint_lists = from_fn(move || {
         let (&[k0, k1, l0, l1], rest) = parameters.split_first_chunk()?;
-        let value;
-        (value, parameters) = rest.split_at_checked(u16::from_be_bytes([l0, l1]).into())?;
+        let (value, following) = rest.split_at_checked(u16::from_be_bytes([l0, l1]).into())?;
+        parameters = following;
         Some(match u16::from_be_bytes([k0, k1]) {
             IPV4_HINT => Some(value.chunks_exact(4)),
             IPV6_HINT => Some(value.chunks_exact(16)),

@@ -86,8 +86,10 @@ impl<'a> ClientFilter<'a> {
         if let Some(catalog) = self.catalog() {
             let rules = catalog.rules.load();
             rules.find_name(name, false, &mut |matched| {
-                let applies = matched.types != TypeMatch::Excluded && !rules.holds_back(matched.id);
-                let services = rules.services.owners(matched.id).filter(|_| applies);
+                if matched.types == TypeMatch::Excluded || rules.holds_back(matched.id) {
+                    return;
+                }
+                let services = rules.services.owners(matched.id);
                 for rule in services.flat_map(|id| self.index.rules.of_service(id)) {
                     self.add_runtime(&mut found, rule, matched.types);
                 }
@@ -149,8 +151,9 @@ impl<'a> ClientFilter<'a> {
         self.for_each_list(|used| {
             if used.list.has_addresses() {
                 let mut strongest = None;
-                let mut add = |rule| self.add_listed(&mut found, &mut strongest, used, rule);
-                used.list.rules.load().find_address(address, &mut add);
+                used.list.rules.load().find_address(address, &mut |rule| {
+                    self.add_listed(&mut found, &mut strongest, used, rule);
+                });
                 found.add_marked_line(strongest, used);
             }
         });
@@ -160,13 +163,17 @@ impl<'a> ClientFilter<'a> {
     fn add_runtime(&self, found: &mut StrongestRules<'a>, rule: &'a Rule, types: TypeMatch) {
         let allows = rule.action == RuleAction::Allow;
         let is_narrow = rule.audience != Audience::All;
-        let applies =
-            rule.audience
-                .includes(self.client.as_ref(), &self.group.settings.name, allows)
-                && (is_narrow || !self.is_exempt);
-        let Some(directive) = self.main_directive().filter(|_| applies) else {
+        let group = &self.group.settings.name;
+        if !rule.audience.includes(self.client.as_ref(), group, allows) {
+            return;
+        }
+        if self.is_exempt && !is_narrow {
+            return;
+        }
+        let Some(directive) = self.main_directive() else {
             return;
         };
+
         let names = match &rule.names {
             NamePattern::Subdomains(name) | NamePattern::Exact(name) => {
                 Specificity::Name(name.as_wire().len())
@@ -202,9 +209,10 @@ impl<'a> ClientFilter<'a> {
         // The publisher of a block list must not be able to cancel what the user allows or has marked.
         let mut is_cancelled = false;
         self.for_each_list(|other| {
-            is_cancelled |= other.is_allowlist == used.is_allowlist
-                && other.list.cancels(rule.id)
-                && (!used.is_always || other.is_trusted() || std::ptr::eq(other.list, used.list));
+            if other.is_allowlist == used.is_allowlist && other.list.cancels(rule.id) {
+                is_cancelled |=
+                    !used.is_always || other.is_trusted() || std::ptr::eq(other.list, used.list);
+            }
         });
         if !is_cancelled {
             let verdict = RuleVerdict {
@@ -239,7 +247,7 @@ impl<'a> StrongestRules<'a> {
         let strongest = self.block?;
         let allow = self.allow.map(|allow| allow.strength);
         let candidates = [
-            (Some(strongest).filter(|_| !is_paused), allow),
+            ((!is_paused).then_some(strongest), allow),
             (self.marked_rule, allow),
             (self.marked_line, self.allow_against(self)),
         ];
@@ -270,7 +278,11 @@ impl<'a> StrongestRules<'a> {
     /// Returns the winning rule if it allows.
     #[inline]
     pub fn allowing(&self) -> Option<RuleVerdict<'a>> {
-        self.allow.filter(|_| self.blocking(false).is_none())
+        let allow = self.allow?;
+        if self.blocking(false).is_some() {
+            return None;
+        }
+        Some(allow)
     }
 
     /// Returns the strongest rule that blocks, even if it does not win.

@@ -54,10 +54,11 @@ impl IndexedGroup {
                     is_always: settings.is_always(),
                     is_chosen: settings.groups.names_explicitly(group.name),
                 })
-            });
+            })
+            .collect();
         Self {
             settings: group.clone(),
-            lists: lists.collect(),
+            lists,
             offline,
             rules_change: None,
             has_services: false,

@@ -59,10 +59,12 @@ impl RuleIndex {
             }
         }
         for patterns in patterns.chunks(REGEXES_PER_SET) {
-            let same = compiled().find(|set| set.patterns() == patterns).cloned();
-            // Each expression is within its own limit, so the set needs none.
-            let compile = || compile(patterns, usize::MAX).unwrap_or_default().into();
-            index.regex_sets.push(same.unwrap_or_else(compile));
+            let set = match compiled().find(|set| set.patterns() == patterns) {
+                Some(same) => Arc::clone(same),
+                // Each expression is within its own limit, so the set needs none.
+                None => compile(patterns, usize::MAX).unwrap_or_default().into(),
+            };
+            index.regex_sets.push(set);
         }
         index
     }

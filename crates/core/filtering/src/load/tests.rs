@@ -160,7 +160,7 @@ fn each_unusable_line_is_skipped_for_its_reason() {
         let skipped: Vec<_> = list
             .examples
             .iter()
-            .map(|it| (it.line.number, it.reason))
+            .map(|skipped| (skipped.line.number, skipped.reason))
             .collect();
         assert_eq!(skipped, [(2, reason)], "{line}");
         assert_eq!(list.rules.len(), 2, "{line}");

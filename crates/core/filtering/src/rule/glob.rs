@@ -65,7 +65,8 @@ impl GlobPattern {
 
     /// Returns whether the pattern matches a name in lower case.
     pub(crate) fn matches(&self, name: &[u8]) -> bool {
-        let dots = memchr::memchr_iter(b'.', name).filter(|_| self.starts_at_any_label);
+        let searched = if self.starts_at_any_label { name } else { &[] };
+        let dots = memchr::memchr_iter(b'.', searched);
         let mut starts = once(name).chain(dots.filter_map(|dot| name.get(dot + 1..)));
         match self.parts.as_slice() {
             [] => false,
@@ -105,7 +106,11 @@ mod tests {
             is_anchored: bool,
             names in prop::collection::vec("[ab.]{0,8}", 20),
         ) {
-            let starts = [(GlobStart::Anywhere, ""), (GlobStart::Label, r"(^|\.)"), (GlobStart::Name, "^")];
+            let starts = [
+                (GlobStart::Anywhere, ""),
+                (GlobStart::Label, r"(^|\.)"),
+                (GlobStart::Name, "^"),
+            ];
             let (start, before) = starts[start];
             let body = text.replace('.', r"\.").replace('*', "[ab.]*");
             let after = if is_anchored { "$" } else { "" };

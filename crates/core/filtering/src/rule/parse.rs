@@ -128,7 +128,8 @@ fn is_sink(address: IpAddr, author: ListAuthor) -> bool {
 
 /// Returns whether the value of `dnsrewrite` is an error, a sink address or a block page.
 fn is_blocking_rewrite(value: &str, author: ListAuthor) -> bool {
-    match *value.split(';').collect::<Vec<_>>() {
+    let fields: Vec<_> = value.split(';').collect();
+    match *fields {
         ["NOERROR" | "NXDOMAIN" | "REFUSED" | "SERVFAIL"]
         | ["NOERROR" | "NXDOMAIN" | "REFUSED" | "SERVFAIL", "", ""] => true,
         [answer] | ["NOERROR", "A" | "AAAA" | "CNAME", answer] => {
@@ -293,9 +294,10 @@ fn parse_target(
     if text.contains('/') {
         return Err(SkipReason::ForBrowsers);
     }
-    let glob = GlobPattern::new(start, text, is_anchored_at_end)
-        .filter(|_| !text.contains(".."))
-        .ok_or(SkipReason::Invalid)?;
+    if text.contains("..") {
+        return Err(SkipReason::Invalid);
+    }
+    let glob = GlobPattern::new(start, text, is_anchored_at_end).ok_or(SkipReason::Invalid)?;
     Ok(RuleTarget::Glob(glob))
 }
 
@@ -339,10 +341,12 @@ fn parse_network(text: &str) -> Option<IpNet> {
 /// Parses the start of an IPv4 address, such as `192.0.2.*`, `10.*.*.*` or `192.0.2.`. A pattern of
 /// only two parts, such as `10.*`, is more likely meant for names.
 fn wildcard_network(text: &str, is_anchored_at_end: bool) -> Option<IpNet> {
-    let prefix = text
-        .strip_suffix(".*")
-        .or_else(|| text.strip_suffix('.').filter(|_| !is_anchored_at_end))?;
-    let prefix = prefix.trim_end_matches(".*");
+    let start = match text.strip_suffix(".*") {
+        Some(start) => start,
+        None if is_anchored_at_end => return None,
+        None => text.strip_suffix('.')?,
+    };
+    let prefix = start.trim_end_matches(".*");
     let rest = match (prefix.split('.').count(), text.split('.').count()) {
         (1, 3 | 4) => "0.0.0/8",
         (2, 3 | 4) => "0.0/16",
