@@ -262,8 +262,10 @@ impl BlockingPlugin for BlocklistService {
     fn apply_settings(&self, awaits_lists: bool) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.refresh_index().await;
-            for list in self.running_lists().into_iter().filter(|_| awaits_lists) {
-                list.first_attempt_done.cancelled().await;
+            if awaits_lists {
+                for list in self.running_lists() {
+                    list.first_attempt_done.cancelled().await;
+                }
             }
         })
     }

@@ -73,12 +73,13 @@ impl BlockingConsole {
             let report = Box::pin(request.apply(route.action, fields)).await?;
             let mut report = request.confirm(report).await?;
             if report.changed {
-                let action = route.name();
-                let change = &report.text;
-                let author = &request.author;
                 info!(
                     plugin = "blocklist",
-                    action, change, author, client, "blocking changed"
+                    action = route.name(),
+                    change = &report.text,
+                    author = &request.author,
+                    client,
+                    "blocking changed"
                 );
             }
             if report.changed && route.action != BlockAction::Refresh {

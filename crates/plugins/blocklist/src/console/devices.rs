@@ -55,10 +55,11 @@ pub(super) fn with_filters(
     service: &BlocklistService,
 ) -> Vec<Device> {
     let name = match intent {
-        Intent::Rule(rule) | Intent::Removal(rule) => rule.names.name().cloned(),
-        _ => None,
+        Intent::Rule(rule) | Intent::Removal(rule) => {
+            rule.names.name().cloned().unwrap_or_else(ordinary_name)
+        }
+        _ => ordinary_name(),
     };
-    let name = name.unwrap_or_else(ordinary_name);
     let index = service.index();
     let filter_of = |device: &Device| {
         trace(view, device, &name)

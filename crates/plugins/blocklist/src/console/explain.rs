@@ -59,16 +59,23 @@ pub(super) async fn explain(
     } = *context;
     let view = context.view;
     let is_blocked = trace.blocked.is_some();
-    let is_forwarded = (trace.preview.is_some()
+    let has_reached_forwarding = trace.preview.is_some()
         || trace.cached.is_some()
-        || trace.plugin == BlockedResponse::PLUGIN)
+        || trace.plugin == BlockedResponse::PLUGIN;
+    let is_forwarded = has_reached_forwarding
         && !trace.is_special
         && collected.facts.known == LocalRecordPresence::Nothing;
-    let block = trace.block.as_ref();
-    let block = block.and_then(|block| collected.layout.block_index(block));
-    let Some(block) = block.filter(|_| is_blocked || is_forwarded) else {
+    if !is_blocked && !is_forwarded {
+        return;
+    }
+    let Some(block) = trace
+        .block
+        .as_ref()
+        .and_then(|block| collected.layout.block_index(block))
+    else {
         return;
     };
+
     let query = BlockExplainQuery {
         block,
         name: trace.effective_name.clone(),
@@ -86,9 +93,11 @@ pub(super) async fn explain(
         has_chosen_client: context.has_chosen_client,
         redact: view.redact,
     };
-    let found = service.explain(&query).await;
-    // The rules or the upstream's answer may have changed since the trace.
-    let found = found.filter(|found| is_block(found) == is_blocked);
+    let found = service
+        .explain(&query)
+        .await
+        // The rules or the upstream's answer may have changed since the trace.
+        .filter(|found| is_block(found) == is_blocked);
     match (found, &trace.blocked) {
         (Some(found), _) => subject.describe(&found).apply(explanation, is_blocked),
         (None, Some(reason)) => subject.blocked_by(&reason.list).apply(explanation, true),
@@ -167,8 +176,9 @@ impl BlockingFinding {
             let later = explanation
                 .steps
                 .iter_mut()
-                .skip_while(|step| step.step != BlockedResponse::PLUGIN);
-            for step in later.skip(1) {
+                .skip_while(|step| step.step != BlockedResponse::PLUGIN)
+                .skip(1);
+            for step in later {
                 step.result = "not_reached".to_owned();
                 step.text = "not reached".to_owned();
             }
@@ -183,8 +193,11 @@ impl BlockingFinding {
 }
 
 fn set_step(explanation: &mut QueryExplanation, result: &str, text: &str) {
-    let mut steps = explanation.steps.iter_mut();
-    if let Some(step) = steps.find(|step| step.step == BlockedResponse::PLUGIN) {
+    let own = explanation
+        .steps
+        .iter_mut()
+        .find(|step| step.step == BlockedResponse::PLUGIN);
+    if let Some(step) = own {
         step.result = result.to_owned();
         step.text = text.to_owned();
     }
@@ -284,9 +297,11 @@ impl BlockingSubject {
         BlockingFinding {
             cause: "offline",
             title: format!("{name} is blocked."),
-            text: match audience.pattern().filter(|_| self.is_authorized) {
-                Some(client) => format!("The client {client} is offline{time}."),
-                None => format!("{} is offline{time}.", capitalize(&clients)),
+            text: match audience.pattern() {
+                Some(client) if self.is_authorized => {
+                    format!("The client {client} is offline{time}.")
+                }
+                _ => format!("{} is offline{time}.", capitalize(&clients)),
             },
             remedy: self
                 .is_authorized

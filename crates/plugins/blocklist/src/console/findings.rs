@@ -37,18 +37,20 @@ const MAX_EXAMPLES: usize = 3;
 impl EffectWording<'_> {
     /// Names the restrictions that were lost unasked, and then what is not as it was asked for.
     pub(crate) fn warning(&self) -> Option<Warning> {
-        let losses = self
+        let mut sentences: Vec<_> = self
             .examples(Judgment::Lost)
             .into_iter()
-            .map(|findings| self.loss(&findings));
-        let mut sentences: Vec<_> = losses.take(MAX_EXAMPLES).collect();
+            .map(|findings| self.loss(&findings))
+            .take(MAX_EXAMPLES)
+            .collect();
         sentences.extend(self.rest(Judgment::Lost, "More restrictions end"));
         sentences.extend(self.advice());
-        let unmet = self
-            .effect
-            .with(Judgment::Unmet)
-            .next()
-            .filter(|_| !self.removes_allow_rule());
+
+        let unmet = if self.removes_allow_rule() {
+            None
+        } else {
+            self.effect.with(Judgment::Unmet).next()
+        };
         if unmet.is_some() {
             let failures = self.examples(Judgment::Unmet);
             sentences.extend(
@@ -77,10 +79,12 @@ impl EffectWording<'_> {
         let is_first = |finding: &&Finding| {
             finding.delay.is_zero() && name.is_none_or(|name| *name == finding.name)
         };
-        let findings = Vec::from_iter(self.effect.with(judgment).filter(is_first));
-        let first = findings
-            .first()
-            .filter(|_| self.effect.with(Judgment::Lost).next().is_none())?;
+        let findings: Vec<_> = self.effect.with(judgment).filter(is_first).collect();
+        let first = findings.first()?;
+        if self.effect.with(Judgment::Lost).next().is_some() {
+            return None;
+        }
+
         let name = display_name(&first.name);
         let scope = match self.audiences(&findings) == [self.intent.audience().0] {
             true => String::new(),
@@ -173,9 +177,10 @@ impl EffectWording<'_> {
     fn subject(&self, finding: &Finding) -> String {
         let service = match (self.intent, finding.setting()) {
             (_, DecidingSetting::Configured(..) | DecidingSetting::List { .. }) => None,
-            (Intent::Rule(own) | Intent::Removal(own), setting) => own.names.service().filter(
-                |_| !matches!(setting, DecidingSetting::Rule(other) if other.names != own.names),
-            ),
+            (Intent::Rule(own) | Intent::Removal(own), setting) => match setting {
+                DecidingSetting::Rule(other) if other.names != own.names => None,
+                _ => own.names.service(),
+            },
             _ => None,
         };
         service.map_or_else(
@@ -219,11 +224,12 @@ impl EffectWording<'_> {
                 format!("Filtering is off for the group {group}.")
             }
             (_, DecidingSetting::Exemption) => {
-                let exempt = self
+                let findings: Vec<_> = self
                     .effect
                     .with(finding.judgment)
-                    .filter(|other| other.setting() == finding.setting());
-                let exempt = join_audiences(&self.audiences(&Vec::from_iter(exempt)));
+                    .filter(|other| other.setting() == finding.setting())
+                    .collect();
+                let exempt = join_audiences(&self.audiences(&findings));
                 format!("The Corefile exempts {exempt} with except_clients.")
             }
             (_, DecidingSetting::Nothing) => "Another list cancels its rule.".to_owned(),
@@ -352,8 +358,11 @@ impl EffectWording<'_> {
 
     /// Returns the fewest audiences that name the devices of some findings.
     fn audiences(&self, findings: &[&Finding]) -> Vec<Audience> {
-        let devices = findings.iter().flat_map(|finding| finding.devices.iter());
-        let found = BTreeSet::from_iter(devices.map(std::ptr::from_ref));
+        let found: BTreeSet<_> = findings
+            .iter()
+            .flat_map(|finding| finding.devices.iter())
+            .map(std::ptr::from_ref)
+            .collect();
         let whole = self.intent.audience().0;
         let is_client = matches!(self.intent, Intent::Client { .. });
         if !is_client && found.len() == self.trial.devices().count() {
@@ -362,20 +371,20 @@ impl EffectWording<'_> {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         let mut incomplete = BTreeSet::new();
         for device in self.trial.devices() {
-            match (
-                found.contains(&std::ptr::from_ref(device)),
-                device.group(self.trial.after),
-            ) {
-                (true, group) => groups.entry(group).or_default().push(device),
-                (false, group) => incomplete.extend([group]),
+            let group = device.group(self.trial.after);
+            if found.contains(&std::ptr::from_ref(device)) {
+                groups.entry(group).or_default().push(device);
+            } else {
+                incomplete.insert(group);
             }
         }
         let mut audiences = BTreeSet::new();
         for (group, devices) in groups {
             let is_whole = !is_client && whole.pattern().is_none() && !incomplete.contains(&group);
-            match is_whole || devices.iter().any(|device| device.stands_for.is_some()) {
-                true => audiences.extend([Audience::Group(group)]),
-                false => audiences.extend(devices.into_iter().map(audience_of)),
+            if is_whole || devices.iter().any(|device| device.stands_for.is_some()) {
+                audiences.insert(Audience::Group(group));
+            } else {
+                audiences.extend(devices.into_iter().map(audience_of));
             }
         }
         audiences.into_iter().collect()
@@ -395,11 +404,11 @@ pub(super) fn join_audiences<'a>(audiences: impl IntoIterator<Item = &'a Audienc
     let (groups, others): (Vec<&Audience>, Vec<_>) = audiences
         .into_iter()
         .partition(|audience| audience.group().is_some());
-    let groups: Vec<_> = groups
+    let group_names: Vec<_> = groups
         .iter()
         .filter_map(|audience| Some(audience.group()?.to_string()))
         .collect();
-    let groups = match &groups[..] {
+    let groups = match &group_names[..] {
         [] => None,
         [only] => Some(format!("the group {only}")),
         names => Some(format!(
@@ -407,8 +416,9 @@ pub(super) fn join_audiences<'a>(audiences: impl IntoIterator<Item = &'a Audienc
             join_abridged(names, MAX_NAMED_AUDIENCES)
         )),
     };
-    let others: Vec<_> = others.iter().map(ToString::to_string).collect();
-    let others = (!others.is_empty()).then(|| join_abridged(&others, MAX_NAMED_AUDIENCES));
+    let other_names: Vec<_> = others.iter().map(ToString::to_string).collect();
+    let others =
+        (!other_names.is_empty()).then(|| join_abridged(&other_names, MAX_NAMED_AUDIENCES));
     others
         .into_iter()
         .chain(groups)

@@ -122,7 +122,7 @@ impl BlockingConsole {
         }
         let Parsed(route) = fields.take::<FormHeader>()?.action;
         let mut name = String::new();
-        let mut done = None::<ChangeReport>;
+        let mut done: Option<ChangeReport> = None;
         for mut fields in split_pasted(route.action, fields)? {
             name = convert_fields(route.action, &mut fields)?;
             let result = self.change_blocking(route, fields, request).await;
@@ -233,13 +233,14 @@ fn split_pasted(action: BlockAction, fields: Fields) -> Result<Vec<Fields>, UrlP
         _ => return Ok(vec![fields]),
     };
     // A URL may contain commas.
-    let words = text
+    let words: Vec<_> = text
         .split_whitespace()
         .flat_map(|word| match word.contains('/') {
             true => vec![word.trim_end_matches(',')],
             false => word.split(',').collect(),
-        });
-    let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
+        })
+        .filter(|word| !word.is_empty())
+        .collect();
     // A mistake such as `you tube` is one name, and must not block two top-level domains.
     if words.len() < 2
         || words
@@ -269,9 +270,12 @@ fn convert_fields(action: BlockAction, fields: &mut Fields) -> Result<String, Ur
         BlockAction::SetGroup => simplified(&name),
         BlockAction::Allow | BlockAction::Deny if typed.exact.is_none() => {
             // Only the forms for typing have `while_online`. A button means exactly its name.
-            let is_site =
-                name.contains("://") || action == BlockAction::Deny && typed.while_online.is_some();
-            whole_site(&name).filter(|_| is_site).unwrap_or(name)
+            let is_typed_denial = action == BlockAction::Deny && typed.while_online.is_some();
+            if name.contains("://") || is_typed_denial {
+                whole_site(&name).unwrap_or(name)
+            } else {
+                name
+            }
         }
         _ => name,
     };
@@ -333,8 +337,9 @@ impl TimeFields {
         let days = DAYS
             .into_iter()
             .zip(boxes)
-            .filter_map(|(day, checked)| checked.map(|_| day));
-        let days = Vec::from_iter(days).join(",");
+            .filter_map(|(day, checked)| checked.map(|_| day))
+            .collect::<Vec<_>>()
+            .join(",");
         if days.is_empty() {
             return Err(UrlParameterError::new("days", "choose at least one day"));
         }

@@ -99,17 +99,15 @@ pub(super) fn exceptional_clients(index: &HouseholdIndex) -> Vec<(&ClientPattern
         .collect();
     patterns.sort_unstable();
     patterns.dedup();
-    let clients = patterns.into_iter().filter_map(|pattern| {
-        let client = identity_of(&index.household, pattern)?;
-        Some((
-            pattern,
-            Outlook::new(
-                index.state_of(&client, now()),
-                index.group_of(Some(&client)),
-            ),
-        ))
-    });
-    clients.collect()
+    patterns
+        .into_iter()
+        .filter_map(|pattern| {
+            let client = identity_of(&index.household, pattern)?;
+            let state = index.state_of(&client, now());
+            let group = index.group_of(Some(&client));
+            Some((pattern, Outlook::new(state, group)))
+        })
+        .collect()
 }
 
 /// Returns a sentence about the state of a client.
@@ -144,7 +142,10 @@ pub(super) fn stand_in(household: &Household, pattern: &ClientPattern) -> Option
             .exceptions()
             .iter()
             .any(|exception| exception.pattern() == Some(pattern));
-    identity_of(household, pattern).filter(|_| is_known)
+    if !is_known {
+        return None;
+    }
+    identity_of(household, pattern)
 }
 
 /// Returns a client with a name, and with the first address and MAC address among its IDs.
@@ -171,12 +172,8 @@ fn identity_of(household: &Household, pattern: &ClientPattern) -> Option<ClientI
             ClientPattern::Id(id) => Some(*id),
             ClientPattern::Name(_) => None,
         };
-        return Some(named_client(
-            stored.name,
-            &own.into_iter()
-                .chain(stored.ids.iter().copied())
-                .collect::<Vec<_>>(),
-        ));
+        let ids: Vec<_> = own.into_iter().chain(stored.ids.iter().copied()).collect();
+        return Some(named_client(stored.name, &ids));
     }
     let unknown = ClientIdentity::unnamed(Ipv4Addr::UNSPECIFIED.into());
     Some(match pattern {

@@ -98,9 +98,10 @@ pub(super) fn banners(service: &BlocklistService, console: &Console, frame: &Pag
     if frame.section != "block" {
         pauses.truncate(MAX_BANNERS);
     }
-    let first_list = CATALOG
-        .first()
-        .filter(|_| matches!(&*frame.section, "" | "block") && service.lists().is_empty());
+    let first_list = match &*frame.section {
+        "" | "block" if service.lists().is_empty() => CATALOG.first(),
+        _ => None,
+    };
     render(&Banners {
         console,
         frame,
@@ -139,7 +140,7 @@ fn are_lists_off(service: &BlocklistService) -> bool {
 fn weekly_time(schedule: &str) -> String {
     let text = match schedule.split_once(' ') {
         Some((days, hours)) => {
-            let days = String::from_iter(days.split_inclusive([',', '-']).map(capitalize));
+            let days: String = days.split_inclusive([',', '-']).map(capitalize).collect();
             format!("{} {hours}", days.replace(',', ", "))
         }
         None => format!("daily {schedule}"),
@@ -148,10 +149,11 @@ fn weekly_time(schedule: &str) -> String {
 }
 
 fn weekly_times(schedules: &[Schedule]) -> String {
-    let times = schedules
+    schedules
         .iter()
-        .map(|schedule| weekly_time(&schedule.to_string()));
-    Vec::from_iter(times).join(" and ")
+        .map(|schedule| weekly_time(&schedule.to_string()))
+        .collect::<Vec<_>>()
+        .join(" and ")
 }
 
 /// Says what a pause for an audience does not lift.
@@ -200,12 +202,13 @@ impl BlockingConsole {
         let lists = self.block_lists(is_authorized);
         frame.has_problem = lists.iter().any(|list| list.error.is_some());
         let search = frame.parameter("q").trim().to_lowercase();
-        let is_found = |Rule {
-                            names,
-                            audience,
-                            comment,
-                            ..
-                        }: &Rule| {
+        let is_found = |rule: &Rule| {
+            let Rule {
+                names,
+                audience,
+                comment,
+                ..
+            } = rule;
             search.is_empty()
                 || format!("{names} {audience} {comment}")
                     .to_lowercase()
@@ -228,12 +231,12 @@ impl BlockingConsole {
         }
         let unfiltered = index
             .groups()
-            .filter(|group| is_authorized && !lists.is_empty() && !group.settings.filtering);
+            .filter(|group| is_authorized && !lists.is_empty() && !group.settings.filtering)
+            .map(|group| group.settings.name.to_string())
+            .collect();
         AdminResponse::Page(render(&BlockPage {
             still_on: pause_hint(&index, &Audience::All, is_authorized),
-            unfiltered: unfiltered
-                .map(|group| group.settings.name.to_string())
-                .collect(),
+            unfiltered,
             frame,
             is_configured,
             blocked_queries: self.service.blocked_queries(),
@@ -271,17 +274,14 @@ impl Banners<'_> {
     }
 
     fn still_on(&self, pause: &BlockPauseItem) -> String {
-        let group = pause
+        let audience = pause
             .group
             .as_deref()
             .and_then(ClientName::parse)
-            .map(Audience::Group);
-        let client = || Some(Audience::Clients(pause.client.as_ref()?.parse().ok()?));
-        pause_hint(
-            self.index,
-            &group.or_else(client).unwrap_or(Audience::All),
-            self.frame.rights.is_authorized(),
-        )
+            .map(Audience::Group)
+            .or_else(|| Some(Audience::Clients(pause.client.as_ref()?.parse().ok()?)))
+            .unwrap_or(Audience::All);
+        pause_hint(self.index, &audience, self.frame.rights.is_authorized())
     }
 }
 

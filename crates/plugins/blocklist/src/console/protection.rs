@@ -22,21 +22,21 @@ const MAX_NAMED_SETTINGS: usize = 6;
 pub(super) fn still_on(index: &HouseholdIndex, audience: &Audience) -> Option<String> {
     let household = &index.household;
     let only = household.group_of(audience);
-    let groups = Vec::from_iter(
-        index
-            .groups()
-            .filter(|group| only.is_none_or(|name| name == group.settings.name)),
-    );
+    let groups: Vec<_> = index
+        .groups()
+        .filter(|group| only.is_none_or(|name| name == group.settings.name))
+        .collect();
     let is_used = |list: &List| {
         groups
             .iter()
             .any(|group| group.settings.filtering && list.applies_to(group.settings.name))
     };
-    let lists = household
+    let mut parts: Vec<_> = household
         .lists()
         .iter()
-        .filter(|list| list.is_always() && is_used(list));
-    let mut parts = Vec::from_iter(lists.map(|list| format!("the list {}", list.name)));
+        .filter(|list| list.is_always() && is_used(list))
+        .map(|list| format!("the list {}", list.name))
+        .collect();
     let marked = household.rules().iter().filter(|rule| {
         // Finding the group of a rule searches all clients, so it comes last.
         rule.action == RuleAction::Deny
@@ -119,11 +119,10 @@ fn sentence(start: &str, settings: &BTreeSet<GroupSetting>) -> String {
         .iter()
         .filter(|setting| matches!(setting, GroupSetting::Blocklist(_)))
         .count();
-    match settings.iter().map(ToString::to_string).collect::<Vec<_>>() {
-        parts if parts.is_empty() => String::new(),
-        parts => format!(
-            " {start} {}.",
-            join_abridged(&parts, lists + MAX_NAMED_SETTINGS)
-        ),
+    let parts: Vec<_> = settings.iter().map(ToString::to_string).collect();
+    if parts.is_empty() {
+        return String::new();
     }
+    let named = join_abridged(&parts, lists + MAX_NAMED_SETTINGS);
+    format!(" {start} {named}.")
 }

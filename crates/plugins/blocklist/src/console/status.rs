@@ -68,8 +68,11 @@ impl BlocklistService {
     pub(super) fn report(&self) -> BlockingReport {
         let index = self.index();
         let mut lists = self.enabled_lists();
-        let catalog = index.catalog.iter().filter(|_| !index.services.is_empty());
-        lists.extend(catalog.map(|running| ListStatus::of(&running.list)));
+        if !index.services.is_empty()
+            && let Some(catalog) = &index.catalog
+        {
+            lists.push(ListStatus::of(&catalog.list));
+        }
         let has_groups = index
             .groups()
             .any(|group| !group.offline.is_empty() || group.settings.safe_search);

@@ -132,12 +132,9 @@ pub(super) fn exact_duration(duration: Duration) -> String {
 }
 
 fn titled<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Vec<String> {
-    table(
-        &[head.map(str::to_owned)]
-            .into_iter()
-            .chain(rows)
-            .collect::<Vec<_>>(),
-    )
+    let mut lines = vec![head.map(str::to_owned)];
+    lines.extend(rows);
+    table(&lines)
 }
 
 fn joined(words: &[String]) -> String {
@@ -205,9 +202,11 @@ impl BlockListItem {
             self.always.then(|| "always".to_owned()),
             self.disabled.then(|| "disabled".to_owned()),
         ];
-        match marks.into_iter().flatten().collect::<Vec<_>>().join("; ") {
-            marks if marks.is_empty() => self.source.clone(),
-            marks => format!("{} ({marks})", self.source),
+        let text = marks.into_iter().flatten().collect::<Vec<_>>().join("; ");
+        if text.is_empty() {
+            self.source.clone()
+        } else {
+            format!("{} ({text})", self.source)
         }
     }
 
@@ -245,14 +244,15 @@ impl BlockRuleItem {
             .remaining_s
             .map(|seconds| format!("for another {}", age(Duration::from_secs(seconds))))
             .or_else(|| (!self.during.is_empty()).then(|| self.during.join("; ")));
-        match time
+        let marks = time
             .into_iter()
             .chain(self.mark().map(str::to_owned))
             .collect::<Vec<_>>()
-            .join("; ")
-        {
-            marks if marks.is_empty() => self.label(),
-            marks => format!("{} ({marks})", self.label()),
+            .join("; ");
+        if marks.is_empty() {
+            self.label()
+        } else {
+            format!("{} ({marks})", self.label())
         }
     }
 
@@ -328,13 +328,11 @@ impl GroupItem {
     }
 
     fn schedule_text(&self) -> String {
-        match self
-            .time_zone
-            .as_ref()
-            .filter(|_| !self.schedule.is_empty())
-        {
-            Some(zone) => format!("{} ({zone})", self.schedule.join("; ")),
-            None => "-".to_owned(),
+        match &self.time_zone {
+            Some(zone) if !self.schedule.is_empty() => {
+                format!("{} ({zone})", self.schedule.join("; "))
+            }
+            _ => "-".to_owned(),
         }
     }
 }

@@ -59,15 +59,12 @@ impl ChangeRequest {
         let client = self
             .store(move |draft| draft.set_client(name, change))
             .await?;
-        let ids = match client
-            .ids
-            .iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join(", ")
-        {
-            ids if ids.is_empty() => ids,
-            ids => format!(" ({ids})"),
+
+        let ids: Vec<_> = client.ids.iter().map(ToString::to_string).collect();
+        let shown_ids = if ids.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", ids.join(", "))
         };
         if let [only] = &client.ids[..]
             && client.group != default_name()
@@ -78,21 +75,25 @@ impl ChangeRequest {
             .filter(|former| former.group != default_name())
             .into_iter()
             .flat_map(|former| &former.ids)
-            .filter(|id| !client.ids.contains(id));
-        let dropped = Vec::from_iter(dropped.map(ToString::to_string)).join(", ");
+            .filter(|id| !client.ids.contains(id))
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", ");
         if !dropped.is_empty() {
             notes += &format!(
                 " It no longer has {dropped}. A device that was selected only by that leaves the group."
             );
         }
+
         // A device that gets the name may have been a part of another client's range.
         let groups = devices
             .iter()
             .filter(|device| directory.by_address(device.address).name == Some(name))
             .map(|device| self.before.group_of(Some(device)).settings.name);
-        let former_group = former
+        let own_group = former
             .filter(|former| !is_on(parameters.add) || former.group != client.group)
-            .map(|former| former.group)
+            .map(|former| former.group);
+        let former_group = own_group
             .into_iter()
             .chain(groups)
             .find(|group| *group != default_name())
@@ -100,7 +101,7 @@ impl ChangeRequest {
         let shown = client.shown_name();
         let group = client.group;
         let text = format!(
-            "The client {shown}{ids} is in the group {group}.{}{notes}",
+            "The client {shown}{shown_ids} is in the group {group}.{}{notes}",
             self.describe_move(former_group, group)
         );
         let warning = words.into_iter().find_map(host_bits_warning);
@@ -181,14 +182,22 @@ impl ChangeRequest {
 
     /// Returns whether the configuration or a container gives a client this name.
     fn is_named_elsewhere(&self, name: ClientName) -> bool {
+        if self.is_configured(name) {
+            return true;
+        }
         let has_ids = self
             .before
             .household
             .client(name)
             .is_some_and(|client| !client.ids.is_empty());
-        let found = || self.console.view.clients.by_name(name);
-        self.is_configured(name)
-            || !has_ids && found().is_some_and(|client| client.identity.is_name_trusted)
+        if has_ids {
+            return false;
+        }
+        self.console
+            .view
+            .clients
+            .by_name(name)
+            .is_some_and(|client| client.identity.is_name_trusted)
     }
 
     fn is_configured(&self, name: ClientName) -> bool {

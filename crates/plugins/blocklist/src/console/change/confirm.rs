@@ -13,7 +13,8 @@ use portolan_console::Console;
 use portolan_filtering::index::HouseholdIndex;
 use portolan_household::client::Client;
 use portolan_household::group::default_name;
-use portolan_household::{Audience, Moment, Remedy};
+use portolan_household::rule::Rule;
+use portolan_household::{Audience, Household, Moment, Remedy};
 use portolan_inspection::clients::devices::RECENT_HOURS;
 use portolan_inspection::scan;
 
@@ -48,23 +49,21 @@ impl ChangeRequest {
             Intent::Client { name, .. } => after.household.client(name).cloned(),
             _ => None,
         };
-        let mut ids = client.iter().flat_map(|client| &client.ids);
-        let mut recent = Vec::new();
-        if ids.any(|id| matches!(id, ClientId::Mac(_)))
-            || matches!(
-                audience.pattern(),
-                Some(ClientPattern::Id(ClientId::Mac(_)))
-            )
-        {
-            let activity = self.console.devices.client_activity(RECENT_HOURS).await;
-            recent.extend(
-                activity
-                    .unwrap_or_default()
-                    .clients
-                    .iter()
-                    .map(|counted| counted.client),
-            );
-        }
+
+        let client_has_mac = client
+            .iter()
+            .flat_map(|client| &client.ids)
+            .any(|id| matches!(id, ClientId::Mac(_)));
+        let audience_is_mac = matches!(
+            audience.pattern(),
+            Some(ClientPattern::Id(ClientId::Mac(_)))
+        );
+        let recent = if client_has_mac || audience_is_mac {
+            self.recent_clients().await
+        } else {
+            Vec::new()
+        };
+
         let confirmed = scan::run(move || {
             let view = &request.console.view;
             let devices = known_devices(view, &request.clients_before, &after, audience.pattern());
@@ -93,6 +92,19 @@ impl ChangeRequest {
         });
         confirmed.await.map_err(interrupted)
     }
+
+    /// Returns the clients that any member has seen recently.
+    async fn recent_clients(&self) -> Vec<ClientIdentity> {
+        self.console
+            .devices
+            .client_activity(RECENT_HOURS)
+            .await
+            .unwrap_or_default()
+            .clients
+            .iter()
+            .map(|counted| counted.client)
+            .collect()
+    }
 }
 
 fn add_effect(
@@ -108,38 +120,49 @@ fn add_effect(
         intent,
         effect: &effect,
     };
-    let is_stored_again = matches!(intent, Intent::Rule(rule) if trial.before.household.rules().iter().any(|old| old.is_for(&rule.names, &rule.audience) && old.action == rule.action));
-    let note = match is_always_open {
-        true => Some(OPEN_AT_OTHER_TIMES.to_owned()),
-        false => wording.note().filter(|_| !is_stored_again),
+    let note = match intent {
+        _ if is_always_open => Some(OPEN_AT_OTHER_TIMES.to_owned()),
+        Intent::Rule(rule) if has_rule_like(&trial.before.household, rule) => None,
+        _ => wording.note(),
     };
-    // One alternative of a regular expression says nothing about the others.
-    let is_conclusive = !effect.is_partial
-        && match intent {
-            Intent::Rule(rule) => rule
-                .names
-                .expression()
-                .and_then(|regex| regex.syntax().ok())
-                .is_none_or(|syntax| syntax.suffix().is_empty() || syntax.simplified().is_some()),
-            _ => true,
-        };
-    match wording.warning().map(|warning| Warning {
-        cause: redact(&warning.cause),
-        ..warning
-    }) {
-        Some(warning) if effect.achieves_nothing() && is_conclusive => {
+
+    if let Some(mut warning) = wording.warning() {
+        warning.cause = redact(&warning.cause);
+        let is_conclusive = !effect.is_partial && has_representative_example(intent);
+        if effect.achieves_nothing() && is_conclusive {
             report = report.without_effect(warning);
+        } else {
+            report.warn(warning);
         }
-        warning => report.warn(warning),
     }
-    for sentence in note
-        .as_deref()
-        .into_iter()
-        .chain(effect.is_partial.then_some(PARTIAL_TRIAL))
-    {
-        report.text = format!("{} {sentence}", report.text);
+
+    if let Some(note) = note {
+        report.text = format!("{} {note}", report.text);
+    }
+    if effect.is_partial {
+        report.text = format!("{} {PARTIAL_TRIAL}", report.text);
     }
     report
+}
+
+/// Returns whether a household has a rule with the same names, audience and action as `rule`.
+fn has_rule_like(household: &Household, rule: &Rule) -> bool {
+    household
+        .rules()
+        .iter()
+        .any(|other| other.is_for(&rule.names, &rule.audience) && other.action == rule.action)
+}
+
+/// Returns whether the names that are tried stand for all names of an intent. One alternative of a
+/// regular expression says nothing about the others.
+fn has_representative_example(intent: &Intent) -> bool {
+    let Intent::Rule(rule) = intent else {
+        return true;
+    };
+    rule.names
+        .expression()
+        .and_then(|regex| regex.syntax().ok())
+        .is_none_or(|syntax| syntax.suffix().is_empty() || syntax.simplified().is_some())
 }
 
 impl KnownDevices<'_> {
@@ -168,23 +191,20 @@ impl KnownDevices<'_> {
             Audience::Clients(pattern) if has_device(false) => Some(Warning::new(format!(
                 "{pattern} matches only names that devices can choose themselves, which cannot lift a block. Select one device instead."
             ))),
-            Audience::Clients(pattern) => Some(
-                match household
+            Audience::Clients(pattern) => {
+                let namesake = household
                     .groups()
-                    .find(|group| Audience::client(group.name) == *audience)
-                {
-                    Some(group) => Warning::with_remedy(
-                        format!("{pattern} is a group, not a client."),
-                        Remedy::ChooseGroup(group.name),
-                    ),
-                    None => Warning::with_remedy(
-                        format!(
-                            "No client that is configured or that this server has seen matches {pattern}. Check the spelling."
-                        ),
-                        Remedy::ShowDevices,
-                    ),
-                },
-            ),
+                    .find(|group| Audience::client(group.name) == *audience);
+                if let Some(group) = namesake {
+                    let cause = format!("{pattern} is a group, not a client.");
+                    return Some(Warning::with_remedy(cause, Remedy::ChooseGroup(group.name)));
+                }
+                let cause = format!(
+                    "No client that is configured or that this server has seen matches {pattern}. \
+                     Check the spelling."
+                );
+                Some(Warning::with_remedy(cause, Remedy::ShowDevices))
+            }
         }
     }
 
@@ -199,23 +219,23 @@ impl KnownDevices<'_> {
         client.ids.iter().find_map(|id| {
             let pattern = ClientPattern::Id(*id);
             let known = self.devices.iter().map(|device| device.after);
-            let devices = match id {
+            let devices: Vec<_> = match id {
                 ClientId::Network(network) => known
                     .chain([directory.by_address(network.addr())])
                     .filter(|device| pattern.matches(device))
-                    .collect::<Vec<_>>(),
+                    .collect(),
                 // The client that was just named is known, but a mistyped MAC address never appears.
                 ClientId::Mac(_) => known
                     .filter(|device| pattern.matches(device) && seen.contains(&device.address))
                     .collect(),
             };
+            if devices
+                .iter()
+                .any(|device| device.name == Some(client.name))
+            {
+                return None;
+            }
             match devices.first().and_then(|device| device.name) {
-                _ if devices
-                    .iter()
-                    .any(|device| device.name == Some(client.name)) =>
-                {
-                    None
-                }
                 Some(other) => Some(Warning::new(format!(
                     "{id} keeps the name {other}, whose ID is more specific or in the Corefile."
                 ))),

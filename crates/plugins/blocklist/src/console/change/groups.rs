@@ -37,14 +37,15 @@ impl ChangeRequest {
         });
         self.store(move |draft| draft.set_group(name, change))
             .await?;
-        let describe =
-            |group: &GroupItem| format!("{} {}", group.settings_sentence(), group.state_sentence());
         let mut report = self
-            .report_group(name, describe)
+            .report_group(name, |group| {
+                format!("{} {}", group.settings_sentence(), group.state_sentence())
+            })
             .with_intent(Intent::Group(name));
         let index = self.service.index();
-        let group = index.household.group(name).filter(|_| adds_times);
-        report.warn(group.and_then(|group| covered_time_warning(&group.offline)));
+        if adds_times && let Some(group) = index.household.group(name) {
+            report.warn(covered_time_warning(&group.offline));
+        }
         let before = &self.before.household;
         report.text += &match before.group(name) {
             Some(_) => describe_loss(before, &index.household, name),

@@ -92,8 +92,9 @@ impl ChangeRequest {
 
     /// Returns the name of the list whose URL is `text`, in full or as it is displayed, or else `text`.
     fn list_name(&self, text: String) -> String {
-        let lists = self.before.household.lists();
-        lists
+        self.before
+            .household
+            .lists()
             .iter()
             .find(|list| list.url.as_str() == text || list.location().to_string() == text)
             .map_or(text, |list| list.name.clone())
@@ -155,7 +156,9 @@ impl ChangeRequest {
             .await?;
         let mut report = self.report_list(&name, "changed", Some(group)).await?;
         // Losing the list is what was asked for.
-        report.intent.take_if(|_| !applies);
+        if !applies {
+            report.intent = None;
+        }
         Ok(report)
     }
 
@@ -187,12 +190,13 @@ impl ChangeRequest {
         is_unaffected: impl Fn(&Group) -> bool,
     ) -> Option<String> {
         let list = list.filter(|list| !list.is_allowlist)?;
-        let losers = self
+        let losers: Vec<_> = self
             .before
             .household
             .groups()
-            .filter(|group| list.applies_to(group.name) && !is_unaffected(group));
-        let losers = Vec::from_iter(losers.map(|group| Audience::Group(group.name)));
+            .filter(|group| list.applies_to(group.name) && !is_unaffected(group))
+            .map(|group| Audience::Group(group.name))
+            .collect();
         (!losers.is_empty()).then(|| join_audiences(&losers))
     }
 
@@ -210,15 +214,15 @@ impl ChangeRequest {
             .configured_lists()
             .into_iter()
             .find(|list| list.0 == name);
-        match configured.filter(|_| self.before.household.list(name).is_none()) {
-            Some((.., position)) => {
+        match configured {
+            Some((.., position)) if self.before.household.list(name).is_none() => {
                 let cause = format!(
                     "this list is in {}: change it there",
                     format_location(&position)
                 );
                 Err(ChangeError::invalid("name", cause))
             }
-            None => Ok(()),
+            _ => Ok(()),
         }
     }
 
@@ -237,9 +241,9 @@ impl ChangeRequest {
             let text = format!("The list {name} is disabled, because no group uses it.");
             return Ok(ChangeReport::changed(text, None));
         };
-        let first_attempt =
-            tokio::time::timeout(DOWNLOAD_WAIT, list.first_attempt_done.cancelled());
-        let is_late = first_attempt.await.is_err();
+        let is_late = tokio::time::timeout(DOWNLOAD_WAIT, list.first_attempt_done.cancelled())
+            .await
+            .is_err();
         let status = ListStatus::of(list);
         let settings = added.settings.clone();
         let verb = if settings.is_allowlist {

@@ -93,13 +93,13 @@ impl ChangeRequest {
         let pattern = durable_selection(directory, &typed.word)
             .parse()
             .unwrap_or_else(|_| typed.pattern.clone());
-        let identity = match &pattern {
+        let known = match &pattern {
             ClientPattern::Id(ClientId::Network(network)) => {
                 Some(directory.by_address(network.addr()))
             }
             _ => known_clients(directory, &pattern).into_iter().next(),
         };
-        let identity = identity
+        let identity = known
             .or_else(|| stand_in(household, &pattern))
             .ok_or_else(|| {
                 let group = household
@@ -111,15 +111,15 @@ impl ChangeRequest {
                 ChangeError::invalid("name", format!("no client is called {}", typed.word))
                     .with_remedy(remedy)
             })?;
-        let own = household
+        let aliases = household
             .exceptions()
             .iter()
-            .filter_map(|exception| exception.pattern());
+            .filter_map(|exception| exception.pattern())
+            .filter(|other| other.matches(&identity))
+            .cloned()
+            .collect();
         let chosen = ChosenClient {
-            aliases: own
-                .filter(|other| other.matches(&identity))
-                .cloned()
-                .collect(),
+            aliases,
             group: self.before.group_of(Some(&identity)).settings.name,
             pattern,
         };

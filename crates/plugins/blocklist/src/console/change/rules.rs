@@ -62,13 +62,9 @@ impl ChangeRequest {
         let is_same = |other: &Rule| {
             (other.action, other.is_always, &other.time) == (action, rule.is_always, &rule.time)
         };
-        if let others @ [_, ..] = &replaced
-            .iter()
-            .filter(is_other)
-            .cloned()
-            .collect::<Vec<_>>()[..]
-        {
-            note = format!("{note} This replaces {}.", describe_all(others));
+        let others: Vec<_> = replaced.iter().filter(is_other).cloned().collect();
+        if !others.is_empty() {
+            note = format!("{note} This replaces {}.", describe_all(&others));
         } else if replaced.iter().any(is_same) {
             note += " This rule already existed.";
         }
@@ -95,7 +91,10 @@ impl ChangeRequest {
             .filter(|name| name.label_count() == 1)
             .map(display_name)
         {
-            report.warn(Warning::new(format!("{name} is a top-level domain. For a site, write its whole name, such as {name}.com.")));
+            report.warn(Warning::new(format!(
+                "{name} is a top-level domain. For a site, write its whole name, such as \
+                 {name}.com."
+            )));
         }
         report.warn(covered_time_warning(rule.time.schedules()));
         Ok(match missing_catalog {
@@ -121,13 +120,12 @@ impl ChangeRequest {
                     .is_none_or(|Parsed(action)| *action == rule.action)
         };
         let removed = self.store(move |draft| {
-            let mut removed = candidates
+            let removed = candidates
                 .iter()
                 .flat_map(|names| [(names, &clients.typed), (names, &clients.durable)])
-                .map(|(names, audience)| draft.forget_rule(names, audience, is_selected));
-            Ok(removed
-                .find(|removed| !removed.is_empty())
-                .unwrap_or_default())
+                .map(|(names, audience)| draft.forget_rule(names, audience, is_selected))
+                .find(|removed| !removed.is_empty());
+            Ok(removed.unwrap_or_default())
         });
         let (rule, undo) = match &removed.await?[..] {
             [] => return Ok(ChangeReport::removed(false, &format!("rule {subject}"))),
@@ -166,8 +164,8 @@ impl ChangeRequest {
         if catalog.services.get(id).is_some() {
             return Ok(None);
         }
-        let nearest = id.nearest(catalog.services.all().iter().map(|service| &service.id));
-        let nearest: Vec<_> = nearest.iter().map(ToString::to_string).collect();
+        let known = catalog.services.all().iter().map(|service| &service.id);
+        let nearest: Vec<_> = id.nearest(known).iter().map(ToString::to_string).collect();
         let cause = format!(
             "there is no service {id}, and the nearest are {}",
             join_abridged(&nearest, nearest.len())
@@ -215,7 +213,7 @@ impl ChangeRequest {
 
 /// Names rules for the same names and clients, as in `the lasting deny rule`.
 fn describe_all(rules: &[Rule]) -> String {
-    let described = rules
+    let described: Vec<_> = rules
         .iter()
         .map(|rule| match (&rule.time, rule.action.as_str()) {
             (RuleTime::Lasting, action) => format!("the lasting {action} rule"),
@@ -226,8 +224,9 @@ fn describe_all(rules: &[Rule]) -> String {
                 "the {action} rule with {} left",
                 age(end.saturating_duration_since(now()))
             ),
-        });
-    join_abridged(&Vec::from_iter(described), rules.len())
+        })
+        .collect();
+    join_abridged(&described, rules.len())
 }
 
 /// Returns names in the form in which people type them.
@@ -294,9 +293,8 @@ fn store_rule(
         give_time_zone(draft, group, zone)?;
     }
     // Repeating a deny rule, or hiding it behind a temporary one, must not drop its mark silently.
-    let mut rules = draft.household().rules().iter();
     let keeps_mark = rule.action == RuleAction::Deny
-        && rules.any(|other| {
+        && draft.household().rules().iter().any(|other| {
             other.is_for(&rule.names, &rule.audience)
                 && other.action == rule.action
                 && other.is_always

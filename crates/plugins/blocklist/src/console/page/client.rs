@@ -46,14 +46,18 @@ pub(in crate::console) fn add_sections(
     sections: &mut ClientSections,
 ) {
     let client = &device.identity;
-    let stored = index
+    let ids = index
         .household
         .clients()
         .iter()
-        .filter(|stored| stored.name.as_str() == device.key);
+        .filter(|stored| stored.name.as_str() == device.key)
+        .flat_map(|stored| &stored.ids)
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(", ");
     let group = index.group_of(Some(client));
-    let label = typed_label(&index.household, client).map(str::to_owned);
-    let name = label
+    let name = typed_label(&index.household, client)
+        .map(str::to_owned)
         .or_else(|| Some(client.name?.to_string()))
         .unwrap_or_default();
     let controls = ClientControls {
@@ -71,11 +75,7 @@ pub(in crate::console) fn add_sections(
         frame,
         device,
         name,
-        ids: stored
-            .flat_map(|stored| &stored.ids)
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join(", "),
+        ids,
         known: index
             .household
             .clients()

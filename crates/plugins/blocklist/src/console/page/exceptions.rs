@@ -151,11 +151,10 @@ fn remedy(
     } else {
         ("Block", RuleAction::Deny)
     };
-    let name = finding
-        .name
-        .parent()
-        .filter(|_| finding.name.is_wildcard())
-        .unwrap_or_else(|| finding.name.clone());
+    let name = match finding.name.parent() {
+        Some(parent) if finding.name.is_wildcard() => parent,
+        _ => finding.name.clone(),
+    };
     match finding.setting() {
         // One tap must not open what a marked list or rule keeps from a child.
         _ if finding.after.is_marked => None,

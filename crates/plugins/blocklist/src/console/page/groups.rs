@@ -86,14 +86,17 @@ impl BlockingConsole {
         else {
             return frame.not_found("group");
         };
-        let lists = self.block_lists(true).into_iter().map(|list| {
-            let added = index.household.list(&list.name);
-            (
-                list,
-                added.is_none_or(|added| added.applies_to(group.settings.name)),
-            )
-        });
-        let mut lists = Vec::from_iter(lists);
+        let mut lists: Vec<_> = self
+            .block_lists(true)
+            .into_iter()
+            .map(|list| {
+                let applies = index
+                    .household
+                    .list(&list.name)
+                    .is_none_or(|added| added.applies_to(group.settings.name));
+                (list, applies)
+            })
+            .collect();
         let protections = PROTECTIONS.map(|[source, label, hint]| {
             let is_catalog_list = |list: &BlockListItem| {
                 list.kind == "blocklist"
@@ -129,10 +132,11 @@ impl BlockingConsole {
                     is_group: false,
                     outlook: Outlook::new(index.state_of(&identity, now()), group),
                 }
-            });
+            })
+            .collect();
         AdminResponse::Page(render(&GroupPage {
             subject: OfflineSubject::of_group(group),
-            clients: clients.collect(),
+            clients,
             services,
             frame: frame.with_title(&format!("Group {name}")),
             group: GroupItem::new(&index, group),

@@ -68,14 +68,14 @@ impl BlockingConsole {
             }
         }
         let index = self.service.index();
-        let applies =
-            |rule: &&Rule| rule.audience == Audience::All || rule.audience.group() == Some(group);
-        let rules = index.household.rules().iter().map(|rule| &rule.value);
-        let rules = Vec::from_iter(
-            rules
-                .filter(|rule| rule.names.service().is_some())
-                .filter(applies),
-        );
+        let rules: Vec<_> = index
+            .household
+            .rules()
+            .iter()
+            .map(|rule| &rule.value)
+            .filter(|rule| rule.names.service().is_some())
+            .filter(|rule| rule.audience == Audience::All || rule.audience.group() == Some(group))
+            .collect();
         if search.is_empty() {
             let catalog = index.catalog_rules();
             let common = COMMON_SERVICES.iter().filter_map(|(id, _)| id.parse().ok());

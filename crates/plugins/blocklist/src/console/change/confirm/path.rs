@@ -57,14 +57,18 @@ pub(super) fn obstacle(
     let should_pass = is_new == (rule.action == RuleAction::Allow)
         && index.household.is_within_time(rule, Moment::now());
     let cause_in = |device: &Device, (block, trace): (Option<usize>, QueryTrace)| {
-        if let Some(warning) =
-            obstacle_in(rule.action, name, &trace).filter(|_| is_new && is_own_name)
+        if is_new
+            && is_own_name
+            && let Some(warning) = obstacle_in(rule.action, name, &trace)
         {
             return Some(Cause::Path(warning));
         }
         let is_answer_blocked = trace.blocked.is_some() && trace.cached.is_some();
+        if !should_pass || !is_answer_blocked {
+            return None;
+        }
         Some(Cause::Answer(BlockExplainQuery {
-            block: block.filter(|_| should_pass && is_answer_blocked)?,
+            block: block?,
             name: trace.effective_name,
             qtype: trace.effective_type,
             client: device.after.address,
@@ -76,8 +80,10 @@ pub(super) fn obstacle(
         .take(MAX_TRACED_DEVICES)
         .map(|device| {
             // It is enough if the rule decides at one listener.
-            let traces = trace(view, device, name).into_iter();
-            let causes = Option::<Vec<_>>::from_iter(traces.map(|trace| cause_in(device, trace)));
+            let causes: Option<Vec<_>> = trace(view, device, name)
+                .into_iter()
+                .map(|trace| cause_in(device, trace))
+                .collect();
             (device, causes.into_iter().flatten().next())
         })
         .collect();
@@ -93,9 +99,9 @@ pub(super) fn obstacle(
             ..*warning
         }),
         Cause::Answer(query) => {
-            let reason = describe_block(&request.service, query, view.redact);
+            let reason =
+                Handle::current().block_on(describe_block(&request.service, query, view.redact))?;
             let name = display_name(name);
-            let reason = Handle::current().block_on(reason)?;
             let warning = Warning::new(format!("{name} stays blocked{scope}. {reason}"));
             match is_for_all && is_own_name {
                 true => Obstacle::AnswerBlocked(warning),
@@ -115,8 +121,11 @@ fn affected<'a>(
     let real = causes
         .iter()
         .filter(|(device, _)| !is_assumed(device) && device.filter.is_some());
-    let spared = real.clone().filter(|(_, cause)| cause.is_none());
-    let spared = BTreeSet::from_iter(spared.map(|(device, _)| device.group(index)));
+    let spared: BTreeSet<_> = real
+        .clone()
+        .filter(|(_, cause)| cause.is_none())
+        .map(|(device, _)| device.group(index))
+        .collect();
     let mut named: BTreeMap<_, _> = real
         .filter_map(|(device, cause)| {
             let group = device.group(index);
