@@ -28,7 +28,9 @@ fn change(
     let body = post(options, server, path)?;
     let report: BlockChangeReport = parse_response(&body)?;
     show(server, &body, vec![report.text]);
-    if let Some(warning) = report.warning.filter(|_| !server.json) {
+    if !server.json
+        && let Some(warning) = report.warning
+    {
         print_error(&format!("warning: {warning}"));
     }
     // A mistyped name must not look like success.

@@ -90,8 +90,11 @@ impl Directive for BlocklistSettings {
             );
             scope.error_at(&excess.name, message);
         }
-        let read = |it: &&RawDirective| Located::new(read_directive(scope, it), &it.name.position);
-        raw.iter().map(read).collect()
+        raw.iter()
+            .map(|directive| {
+                Located::new(read_directive(scope, directive), &directive.name.position)
+            })
+            .collect()
     }
 
     fn note(&self) -> String {
@@ -108,11 +111,11 @@ impl Directive for BlocklistSettings {
             count(self.filter.allow.len(), "allowed name"),
             rebinding.map(|_| "rebinding protection".to_owned()),
         ];
-        let mut note = match parts.into_iter().flatten().collect::<Vec<_>>().join(", ") {
-            parts if parts.is_empty() => {
-                "filters forwarded names with run-time rules only".to_owned()
-            }
-            parts => format!("filters forwarded names with {parts}"),
+        let summary = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
+        let mut note = if summary.is_empty() {
+            "filters forwarded names with run-time rules only".to_owned()
+        } else {
+            format!("filters forwarded names with {summary}")
         };
         for (words, clients) in [
             ("only for", &self.filter.clients),
@@ -137,12 +140,13 @@ impl Directive for BlocklistSettings {
             .filter
             .allowlists
             .iter()
-            .map(|it| format!("'allowlist {}'", list(it)));
+            .map(|location| format!("'allowlist {}'", list(location)));
         let lines = [("allow", &self.filter.allow), ("deny", &self.filter.deny)]
             .into_iter()
             .flat_map(|(property, names)| {
-                let line = move |name: &Located<Name>| format!("'{property} {}'", name.value);
-                names.iter().map(line)
+                names
+                    .iter()
+                    .map(move |name| format!("'{property} {}'", name.value))
             });
         DirectiveEffects {
             lists: blocklists.chain(allowlists).chain(lines).collect(),
@@ -190,15 +194,15 @@ pub(crate) fn block_filter(
     directives: &[Located<BlocklistSettings>],
     mut list: impl FnMut(&Located<ListLocation>, &BlocklistSettings) -> Arc<SharedList>,
 ) -> BlockFilter {
-    BlockFilter::new(
-        directives
-            .iter()
-            .map(|directive| {
-                let list = |location: &_| list(location, directive);
-                FilterDirective::new(&directive.filter, &directive.position, list)
+    let filters = directives
+        .iter()
+        .map(|directive| {
+            FilterDirective::new(&directive.filter, &directive.position, |location| {
+                list(location, directive)
             })
-            .collect::<Vec<_>>(),
-    )
+        })
+        .collect();
+    BlockFilter::new(filters)
 }
 
 fn read_directive(
@@ -300,7 +304,7 @@ fn read_lists(
 ) -> Result<Vec<Located<ListLocation>>, ConfigError> {
     let read = |token: &Token| {
         refuse_property(words, token)?;
-        let location = match (token.text.as_str(), Url::parse(&token.text)) {
+        let parsed = match (token.text.as_str(), Url::parse(&token.text)) {
             ("", _) => Err("the source is empty: write a path or a URL".to_owned()),
             // Pi-hole writes a local list as a URL, without encoding its path.
             (text, _) if let Some(path) = text.strip_prefix("file:///") => {
@@ -315,7 +319,7 @@ fn read_lists(
                 .map(ListLocation::Url)
                 .map_err(|error| error.to_string()),
         };
-        let location = location.map_err(|remedy| words.error_at(token, remedy))?;
+        let location = parsed.map_err(|remedy| words.error_at(token, remedy))?;
         Ok(Located::new(location, &token.position))
     };
     tokens.iter().map(read).collect()

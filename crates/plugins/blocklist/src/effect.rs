@@ -92,10 +92,10 @@ impl<'a> Trial<'a> {
         devices: Vec<Device>,
         now: Moment,
     ) -> Self {
-        let patterns = [before, after]
+        let patterns: BTreeSet<_> = [before, after]
             .into_iter()
-            .flat_map(|index| index.household.client_patterns());
-        let patterns = BTreeSet::from_iter(patterns);
+            .flat_map(|index| index.household.client_patterns())
+            .collect();
         let mut budget = Budget(MAX_WORK);
         let mut classes = BTreeMap::<_, Vec<Device>>::new();
         // With too many patterns, each device is tried by itself until the budget is spent.
@@ -103,11 +103,14 @@ impl<'a> Trial<'a> {
         let can_join = work < MAX_WORK / 2 && budget.spend(work);
         for (position, device) in devices.into_iter().enumerate() {
             let selections = [device.before, device.after].map(|client| {
-                let matching = patterns
+                if !can_join {
+                    return Vec::new();
+                }
+                patterns
                     .iter()
-                    .take_while(|_| can_join)
-                    .filter(|pattern| pattern.matches(&client));
-                Vec::from_iter(matching.map(|pattern| (*pattern, pattern.matches_trusted(&client))))
+                    .filter(|pattern| pattern.matches(&client))
+                    .map(|pattern| (*pattern, pattern.matches_trusted(&client)))
+                    .collect()
             });
             let filters = device.filters([before, after], now.instant);
             let treatment = filters.map(|filters| filters.map(|filter| filter.treatment()));
@@ -184,11 +187,12 @@ impl<'a> Trial<'a> {
                     .flatten()
                     .filter_map(|filter| filter.unchanged_for)
                     .fold(next_change, Duration::min);
-                let states = filters
+                let states: Vec<_> = filters
                     .iter()
                     .flatten()
-                    .map(|filter| (filter.state.is_offline, filter.pause.is_some()));
-                let is_new = tried.insert((position, rules, is_due, Vec::from_iter(states)));
+                    .map(|filter| (filter.state.is_offline, filter.pause.is_some()))
+                    .collect();
+                let is_new = tried.insert((position, rules, is_due, states));
                 let names = if is_new { &names[..] } else { &[] };
                 let work = 2 * (1 + names.len()) * (DECISION_WORK + self.after.lists.len());
                 if !self.budget.spend(work) {
@@ -209,19 +213,15 @@ impl<'a> Trial<'a> {
                     };
                     let judgment = intent.judge(&before, &after, is_due, delay.is_zero());
                     if let Some(judgment) = judgment {
-                        let devices = Arc::clone(class);
-                        let name = name.clone();
-                        effect.add(
-                            position,
-                            Finding {
-                                devices,
-                                name,
-                                delay,
-                                before,
-                                after,
-                                judgment,
-                            },
-                        );
+                        let finding = Finding {
+                            devices: Arc::clone(class),
+                            name: name.clone(),
+                            delay,
+                            before,
+                            after,
+                            judgment,
+                        };
+                        effect.add(position, finding);
                     }
                 }
             }

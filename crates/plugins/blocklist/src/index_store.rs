@@ -94,7 +94,9 @@ impl IndexStore {
     /// Puts the settings into use, and lets their lists be downloaded.
     pub(crate) fn activate(&self, prepared: Option<Arc<HouseholdIndex>>, inputs: IndexInputs) {
         let mut active = self.active.lock();
-        if let Some(index) = prepared.filter(|_| active.is_none()) {
+        if active.is_none()
+            && let Some(index) = prepared
+        {
             self.publish(index);
         }
         active
@@ -166,10 +168,11 @@ impl IndexStore {
             time: clock.into(),
         };
         let restrictions = |moment| {
-            let periods = household
+            let offline: Vec<_> = household
                 .groups()
-                .map(|group| household.offline_periods(group, moment));
-            let offline = Vec::from_iter(periods.map(|periods| periods.state(instant).is_offline));
+                .map(|group| household.offline_periods(group, moment))
+                .map(|periods| periods.state(instant).is_offline)
+                .collect();
             (offline, household.rules_in_effect(moment).rules)
         };
         let settings = self.settings.snapshot();
@@ -264,8 +267,9 @@ impl IndexStore {
             .map(|client| ClientNameRule {
                 name: client.name,
                 ids: client.ids.clone(),
-            });
-        self.clients.set_shared_names(names.collect());
+            })
+            .collect();
+        self.clients.set_shared_names(names);
         self.clients
             .set_restricted(restricted_clients(&index.household));
         self.current.store(index);
@@ -320,10 +324,8 @@ fn restricted_clients(household: &Household) -> Vec<ClientName> {
     let grouped = household
         .clients()
         .iter()
-        .filter(|client| client.group != default);
-    Vec::from_iter(
-        named
-            .chain(grouped.map(|client| client.name))
-            .collect::<BTreeSet<_>>(),
-    )
+        .filter(|client| client.group != default)
+        .map(|client| client.name);
+    let distinct: BTreeSet<_> = named.chain(grouped).collect();
+    distinct.into_iter().collect()
 }

@@ -38,8 +38,13 @@ pub(crate) const CLOCK_IN_DOUBT: &str =
 pub(crate) fn clock_restricts() -> Problem {
     Problem::new(CLOCK_RESTRICTS, "", CLOCK_IN_DOUBT)
         .with_plugin(BlockedResponse::PLUGIN)
-        .with_detail("By the clock alone, an offline time, a timed rule or a pause would be different now.")
-        .with_remedy("Check that the host reaches a time server. Until then, portolan group online GROUP lets a group online.")
+        .with_detail(
+            "By the clock alone, an offline time, a timed rule or a pause would be different now.",
+        )
+        .with_remedy(
+            "Check that the host reaches a time server. Until then, portolan group online GROUP \
+             lets a group online.",
+        )
 }
 
 /// Describes the services that rules name and the catalog does not have, if there are any.
@@ -102,17 +107,20 @@ pub(crate) fn catalog_remedy(path: &Path, error: &io::Error) -> Option<String> {
 pub(crate) fn mostly_skipped(location: &ListLocation, list: &ParsedList) -> Option<Problem> {
     let rules = list.rules.len();
     let skipped = list.skipped_lines;
-    let example = list.examples.first().filter(|_| skipped >= 9 * rules)?;
+    if skipped < 9 * rules {
+        return None;
+    }
+
+    let example = list.examples.first()?;
     let title = format!("Nearly all lines of the list {location} are skipped.");
     let number = example.line.number;
     let reason = example.reason;
     let detail = format!("{skipped} lines block nothing. In line {number}, {reason}.");
     let problem = Problem::new(LIST_SKIPPED, location.to_string(), title)
         .with_plugin(BlockedResponse::PLUGIN)
-        .with_detail(detail);
-    Some(
-        problem.with_remedy("Use the publisher's version of the list for Pi-hole or AdGuard Home."),
-    )
+        .with_detail(detail)
+        .with_remedy("Use the publisher's version of the list for Pi-hole or AdGuard Home.");
+    Some(problem)
 }
 
 /// Returns the problem if a list has regular expressions that are meant for addresses in answers.
@@ -129,10 +137,13 @@ pub(crate) fn addresses_skipped(location: &ListLocation, list: &ParsedList) -> O
         format!("The regular expressions for addresses in the list {location} block nothing.");
     let problem = Problem::new(LIST_ADDRESSES_SKIPPED, subject, title)
         .with_plugin(BlockedResponse::PLUGIN)
-        .with_detail(format!("{lines} skipped, because regular expressions apply only to names."))
+        .with_detail(format!(
+            "{lines} skipped, because regular expressions apply only to names."
+        ))
         .with_remedy(
             "If the list is against DNS rebinding, replace it with rebind_protection in the \
-             blocklist directive. Otherwise add the addresses to a list as ranges, such as 192.0.2.0/24.",
+             blocklist directive. Otherwise add the addresses to a list as ranges, such as \
+             192.0.2.0/24.",
         );
     Some(problem)
 }

@@ -134,14 +134,12 @@ impl BlocklistService {
             .ok_or("nothing is filtered")?;
         // A stored copy is enough, and an error is reported below.
         drop(timeout(DOWNLOAD_WAIT, list.first_attempt_done.cancelled()).await);
-        Some(list.rules.load_full())
-            .filter(|rules| !rules.services.all().is_empty())
-            .ok_or_else(|| {
-                list.progress()
-                    .error
-                    .clone()
-                    .unwrap_or_else(|| "it is still being downloaded".to_owned())
-            })
+        let rules = list.rules.load_full();
+        if rules.services.all().is_empty() {
+            let error = list.progress().error.clone();
+            return Err(error.unwrap_or_else(|| "it is still being downloaded".to_owned()));
+        }
+        Ok(rules)
     }
 
     /// Returns the name, the location and the position of each list in the configuration.
@@ -167,7 +165,8 @@ impl BlocklistService {
 
     /// Returns the state of each list: those of the configuration, then those of the settings.
     pub(crate) fn lists(&self) -> Vec<ListStatus> {
-        let (active, index) = (self.0.active.load(), self.index());
+        let active = self.0.active.load();
+        let index = self.index();
         let configured = active.lists.iter().map(|planned| ListStatus {
             position: Some(planned.position.clone()),
             is_allowlist: !planned.blocks,
@@ -211,11 +210,12 @@ impl BlocklistService {
 
     /// Returns each list that is in use once.
     pub(crate) fn running_lists(&self) -> Vec<Arc<SharedList>> {
-        let (active, index) = (self.0.active.load(), self.index());
+        let active = self.0.active.load();
+        let index = self.index();
         let mut lists: Vec<_> = active
             .lists
             .iter()
-            .map(|it| Arc::clone(it.list()))
+            .map(|planned| Arc::clone(planned.list()))
             .collect();
         for added in index.running_lists() {
             if !lists.iter().any(|list| Arc::ptr_eq(list, &added.list)) {

@@ -121,10 +121,11 @@ impl ListUpdater {
 
     /// Raises or clears the problem about a rule for a whole suffix. A stored copy is read before the use of its list is known.
     fn report_suffix_rule(&self) {
-        let problem = self
-            .suffix_problem
-            .clone()
-            .filter(|_| !self.list.is_allowlist.load(Ordering::Relaxed));
+        let problem = if self.list.is_allowlist.load(Ordering::Relaxed) {
+            None
+        } else {
+            self.suffix_problem.clone()
+        };
         self.problems.replace(problems::LIST_BLOCKS_SUFFIX, problem);
     }
 

@@ -15,7 +15,9 @@ use crate::problems::catalog_remedy;
 /// Warns about `blocklist` in a block without `forward`.
 pub(crate) fn check_forward(block: &ServerBlock, sink: &mut Diagnostics) {
     let directives = block.plugins.get::<BlocklistSettings>();
-    if let Some(first) = directives.first().filter(|_| block.forward.is_empty()) {
+    if block.forward.is_empty()
+        && let Some(first) = directives.first()
+    {
         let message = "'blocklist' has no effect, because it filters only forwarded names: move it \
                        to the server block that has 'forward'";
         sink.warn(&first.position, message);

@@ -82,7 +82,12 @@ enum ListCommand {
         #[arg(long, value_parser = NonEmptyStringValueParser::new())]
         group: Vec<String>,
         /// Group to which a list for all others does not apply; may be repeated
-        #[arg(long, value_name = "GROUP", conflicts_with = "group", value_parser = NonEmptyStringValueParser::new())]
+        #[arg(
+            long,
+            value_name = "GROUP",
+            conflicts_with = "group",
+            value_parser = NonEmptyStringValueParser::new()
+        )]
         except_group: Vec<String>,
         /// Keep blocking during a pause [default for the catalog's lists that protect, and for others with `--group`]
         #[arg(long, conflicts_with = "allow")]
@@ -119,7 +124,13 @@ struct NewRuleArgs {
     #[arg(long = "for", value_name = "DURATION", value_parser = checked_duration)]
     duration: Option<String>,
     /// Weekly time to which a group's rule is limited, such as `mon-fri 13:00-18:00`; may be repeated
-    #[arg(long, value_name = "SCHEDULE", requires = "group", conflicts_with = "duration", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(
+        long,
+        value_name = "SCHEDULE",
+        requires = "group",
+        conflicts_with = "duration",
+        value_parser = NonEmptyStringValueParser::new()
+    )]
     during: Vec<String>,
     /// Time zone for a group that has none yet, such as `Europe/Berlin`
     #[arg(long, value_name = "ZONE", requires = "during")]

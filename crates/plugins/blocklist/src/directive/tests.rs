@@ -18,27 +18,30 @@ use crate::testing;
 /// `allowlist` is the text of the list.
 pub(crate) fn filter(directives: &[&[&str]]) -> BlockFilter {
     let position = SourcePosition::start_of("Corefile");
-    let directives = directives.iter().map(|properties| {
-        let mut directive = BlocklistSettings::default();
-        let settings = &mut directive.filter;
-        for property in *properties {
-            let (key, value) = property.split_once(' ').unwrap();
-            let list = Located::new(ListLocation::File(value.into()), &position);
-            let name = || Located::new(value.parse().unwrap(), &position);
-            match key {
-                "list" => settings.blocklists.push(list),
-                "allowlist" => settings.allowlists.push(list),
-                "allow" => settings.allow.push(name()),
-                "deny" => settings.deny.push(name()),
-                "clients" => settings.clients.push(value.parse().unwrap()),
-                "except_clients" => settings.except_clients.push(value.parse().unwrap()),
-                "block_response" => settings.response = BlockResponseKind::Refused,
-                _ => panic!("{key}"),
+    let directives: Vec<_> = directives
+        .iter()
+        .map(|properties| {
+            let mut directive = BlocklistSettings::default();
+            let settings = &mut directive.filter;
+            for property in *properties {
+                let (key, value) = property.split_once(' ').unwrap();
+                let list = Located::new(ListLocation::File(value.into()), &position);
+                let name = || Located::new(value.parse().unwrap(), &position);
+                match key {
+                    "list" => settings.blocklists.push(list),
+                    "allowlist" => settings.allowlists.push(list),
+                    "allow" => settings.allow.push(name()),
+                    "deny" => settings.deny.push(name()),
+                    "clients" => settings.clients.push(value.parse().unwrap()),
+                    "except_clients" => settings.except_clients.push(value.parse().unwrap()),
+                    "block_response" => settings.response = BlockResponseKind::Refused,
+                    _ => panic!("{key}"),
+                }
             }
-        }
-        Located::new(directive, &position)
-    });
-    block_filter(&Vec::from_iter(directives), |location, _| {
+            Located::new(directive, &position)
+        })
+        .collect();
+    block_filter(&directives, |location, _| {
         Arc::clone(&testing::list(location, ListFormat::Rules, &location.to_string()).list)
     })
 }

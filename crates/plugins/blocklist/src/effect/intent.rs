@@ -98,7 +98,10 @@ impl Intent {
         if after.outcome < before.outcome && !self.addresses(before, after) {
             return Some(Judgment::Lost);
         }
-        Some(match self.is_met_by(after, is_now).filter(|_| is_due)? {
+        if !is_due {
+            return None;
+        }
+        Some(match self.is_met_by(after, is_now)? {
             false => Judgment::Unmet,
             true if self.is_met_by(before, is_now) == Some(true) => Judgment::AlreadyMet,
             true => Judgment::Met,

@@ -66,18 +66,18 @@ pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool
     }
     let before = trial.before;
     let after = trial.after;
-    let filters = trial
+    let filters: BTreeMap<_, _> = trial
         .classes
         .iter()
-        .filter_map(|class| class[0].filter.as_ref());
-    let filters = BTreeMap::from_iter(filters.map(|filter| (Arc::as_ptr(filter), filter)));
+        .filter_map(|class| class[0].filter.as_ref())
+        .map(|filter| (Arc::as_ptr(filter), filter))
+        .collect();
     // The catalog stops when the last rule for a service is removed.
     let catalog = if after.catalog.is_some() {
-        after
+        after.catalog_rules()
     } else {
-        before
-    }
-    .catalog_rules();
+        before.catalog_rules()
+    };
     let mut choice = NameChoice {
         names: Vec::new(),
         is_partial: false,
@@ -95,8 +95,9 @@ pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool
             Some(rule.action)
         }
         Intent::List(list, _) => {
-            let mut running = after.running_lists().map(|running| &running.list);
-            let rules = running
+            let rules = after
+                .running_lists()
+                .map(|running| &running.list)
                 .find(|running| running.location == list.location())
                 .map(|list| list.rules.load_full())
                 .unwrap_or_default();
@@ -107,28 +108,21 @@ pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool
             Some(list.action())
         }
         _ => {
-            choice.add(
-                [ordinary_name()]
-                    .into_iter()
-                    .chain("www.google.com".parse()),
-                MAX_NAMES,
-            );
+            let names = [ordinary_name()]
+                .into_iter()
+                .chain("www.google.com".parse());
+            choice.add(names, MAX_NAMES);
             None
         }
     };
-    let configured = filters.values().flat_map(|filter| filter.lists());
-    let lists = configured
-        .chain(added_lists(after))
-        .filter(|(_, own)| Some(*own) != action);
-    let mut opposite = Vec::from_iter(lists.map(|(list, _)| list.rules.load_full()));
-    opposite.retain(|rules| !rules.is_empty());
+
+    let lists = filters
+        .values()
+        .flat_map(|filter| filter.lists())
+        .chain(added_lists(after));
+    let opposite = opposite_lists(lists, action);
     let rules = match action {
-        Some(action) => after
-            .household
-            .rules()
-            .iter()
-            .filter(|rule| rule.action != action)
-            .collect::<Vec<_>>(),
+        Some(action) => opposite_rules(after, action),
         None => rules_for_clients(before),
     };
     choice.is_partial |= !choice.budget.spend(after.household.rules().len() / 4);
@@ -149,10 +143,12 @@ pub(super) fn choose(trial: &mut Trial<'_>, intent: &Intent) -> (Vec<Name>, bool
     // No list wins against a rule for a name, so without a change there is nothing to find in one.
     let beats_lists = matches!(intent, Intent::Rule(rule) if rule.names.name().is_some())
         && std::ptr::eq(before, after);
-    for list in opposite.iter().filter(|_| !beats_lists) {
-        choice.is_partial |=
-            list.samples.is_partial && matches!(intent, Intent::List(own, _) if !own.is_allowlist);
-        choice.add(list.samples.iter(), NAMES_PER_LIST);
+    if !beats_lists {
+        let is_blocklist = matches!(intent, Intent::List(own, _) if !own.is_allowlist);
+        for list in &opposite {
+            choice.is_partial |= list.samples.is_partial && is_blocklist;
+            choice.add(list.samples.iter(), NAMES_PER_LIST);
+        }
     }
     // A regular expression yields to a rule for a name or a service, so that needs no example of it.
     let beats_regexes = matches!(intent, Intent::Rule(rule) if rule.names.expression().is_none());
@@ -176,7 +172,7 @@ impl NameChoice<'_> {
     ) {
         let samples: Vec<_> = list.samples.iter().collect();
         self.add(samples.iter().cloned(), NAMES_PER_LIST);
-        let mut rules = HashSet::from_iter(rules);
+        let mut rules: HashSet<_> = rules.collect();
         self.budget.spend(rules.len() + samples.len() * SCOPE_WORK);
         let below = samples
             .iter()
@@ -198,9 +194,12 @@ impl NameChoice<'_> {
             NamePattern::Exact(name) => self.add([name.clone()], 1),
             NamePattern::Subdomains(name) => self.add(with_subdomain(name), 2),
             NamePattern::Service(id) => {
-                let service = catalog.services.get(id).into_iter();
-                let mut names: Vec<_> =
-                    service.flat_map(|service| service.samples.iter()).collect();
+                let mut names: Vec<_> = catalog
+                    .services
+                    .get(id)
+                    .into_iter()
+                    .flat_map(|service| service.samples.iter())
+                    .collect();
                 // The first name is the example that people see, so it should be one that they know.
                 names.sort_by_key(|name| !name.labels().eq([id.as_str().as_bytes(), b"com"]));
                 self.add(names, MAX_NAMES);
@@ -218,9 +217,11 @@ impl NameChoice<'_> {
     /// Adds a name below each chosen name that has an exact rule. That rule hides what other settings
     /// do, so the name cannot stand for its subdomains.
     fn add_below_exact_rules(&mut self, index: &HouseholdIndex) {
-        let chosen = HashSet::from_iter(&self.names);
-        let rules = index.household.rules().iter();
-        let below: Vec<_> = rules
+        let chosen: HashSet<_> = self.names.iter().collect();
+        let below: Vec<_> = index
+            .household
+            .rules()
+            .iter()
             .filter_map(|rule| match &rule.names {
                 NamePattern::Exact(name) if chosen.contains(name) => name.wildcard_child(),
                 _ => None,
@@ -293,14 +294,13 @@ pub(crate) fn service_of_site(name: &Name, catalog: &RuleSet) -> Option<ServiceI
     let listed = services_of(&site, catalog)
         .into_iter()
         .filter(|id| !of_parent.contains(id));
-    COMMON_SERVICES
+    let id = COMMON_SERVICES
         .iter()
         .map(|(id, _)| *id)
         .filter(|id| site.label_count() == 2 && site.labels().next() == Some(id.as_bytes()))
         .chain(listed.map(ServiceId::as_str))
-        .next()?
-        .parse()
-        .ok()
+        .next()?;
+    id.parse().ok()
 }
 
 /// Returns whether a list by itself would decide about a name.
@@ -324,6 +324,27 @@ fn added_lists(index: &HouseholdIndex) -> impl Iterator<Item = (&SharedList, Rul
         .lists
         .iter()
         .filter_map(|added| Some((&*added.running.as_ref()?.list, added.settings.action())))
+}
+
+/// Returns the rules of the lists that are not empty and have another effect than `action`.
+fn opposite_lists<'a>(
+    lists: impl Iterator<Item = (&'a SharedList, RuleAction)>,
+    action: Option<RuleAction>,
+) -> Vec<Arc<RuleSet>> {
+    lists
+        .filter(|(_, own)| Some(*own) != action)
+        .map(|(list, _)| list.rules.load_full())
+        .filter(|rules| !rules.is_empty())
+        .collect()
+}
+
+fn opposite_rules(index: &HouseholdIndex, action: RuleAction) -> Vec<&Arc<Stored<Rule>>> {
+    index
+        .household
+        .rules()
+        .iter()
+        .filter(|rule| rule.action != action)
+        .collect()
 }
 
 /// Returns the rules that a device may gain or lose with its name. Those for all clients go together.

@@ -102,10 +102,11 @@ fn check(
     let effect = trial.effect(intent);
     assert!(!effect.is_partial, "{case}");
     for (judgment, expected) in [(Judgment::Unmet, &unmet), (Judgment::Lost, &lost)] {
-        let devices = effect
+        let found: BTreeSet<_> = effect
             .with(judgment)
-            .flat_map(|finding| finding.devices.iter());
-        let found = BTreeSet::from_iter(devices.map(|device| device.after.address));
+            .flat_map(|finding| finding.devices.iter())
+            .map(|device| device.after.address)
+            .collect();
         assert!(
             found.iter().eq(expected.keys()),
             "{case}: {intent:?}\n{judgment:?}: {found:?}\n{expected:?}"
@@ -140,12 +141,14 @@ fn oracle(
     indexes: [&HouseholdIndex; 2],
     devices: &[Device],
 ) -> [BTreeMap<IpAddr, String>; 2] {
-    let names = SITES
+    let names: Vec<_> = SITES
         .iter()
         .flat_map(|site| [(*site).to_owned(), format!("x.{site}")])
-        .chain(["other.test", "www.google.com"].map(str::to_owned));
-    let names = Vec::from_iter(names.map(|name| name.parse::<Name>().unwrap()));
-    let [mut unmet, mut lost] = [BTreeMap::new(), BTreeMap::new()];
+        .chain(["other.test", "www.google.com"].map(str::to_owned))
+        .map(|name| name.parse::<Name>().unwrap())
+        .collect();
+    let mut unmet = BTreeMap::new();
+    let mut lost = BTreeMap::new();
     for step in 0..64 {
         let moment = indexes[1].built.after(step * STEP + STEP / 2);
         let indexes = indexes.map(|index| index.reindexed(Arc::clone(&index.household), moment));

@@ -49,7 +49,8 @@ impl<'a> Timeline<'a> {
         let have_rules_changed = index
             .rules_change
             .is_some_and(|change| change <= moment.instant);
-        if have_rules_changed || index.is_timed && index.built.instant + MAX_AGE <= moment.instant {
+        let is_old = index.is_timed && index.built.instant + MAX_AGE <= moment.instant;
+        if have_rules_changed || is_old {
             let household = match &self.later {
                 Some(later) => Arc::clone(&later.household),
                 None => Arc::new(self.narrowed()),
@@ -60,8 +61,8 @@ impl<'a> Timeline<'a> {
                 let rules = household.rules_in_effect(moment).rules;
                 self.later = Some(index.reindexed(household, moment));
                 if have_rules_changed {
-                    self.rules_hash = FixedState::default()
-                        .hash_one(rules.iter().map(Arc::as_ptr).collect::<Vec<_>>());
+                    let pointers: Vec<_> = rules.iter().map(Arc::as_ptr).collect();
+                    self.rules_hash = FixedState::default().hash_one(pointers);
                 }
             }
         }
@@ -71,11 +72,12 @@ impl<'a> Timeline<'a> {
     /// Returns the household without the rules that cannot matter, because indexing all takes too long.
     fn narrowed(&self) -> Household {
         let household = &self.first.household;
-        let timed = household
+        let mut kept: HashSet<_> = household
             .rules()
             .iter()
-            .filter(|rule| rule.time != RuleTime::Lasting);
-        let mut kept = HashSet::from_iter(timed.map(|rule| &rule.names));
+            .filter(|rule| rule.time != RuleTime::Lasting)
+            .map(|rule| &rule.names)
+            .collect();
         for name in self.names {
             self.first
                 .rules

@@ -98,7 +98,7 @@ impl BlocklistService {
         let lists: Vec<_> = plan
             .lists
             .iter()
-            .map(|it| &it.running)
+            .map(|planned| &planned.running)
             .chain(added)
             .collect();
         let loaded = async {

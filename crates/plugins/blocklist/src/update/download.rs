@@ -276,11 +276,11 @@ async fn send_body(
     received: &AtomicUsize,
 ) -> Result<(), ListLoadError> {
     loop {
-        let frame = tokio::select! {
+        let next = tokio::select! {
             frame = body.frame() => frame,
             () = parser.closed() => return Ok(()),
         };
-        let frame = frame.transpose().map_err(|error| {
+        let frame = next.transpose().map_err(|error| {
             let cause = error.source().unwrap_or(&error);
             failure(format!("the download was cut off: {cause}"))
         })?;

@@ -28,7 +28,8 @@ pub(super) async fn follow(mut updater: ListUpdater, path: PathBuf) {
     let mut retry_at = None;
     loop {
         let is_due = retry_at.is_some_and(|time| time <= Instant::now());
-        let attempt = read_if_changed(&updater, &path, known.filter(|_| !is_due));
+        let skipped_version = if is_due { None } else { known };
+        let attempt = read_if_changed(&updater, &path, skipped_version);
         if let Some(Some((version, result))) = watch.unless_written(attempt).await {
             known = Some(version);
             retry_at = match result.and_then(|parsed| install(&mut updater, parsed, &path)) {

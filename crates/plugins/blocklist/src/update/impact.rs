@@ -52,7 +52,7 @@ pub(super) fn excessive(names: &[Name], old: &RuleSet, new: &RuleSet) -> Option<
         *by_rule.entry(*rule).or_default() += 1;
     }
     let asked = domains.len();
-    let blocked = by_rule.values().sum::<usize>();
+    let blocked: usize = by_rule.values().sum();
     let (rule, domains) = by_rule.into_iter().max_by_key(|(_, domains)| *domains)?;
     let rule = (domains >= MIN_EXAMPLE_DOMAINS).then_some(rule);
     let max_percent = if old.is_empty() {
@@ -69,10 +69,12 @@ pub(super) fn excessive(names: &[Name], old: &RuleSet, new: &RuleSet) -> Option<
 
 /// Returns whether there are enough names for [`excessive`] to find anything.
 pub(super) fn are_conclusive(names: &[Name], old: &RuleSet) -> bool {
-    let allowed = names
+    let domains: BTreeSet<_> = names
         .iter()
-        .filter(|name| blocking_rule(old, name).is_none());
-    BTreeSet::from_iter(allowed.map(domain_of)).len() >= MIN_DOMAINS
+        .filter(|name| blocking_rule(old, name).is_none())
+        .map(domain_of)
+        .collect();
+    domains.len() >= MIN_DOMAINS
 }
 
 fn domain_of(name: &Name) -> Name {
@@ -117,8 +119,11 @@ mod tests {
             (0..count).map(move |number| format!("www.site{number}.{suffix}"))
         };
         let chatty = (0..500).map(|number| format!("h{number}.gadget.example"));
-        let names = domains("ru", 30).chain(domains("xyz", 10)).chain(chatty);
-        let names = Vec::from_iter(names.map(|name| name.parse::<Name>().unwrap()));
+        let names: Vec<_> = domains("ru", 30)
+            .chain(domains("xyz", 10))
+            .chain(chatty)
+            .map(|name| name.parse::<Name>().unwrap())
+            .collect();
         for (old, new, blocked) in [
             ("||ads.example^", "||ru^", Some(30)),
             ("||ads.example^", "||xyz^\n||gadget.example^", None),

@@ -345,9 +345,13 @@ impl UrlFollower {
             let Some(mirror) = mirrors.next() else {
                 return Some(first_failure.unwrap_or(version));
             };
-            let plugin = BlockedResponse::PLUGIN;
-            let list = &self.updater.list.location;
-            tracing::info!(plugin, %list, %error, mirror = mirror.host(), "trying a mirror");
+            tracing::info!(
+                plugin = BlockedResponse::PLUGIN,
+                list = %self.updater.list.location,
+                %error,
+                mirror = mirror.host(),
+                "trying a mirror"
+            );
             first_failure.get_or_insert(version);
             url = mirror;
         }
@@ -422,7 +426,8 @@ impl UrlFollower {
     ) -> Result<(), ListLoadError> {
         let DownloadedList { list, copy } = downloaded;
         let updater = &mut self.updater;
-        let (before, now) = (updater.list.rules.load().len(), list.rules.len());
+        let before = updater.list.rules.load().len();
+        let now = list.rules.len();
         if before >= MIN_GUARDED_RULES && now * SHRINK_FACTOR < before {
             let mut refusals = self.refusals.current;
             // The clock may have been ahead at the first refusal.
@@ -446,7 +451,7 @@ impl UrlFollower {
             .zip(committed.as_ref().err())
             .map(|(path, error)| problems::not_stored(&updater.list.location, path, error));
         updater.problems.replace(LIST_NOT_STORED, problem);
-        self.stored_at = path.filter(|_| committed.is_ok());
+        self.stored_at = if committed.is_ok() { path } else { None };
         updater.install(list, committed.ok().flatten());
         Ok(())
     }

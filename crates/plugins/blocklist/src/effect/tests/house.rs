@@ -95,26 +95,19 @@ pub(super) fn identify(household: &Household, number: u8) -> ClientIdentity {
 
 pub(super) fn set_up(draft: &mut Draft) -> Result<(), ChangeError> {
     for group in GROUPS {
-        let time_zone = Some("UTC".to_owned());
-        draft.set_group(
-            name(group),
-            GroupChange {
-                time_zone,
-                ..GroupChange::default()
-            },
-        )?;
+        let change = GroupChange {
+            time_zone: Some("UTC".to_owned()),
+            ..GroupChange::default()
+        };
+        draft.set_group(name(group), change)?;
     }
     for (client, number) in CLIENTS.into_iter().zip(0..3) {
-        let ids = vec![id(number)];
-        let group = Some(name(GROUPS[usize::from(number).max(1)]));
-        draft.set_client(
-            name(client),
-            ClientChange {
-                ids,
-                group,
-                ..ClientChange::default()
-            },
-        )?;
+        let change = ClientChange {
+            ids: vec![id(number)],
+            group: Some(name(GROUPS[usize::from(number).max(1)])),
+            ..ClientChange::default()
+        };
+        draft.set_client(name(client), change)?;
     }
     Ok(())
 }
@@ -204,7 +197,11 @@ pub(super) fn request(
             let change = ClientChange {
                 from: Some(client),
                 group: random.random_bool(0.5).then_some(group),
-                ids: Vec::from_iter(random.random_bool(0.3).then(|| id(3))),
+                ids: if random.random_bool(0.3) {
+                    vec![id(3)]
+                } else {
+                    Vec::new()
+                },
                 ..ClientChange::default()
             };
             Intent::Client {
