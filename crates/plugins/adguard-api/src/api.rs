@@ -66,11 +66,10 @@ impl ApiClient<'_> {
             member_timeout: Some(MEMBER_REPLY_TIMEOUT),
             ..self.request.clone()
         };
-        let is_wanted = |route: &&AdminRoute| route.method == method && route.path == request.path;
         let route = self
             .routes
             .iter()
-            .find(is_wanted)
+            .find(|route| route.method == method && route.path == request.path)
             .ok_or_else(|| ApiError::new(NOT_CONFIGURED, "a plugin is missing"))?;
         let unreadable = || ApiError::new(500, format!("the response of {path} cannot be read"));
         match route.call(request).await {

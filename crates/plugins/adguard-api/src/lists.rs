@@ -57,8 +57,11 @@ struct RefreshRequest {}
 pub(crate) async fn status(client: &ApiClient<'_>, state: &BlockState) -> ApiResult<Value> {
     let lists = all_lists(client).await?;
     let filters = |kind| {
-        let lists = lists.iter().filter(|list| list.kind == kind);
-        Vec::from_iter(lists.map(List::to_filter))
+        lists
+            .iter()
+            .filter(|list| list.kind == kind)
+            .map(List::to_filter)
+            .collect::<Vec<_>>()
     };
     Ok(json!({
         "enabled": state.filtering,
