@@ -21,14 +21,15 @@ test-packaged *filter:
 [group('checks')]
 lint: (fmt "--check") lint-scripts lint-dependencies clippy doc book
 
-# One `use` for each module, in three blocks. rustfmt accepts these options only on its command line.
-import-style := "--config imports_granularity=Module,group_imports=StdExternalCrate"
+# One `use` for each module, in three blocks, and an error for a line of code that cannot be made to fit.
+# Stable rustfmt accepts these options only on its command line.
+format-options := "--config imports_granularity=Module,group_imports=StdExternalCrate,error_on_line_overflow=true"
 
 # Format the sources.
 [group('checks')]
 fmt *arguments:
-    cargo fmt --all -- {{ import-style }} {{ arguments }}
-    cd fuzz && cargo fmt -- {{ import-style }} {{ arguments }}
+    cargo fmt --all -- {{ format-options }} {{ arguments }}
+    cd fuzz && cargo fmt -- {{ format-options }} {{ arguments }}
 
 # Check the GitHub workflows and the shell scripts.
 [group('checks')]
