@@ -221,9 +221,12 @@ impl Backup {
             Err(BackupError::Damaged(_)) if !has_marker() => return Err(BackupError::Foreign),
             Err(error) => return Err(error),
         }
-        let check = |count: usize, limit, plural| match count > limit {
-            true => Err(BackupError::TooMany(limit, plural)),
-            false => Ok(()),
+        let check = |count: usize, limit, plural| {
+            if count > limit {
+                Err(BackupError::TooMany(limit, plural))
+            } else {
+                Ok(())
+            }
         };
         let outline: Outline<IgnoredAny> = parse(file)?;
         check(outline.settings.len(), MAX_SETTINGS, "settings")?;
@@ -241,10 +244,12 @@ pub(crate) fn parse_time(text: &str) -> Option<SystemTime> {
 }
 
 fn parse<T: DeserializeOwned>(file: &[u8]) -> Result<T, BackupError> {
-    serde_json::from_slice(file).map_err(|error| match error.is_eof() {
-        true => BackupError::Truncated,
+    serde_json::from_slice(file).map_err(|error| {
+        if error.is_eof() {
+            return BackupError::Truncated;
+        }
         // The message may quote a value of any length.
-        false => BackupError::Damaged(error.to_string().chars().take(200).collect()),
+        BackupError::Damaged(error.to_string().chars().take(200).collect())
     })
 }
 

@@ -100,9 +100,10 @@ impl Backups {
     ) -> Result<RestoreReport, RequestError> {
         let turn = TURN.lock().await;
         let are_settings_lost = self.view.settings.are_lost().await;
-        match are_settings_lost {
-            true => wait_for_members(&self.view.settings).await?,
-            false => wait_for_settings(&self.view.settings).await?,
+        if are_settings_lost {
+            wait_for_members(&self.view.settings).await?;
+        } else {
+            wait_for_settings(&self.view.settings).await?;
         }
         let backups = self.clone();
         let request = request.clone();
@@ -296,12 +297,11 @@ impl Backups {
             None => drop(notice.clear()),
         })
         .await;
-        let outcome = match is_undone {
-            true => "Nothing was changed",
-            false => {
-                "The settings are unchanged, but some dynamic records may have been restored: \
+        let outcome = if is_undone {
+            "Nothing was changed"
+        } else {
+            "The settings are unchanged, but some dynamic records may have been restored: \
                       remove the cause, and restore again"
-            }
         };
         with_outcome(error, outcome)
     }

@@ -135,12 +135,13 @@ pub(crate) fn check(
         corrections: Corrections::new(checked.corrections),
         checked_at: now,
     };
-    match restored.iter().count() + current.below(PRIVATE_PREFIX, now).count() > MAX_SETTINGS {
-        true => Err(SettingsError::TooMany {
+    if restored.iter().count() + current.below(PRIVATE_PREFIX, now).count() > MAX_SETTINGS {
+        Err(SettingsError::TooMany {
             limit: MAX_SETTINGS,
         }
-        .into()),
-        false => Ok(restored),
+        .into())
+    } else {
+        Ok(restored)
     }
 }
 

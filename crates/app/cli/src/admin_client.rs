@@ -273,9 +273,10 @@ fn unreachable(error: &anyhow::Error, hint: &str) -> ServerUnreachableError {
 
 /// Returns the configuration's health endpoint.
 fn configured_endpoint(options: &ServerOptions) -> AdminApiAddress {
-    let remedy = match names_file(options) {
-        true => "pass the server's address as HOST:PORT",
-        false => "add the `-conf FILE` that the server runs with, or pass its address as HOST:PORT",
+    let remedy = if names_file(options) {
+        "pass the server's address as HOST:PORT"
+    } else {
+        "add the `-conf FILE` that the server runs with, or pass its address as HOST:PORT"
     };
     let (address, source) = match ConfigOrigin::find(options) {
         Ok(origin) => health_endpoint(&origin, options.port),

@@ -24,9 +24,10 @@ pub(crate) fn finish(result: anyhow::Result<u8>) -> ExitCode {
         Ok(code) => ExitCode::from(code),
         Err(error) => {
             print_error(&format!("{error:#}"));
-            match error.is::<ServerUnreachableError>() {
-                true => ExitCode::from(EXIT_NO_SERVER),
-                false => ExitCode::FAILURE,
+            if error.is::<ServerUnreachableError>() {
+                ExitCode::from(EXIT_NO_SERVER)
+            } else {
+                ExitCode::FAILURE
             }
         }
     }

@@ -269,9 +269,10 @@ fn warn_if_overridden<T: PartialEq>(
     {
         let at = &effective.position;
         let message = format!("'{name}' is global; only the one at {at} is used");
-        match own == effective {
-            true => sink.warn(&own.position, message),
-            false => sink.warn_ignored(name, IgnoredDirectiveExtent::Whole, &own.position, message),
+        if own == effective {
+            sink.warn(&own.position, message);
+        } else {
+            sink.warn_ignored(name, IgnoredDirectiveExtent::Whole, &own.position, message);
         }
     }
 }

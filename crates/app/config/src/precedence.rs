@@ -64,9 +64,10 @@ impl<T: PartialEq> ZonePrecedence<T> {
                 }
             }
             if let Some((zone, earlier)) = hidden.filter(|(_, earlier)| *earlier != later) {
-                let extent = match free.is_empty() {
-                    true => IgnoredDirectiveExtent::Whole,
-                    false => IgnoredDirectiveExtent::Part,
+                let extent = if free.is_empty() {
+                    IgnoredDirectiveExtent::Whole
+                } else {
+                    IgnoredDirectiveExtent::Part
                 };
                 let message = format!(
                     "this '{}' has no effect for the zone '{zone}': the one at {} is used; {}",

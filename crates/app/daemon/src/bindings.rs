@@ -223,14 +223,15 @@ fn has_address(address: IpAddr, interfaces: &[HostInterfaceAddress]) -> bool {
     // unless the system lets programs bind to any address.
     let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
     let setting = fs::read_to_string(format!("/proc/sys/net/{family}/ip_nonlocal_bind"));
-    match setting.is_ok_and(|it| it.trim() == "1") {
-        true => address.is_loopback() || address.is_unspecified(),
-        false => !UdpSocket::bind((address, 0)).is_err_and(|error| {
+    if setting.is_ok_and(|it| it.trim() == "1") {
+        address.is_loopback() || address.is_unspecified()
+    } else {
+        !UdpSocket::bind((address, 0)).is_err_and(|error| {
             matches!(
                 error.kind(),
                 ErrorKind::AddrNotAvailable | ErrorKind::InvalidInput
             )
-        }),
+        })
     }
 }
 

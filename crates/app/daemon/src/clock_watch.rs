@@ -96,10 +96,11 @@ async fn run(
 fn in_doubt(time: TimeOfDay) -> Option<Problem> {
     let remembered = time.remembered?;
     let [clock, known] = [time.clock, remembered].map(|time| format_timestamp(UNIX_EPOCH + time));
-    let problem = match time.clock < remembered {
-        true => Problem::new(CLOCK_BEHIND, "", "The clock of this host is behind.")
-            .with_remedy("Set the clock, or check that the host reaches a time server."),
-        false => Problem::new(
+    let problem = if time.clock < remembered {
+        Problem::new(CLOCK_BEHIND, "", "The clock of this host is behind.")
+            .with_remedy("Set the clock, or check that the host reaches a time server.")
+    } else {
+        Problem::new(
             CLOCK_AHEAD,
             "",
             "The clock of this host has skipped more than a day.",
@@ -107,7 +108,7 @@ fn in_doubt(time: TimeOfDay) -> Option<Problem> {
         .with_remedy(
             "If it is right, as after a long stop, do nothing: it is believed once a time server \
              or another member confirms it, or after an hour. Otherwise set it.",
-        ),
+        )
     };
     Some(problem.with_detail(format!(
         "It shows {clock}, and the latest time that the server trusts is {known}. Until they \

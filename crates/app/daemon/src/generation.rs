@@ -96,9 +96,10 @@ impl ConfigGeneration {
         };
         services.plugins.ready(deadlines).await?;
         for source in next.retained.sources.all() {
-            let deadline = match source.is_local() {
-                true => deadlines.files,
-                false => deadlines.network,
+            let deadline = if source.is_local() {
+                deadlines.files
+            } else {
+                deadlines.network
             };
             // A source that misses the deadline is served once it has loaded.
             drop(timeout_at(deadline, source.loaded()).await);

@@ -75,9 +75,10 @@ impl ConfigOrigin {
 
     /// Returns `./Corefile` if it exists, and otherwise the built-in configuration.
     pub(crate) fn without_flags() -> Self {
-        match Path::new(DEFAULT_FILE).exists() {
-            true => Self::Corefile(DEFAULT_FILE.to_owned()),
-            false => Self::BuiltIn,
+        if Path::new(DEFAULT_FILE).exists() {
+            Self::Corefile(DEFAULT_FILE.to_owned())
+        } else {
+            Self::BuiltIn
         }
     }
 

@@ -137,9 +137,10 @@ impl StatusCollector {
             accepts_custom_records: layout.custom_records().next().is_some(),
         };
         let members_away = count_away(&members);
-        let docker = match is_docker_unreachable {
-            true => "away",
-            false => "connected",
+        let docker = if is_docker_unreachable {
+            "away"
+        } else {
+            "connected"
         };
         let mut status = ServerStatus {
             version: self.version.to_owned(),

@@ -229,11 +229,12 @@ fn obstacle(
                 .lists
                 .iter()
                 .find(|copy| copy.name == *list && copy.rules.is_none())?;
-            Some(match copy.has_failed {
-                true => format!(
+            Some(if copy.has_failed {
+                format!(
                     "The list has no effect on {name}, which cannot download it. The download is retried."
-                ),
-                false => format!("The list is still being downloaded on {name}."),
+                )
+            } else {
+                format!("The list is still being downloaded on {name}.")
             })
         }
         _ => None,

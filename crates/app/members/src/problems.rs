@@ -88,13 +88,12 @@ fn merge(
     }
     for problem in all.iter_mut().filter(|problem| !problem.members.is_empty()) {
         let members = join_abridged(&problem.members, MAX_NAMED_MEMBERS);
-        match problem.remote {
-            true => problem.title = format!("On {members}: {}", problem.title),
-            false => {
-                problem.text = format!("{} This is also reported by {members}.", problem.text)
-                    .trim_start()
-                    .to_owned();
-            }
+        if problem.remote {
+            problem.title = format!("On {members}: {}", problem.title);
+        } else {
+            problem.text = format!("{} This is also reported by {members}.", problem.text)
+                .trim_start()
+                .to_owned();
         }
     }
     all.sort_by_key(ServerProblemItem::rank);

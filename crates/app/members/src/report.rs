@@ -120,9 +120,10 @@ impl MemberReport {
                 .filter(|other| other.item.code == problem.item.code);
             let is_needed = alike.count() < MAX_PER_CODE;
             bytes += if is_needed { json(&problem).len() } else { 0 };
-            match is_needed && bytes <= MAX_PROBLEM_BYTES {
-                true => report.problems.push(problem),
-                false => report.omitted_problems += 1,
+            if is_needed && bytes <= MAX_PROBLEM_BYTES {
+                report.problems.push(problem);
+            } else {
+                report.omitted_problems += 1;
             }
         }
         report

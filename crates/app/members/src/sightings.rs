@@ -239,9 +239,12 @@ where
 {
     let file = Arc::clone(file);
     // The other stores report a disk that cannot be written.
-    let store = move || match value == T::default() {
-        true => file.remove(),
-        false => drop(file.write(&value)),
+    let store = move || {
+        if value == T::default() {
+            file.remove();
+        } else {
+            drop(file.write(&value));
+        }
     };
     drop(spawn_blocking(store).await);
 }

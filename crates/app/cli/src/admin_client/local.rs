@@ -75,9 +75,10 @@ pub(super) fn retry_while_starting<T>(
     let began = Instant::now();
     loop {
         // A server opens its socket before it ends its announcement, so this order misses neither.
-        let timeout = match socket::is_any_starting() {
-            true => limit,
-            false => limit.min(ANNOUNCEMENT_TIMEOUT),
+        let timeout = if socket::is_any_starting() {
+            limit
+        } else {
+            limit.min(ANNOUNCEMENT_TIMEOUT)
         };
         let is_last = began.elapsed() >= timeout;
         let result = attempt();

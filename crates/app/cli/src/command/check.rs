@@ -60,9 +60,10 @@ fn print_report(
             }
             if is_valid {
                 let is_refused = findings.iter().any(|it| it.line.contains(WOULD_NOT_START));
-                print(&match is_refused {
-                    true => format!("{origin}: valid, but {WOULD_NOT_START}"),
-                    false => format!("{origin}: valid"),
+                print(&if is_refused {
+                    format!("{origin}: valid, but {WOULD_NOT_START}")
+                } else {
+                    format!("{origin}: valid")
                 });
                 print(redact(&format_stages(&loaded.config)).trim_end());
             }

@@ -49,9 +49,10 @@ pub(super) fn run(options: &ServerOptions, args: &ClusterMembersArgs) -> anyhow:
         );
         return Ok(());
     }
-    let path = match args.json {
-        true => "/members",
-        false => "/members?absent=true",
+    let path = if args.json {
+        "/members"
+    } else {
+        "/members?absent=true"
     };
     let (server, body) = args.address.request(options, RouteMethod::Get, path)?;
     let members: Vec<MemberStatus> =

@@ -18,9 +18,10 @@ const MAX_LINE_BYTES: u64 = 2_048;
 /// Runs `portolan password`.
 pub(super) fn run(options: &ServerOptions, args: &ServerConnectionArgs) -> anyhow::Result<()> {
     let server = AdminApiAddress::find(options, args.at.as_deref())?;
-    let password = match io::stdin().is_terminal() {
-        true => ask_twice()?,
-        false => read_line()?,
+    let password = if io::stdin().is_terminal() {
+        ask_twice()?
+    } else {
+        read_line()?
     };
     anyhow::ensure!(
         !password.is_empty(),

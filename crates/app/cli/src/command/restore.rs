@@ -27,9 +27,10 @@ pub(super) struct RestoreArgs {
 /// Runs `portolan restore`.
 pub(super) fn run(options: &ServerOptions, args: &RestoreArgs) -> anyhow::Result<()> {
     let is_piped = args.file == Path::new("-");
-    let contents = match is_piped {
-        true => read(io::stdin()),
-        false => File::open(&args.file).and_then(read),
+    let contents = if is_piped {
+        read(io::stdin())
+    } else {
+        File::open(&args.file).and_then(read)
     };
     let file = contents.with_context(|| format!("cannot read {}", args.file.display()))?;
     ensure!(file.len() <= MAX_FILE_BYTES, BackupError::TooLarge);

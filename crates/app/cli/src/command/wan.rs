@@ -13,13 +13,14 @@ pub(super) fn run(options: &ServerOptions, args: &ServerConnectionArgs) -> anyho
     let body = server.get("/api/v1/wan")?;
     let document: Value = parse_response(&body)?;
     let families = ["wan4", "wan6"].map(|name| (name, &document[name]));
-    let lines = match document["wan4"]["last_round"].is_null() {
-        true => vec![
+    let lines = if document["wan4"]["last_round"].is_null() {
+        vec![
             "the public address is not known: 'wan-address' is not configured, or its \
                      first lookup has not finished"
                 .to_owned(),
-        ],
-        false => families.into_iter().flat_map(lines).collect(),
+        ]
+    } else {
+        families.into_iter().flat_map(lines).collect()
     };
     show(args, &body, lines);
     let mut known = families

@@ -80,18 +80,20 @@ impl TomlDirective {
             }
             DirectiveTomlShape::Arguments => {
                 for (own, value) in self.tables.iter().flatten() {
-                    let own = match own == name {
-                        true => own.clone(),
-                        false => format!("{name}-{own}"),
+                    let own = if own == name {
+                        own.clone()
+                    } else {
+                        format!("{name}-{own}")
                     };
                     key(&own, value, into);
                 }
             }
             _ => {
                 for table in &self.tables {
-                    let value = match table.is_empty() {
-                        true => TomlValue::Flag(true),
-                        false => TomlValue::Table(table.clone()),
+                    let value = if table.is_empty() {
+                        TomlValue::Flag(true)
+                    } else {
+                        TomlValue::Table(table.clone())
                     };
                     key(name, &value, into);
                 }
@@ -104,9 +106,10 @@ impl TomlDirective {
         let name = self.form.name();
         for table in &self.tables {
             let is_array = self.form.shape == DirectiveTomlShape::Tables || self.tables.len() > 1;
-            let heading = match is_array {
-                true => format!("[[{path}{name}]]"),
-                false => format!("[{path}{name}]"),
+            let heading = if is_array {
+                format!("[[{path}{name}]]")
+            } else {
+                format!("[{path}{name}]")
             };
             into.push_str(&format!("\n{heading}\n"));
             for (own, value) in table {

@@ -205,9 +205,10 @@ impl<'a> StageReachabilityModel<'a> {
         let keeps =
             |other: &ForwardConfig, name: &Name| other.covers(name) && !may_try_next_forward(other);
         let left = |name: &Name| forward.covers(name) && !earlier.iter().any(|it| keeps(it, name));
-        let names = match forward.is_for_single_labels() {
-            true => "names without a dot".to_owned(),
-            false => format!("names within {}", forward.from),
+        let names = if forward.is_for_single_labels() {
+            "names without a dot".to_owned()
+        } else {
+            format!("names within {}", forward.from)
         };
         let note = match forward.merged.len() {
             _ if forward.from.is_root() => "forwards queries for all names".to_owned(),
@@ -235,9 +236,10 @@ impl<'a> StageReachabilityModel<'a> {
                 Some(zone) => (&zone.value, &zone.position),
                 None => (&taker.from, &taker.position),
             };
-            let remedy = match *from == forward.from {
-                true => format!("Move its upstreams to the forward at {at}, and remove it."),
-                false => format!("Move it above the forward at {at}: the first match is used."),
+            let remedy = if *from == forward.from {
+                format!("Move its upstreams to the forward at {at}, and remove it.")
+            } else {
+                format!("Move it above the forward at {at}: the first match is used.")
             };
             let stage = reached("forward", &forward.position, note);
             let cause = format!("'forward {from}' at {at} already handles its names");

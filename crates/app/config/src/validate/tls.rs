@@ -62,9 +62,10 @@ fn check_directives(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
                 has(ServerBlockScheme::Quic),
             ),
         ] {
-            match is_used {
-                true => used.extend(written),
-                false => unused.extend(written.map(|position| (name, position))),
+            if is_used {
+                used.extend(written);
+            } else {
+                unused.extend(written.map(|position| (name, position)));
             }
         }
     }
@@ -74,9 +75,10 @@ fn check_directives(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
             "this block does not listen for {upper}: add '{name}://.' to the block's zones"
         );
         // A line from a snippet may take effect in another block that imports it.
-        match used.contains(position) {
-            true => sink.warn(position, message),
-            false => sink.warn_ignored(name, IgnoredDirectiveExtent::Whole, position, message),
+        if used.contains(position) {
+            sink.warn(position, message);
+        } else {
+            sink.warn_ignored(name, IgnoredDirectiveExtent::Whole, position, message);
         }
     }
 }
@@ -103,11 +105,10 @@ fn check_listener(key: &Located<ServerBlockKey>, blocks: &[&ServerBlock], sink: 
             // Refusing to start is better than serving clients that a block wants to keep out.
             let has_own_clients = own.client_auth != ClientAuth::No
                 && (own.client_auth, &own.authorities) != (tls.client_auth, &tls.authorities);
-            match has_own_clients {
-                true => sink.error(ConfigError::plugin("tls", &own.position, message)),
-                false => {
-                    sink.warn_ignored("tls", IgnoredDirectiveExtent::Whole, &own.position, message);
-                }
+            if has_own_clients {
+                sink.error(ConfigError::plugin("tls", &own.position, message));
+            } else {
+                sink.warn_ignored("tls", IgnoredDirectiveExtent::Whole, &own.position, message);
             }
         }
     }

@@ -79,9 +79,10 @@ impl Console {
             "" => path.to_owned(),
             query => format!("{path}?{query}"),
         });
-        let notice = match request.body.is_empty() {
-            true => "",
-            false => NOT_LOGGED_IN,
+        let notice = if request.body.is_empty() {
+            ""
+        } else {
+            NOT_LOGGED_IN
         };
         AdminResponse::ErrorPage {
             status: 401,
@@ -116,9 +117,10 @@ impl Console {
         if request.identity.author().is_none() {
             self.access.log_setup_code(settings).await;
         }
-        let title = match password::is_set(settings) {
-            true => "Change the password",
-            false => "Set a password",
+        let title = if password::is_set(settings) {
+            "Change the password"
+        } else {
+            "Set a password"
         };
         render(&PasswordPage {
             frame: self.page_layout(request).with_title(title),
@@ -139,9 +141,10 @@ impl Console {
 
     /// Returns what the login form asks for.
     pub(crate) fn secret_kind(&self) -> &'static str {
-        match password::is_set(&self.view.settings) {
-            true => "password",
-            false => "token",
+        if password::is_set(&self.view.settings) {
+            "password"
+        } else {
+            "token"
         }
     }
 }

@@ -80,14 +80,13 @@ impl RecordStores {
 /// `remedy` applies if there are none.
 pub fn no_zone(zones: &[Name], name: &Name, relation: &str, remedy: &str) -> RequestError {
     let zones: Vec<_> = zones.iter().map(display_name).collect();
-    let advice = match zones.is_empty() {
-        true => {
-            format!("{remedy}, or use the primary if this server is a secondary{CorefileAdvice}")
-        }
-        false => format!(
+    let advice = if zones.is_empty() {
+        format!("{remedy}, or use the primary if this server is a secondary{CorefileAdvice}")
+    } else {
+        format!(
             "give the full name; dynupdate is configured for {}",
             join_abridged(&zones, MAX_LISTED_ZONES)
-        ),
+        )
     };
     let name = display_name(name);
     failure(404, format!("{name} {relation} a dynamic zone: {advice}"))

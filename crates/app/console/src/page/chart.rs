@@ -318,9 +318,12 @@ impl TimeAxis {
 
 /// Describes the sample, such as `1,200 queries, 30 blocked`.
 fn numbers(sample: &ChartSample, is_count: bool) -> String {
-    let number = |share: f64| match is_count {
-        true => grouped((sample.rate * share).round()),
-        false => format!("{:.1}", sample.rate * share),
+    let number = |share: f64| {
+        if is_count {
+            grouped((sample.rate * share).round())
+        } else {
+            format!("{:.1}", sample.rate * share)
+        }
     };
     let mut text = match number(1.0) {
         all if !is_count => format!("{all} queries/s"),

@@ -136,8 +136,8 @@ pub(crate) fn explain_page(
             .collect(),
         publications: &explanation.publications,
         answer,
-        resolve: match explanation.pending {
-            true => link(
+        resolve: if explanation.pending {
+            link(
                 "explain",
                 &[
                     ("name", name),
@@ -145,8 +145,9 @@ pub(crate) fn explain_page(
                     ("client", client),
                     ("resolve", "true"),
                 ],
-            ),
-            false => String::new(),
+            )
+        } else {
+            String::new()
         },
         links,
         command: command(&explanation.question, query),

@@ -266,9 +266,10 @@ const PERCENT: &str = " %";
 /// Splits a word at the points where it may wrap: after the dots of a name, but not within an
 /// address.
 fn wrap_points(word: &str) -> Vec<String> {
-    match word.contains(char::is_alphabetic) {
-        true => word.split_inclusive('.').map(str::to_owned).collect(),
-        false => vec![word.to_owned()],
+    if word.contains(char::is_alphabetic) {
+        word.split_inclusive('.').map(str::to_owned).collect()
+    } else {
+        vec![word.to_owned()]
     }
 }
 

@@ -77,9 +77,10 @@ fn page(frame: PageLayout, ContainerList { items, notes }: &ContainerList) -> Ad
     let (named, unnamed) = items.split_at(items.partition_point(|item| !item.names.is_empty()));
     let named = named.get(..MAX_ROWS).unwrap_or(named);
     let unnamed = unnamed.get(..MAX_ROWS).unwrap_or(unnamed);
-    let noun = match frame.parameter("q").is_empty() {
-        true => "container",
-        false => "matching container",
+    let noun = if frame.parameter("q").is_empty() {
+        "container"
+    } else {
+        "matching container"
     };
     AdminResponse::Page(render(&ContainersPage {
         frame: frame.with_title(&count(items.len(), noun)),

@@ -75,14 +75,13 @@ async fn dismiss(
     // A conflict may be only the first half of another member's changes.
     wait_for_settings(&console.view.settings).await?;
     let author = request.identity.author_name();
-    let conflicts = match lost_changes(console, request).await.is_empty() {
-        true => Vec::new(),
-        false => {
-            change_household(&console.view.settings, &author, |draft| {
-                Ok::<_, ChangeFailure>(draft.dismiss_conflicts(MAX_DESCRIPTIONS))
-            })
-            .await?
-        }
+    let conflicts = if lost_changes(console, request).await.is_empty() {
+        Vec::new()
+    } else {
+        change_household(&console.view.settings, &author, |draft| {
+            Ok::<_, ChangeFailure>(draft.dismiss_conflicts(MAX_DESCRIPTIONS))
+        })
+        .await?
     };
     let mut dismissed = clear_stored_notices(console.view.settings.directory()).await;
     dismissed.extend(describe(&conflicts));

@@ -167,9 +167,10 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
         frame: console.page_layout(request).with_title(&title),
         version: console.status.version,
         own: MemberActivity::new(&console.status.traffic, console.status.started),
-        problems: match rows.is_empty() {
-            true => Vec::new(),
-            false => ServerProblemItem::abridged(
+        problems: if rows.is_empty() {
+            Vec::new()
+        } else {
+            ServerProblemItem::abridged(
                 problems
                     .into_iter()
                     .filter(|problem| !problem.duplicate)
@@ -182,7 +183,7 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
                         .with_host(&host)
                     })
                     .collect(),
-            ),
+            )
         },
         rows,
         not_reporting: console.members.reports.not_reporting(),

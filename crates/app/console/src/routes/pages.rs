@@ -47,9 +47,10 @@ pub async fn show_home(console: &Console, request: &AdminRequest) -> AdminRespon
         .change_log()
         .last_matching(MAX_MARKERS, is_forward_name);
     let mut home = HomePageData {
-        containers: match status.docker.is_some() || status.members.is_some() {
-            true => console.view.count_containers_and_hosts().await,
-            false => None,
+        containers: if status.docker.is_some() || status.members.is_some() {
+            console.view.count_containers_and_hosts().await
+        } else {
+            None
         },
         lead: console
             .plugins
@@ -131,13 +132,14 @@ fn change_line(
     let ChangeLogEntry { change, time, .. } = entries
         .iter()
         .min_by_key(|entry| entry.change.name.as_wire().len())?;
-    let cause = match change.is_added {
-        true => owner.phrase(),
-        false if is_member_unreachable(&console.view, &change.source) => {
-            format!("{} is unreachable", owner.host)
-        }
-        false if owner.kind == "container" => "container stopped".to_owned(),
-        false => "removed".to_owned(),
+    let cause = if change.is_added {
+        owner.phrase()
+    } else if is_member_unreachable(&console.view, &change.source) {
+        format!("{} is unreachable", owner.host)
+    } else if owner.kind == "container" {
+        "container stopped".to_owned()
+    } else {
+        "removed".to_owned()
     };
     let who = match entries.len() - 1 {
         0 => cause,
@@ -167,15 +169,13 @@ pub(crate) async fn show_explain(console: &Console, request: &AdminRequest) -> A
                 .filter_map(|plugin| plugin.explain_actions(&explanation, request))
                 .collect();
             let frame = console.page_layout(request);
-            let clients = match frame.rights.is_authorized() && console.view.clients.is_maintained()
-            {
-                true => {
-                    console
-                        .devices
-                        .client_choices(&frame.parameter("client"), Device::name_or_address)
-                        .await
-                }
-                false => Vec::new(),
+            let clients = if frame.rights.is_authorized() && console.view.clients.is_maintained() {
+                console
+                    .devices
+                    .client_choices(&frame.parameter("client"), Device::name_or_address)
+                    .await
+            } else {
+                Vec::new()
             };
             AdminResponse::Page(explain_page(
                 frame,

@@ -84,9 +84,10 @@ pub(super) async fn submit_password(console: &Console, mut request: AdminRequest
         Err(error) => error.into_sentence(),
     };
     let notice = format!("{}.", capitalize(notice.trim_end_matches('.')));
-    let html = match may_use_password_form(console, &request).await {
-        true => console.password_form(&request, &form.next, &notice).await,
-        false => console.login_form(&request, &form.next, &notice).await,
+    let html = if may_use_password_form(console, &request).await {
+        console.password_form(&request, &form.next, &notice).await
+    } else {
+        console.login_form(&request, &form.next, &notice).await
     };
     AdminResponse::ErrorPage { status, html }
 }

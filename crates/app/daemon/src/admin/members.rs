@@ -19,9 +19,10 @@ pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {
         named_tokens: NamedTokenAccess::Full,
         method_hint: None,
         handler: RouteHandler::new(move |query| {
-            let members = match fields::read_or_default::<MembersQuery>(&query).absent {
-                true => clusters.hosts(),
-                false => clusters.members(),
+            let members = if fields::read_or_default::<MembersQuery>(&query).absent {
+                clusters.hosts()
+            } else {
+                clusters.members()
             };
             ready(AdminResponse::Json(to_json(&members)))
         }),

@@ -52,13 +52,19 @@ pub(super) fn no_listener(missing: &[String], bind: &SourcePosition) -> Problem 
 
 /// Returns the problem for a home's server that only its own host can reach.
 pub(super) fn loopback_only(bind: &SourcePosition) -> Problem {
-    Problem::new(LOOPBACK_ONLY, "", "No other machine can reach this DNS server.")
-        .with_detail(format!("The bind directive at {bind} has only loopback addresses."))
-        .with_remedy(
-            "Add the network interface, as in BIND=eth0 127.0.0.1 for deploy/home. If the server is only for this \
-             host, give the health directive a loopback address too.",
-        )
-        .with_plugin("bind")
+    Problem::new(
+        LOOPBACK_ONLY,
+        "",
+        "No other machine can reach this DNS server.",
+    )
+    .with_detail(format!(
+        "The bind directive at {bind} has only loopback addresses."
+    ))
+    .with_remedy(
+        "Add the network interface, as in BIND=eth0 127.0.0.1 for deploy/home. If the \
+             server is only for this host, give the health directive a loopback address too.",
+    )
+    .with_plugin("bind")
 }
 
 /// Returns the problem for a failure to listen on an interface's new address.

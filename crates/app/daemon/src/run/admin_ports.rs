@@ -185,9 +185,10 @@ impl Supervisor {
                     let hint = &problem.remedy;
                     let problem = problem.kind.code;
                     let message = "version endpoint cannot listen";
-                    match is_default {
-                        true => tracing::info!(addr, cause, problem, hint, "{message}"),
-                        false => tracing::error!(addr, cause, problem, hint, "{message}"),
+                    if is_default {
+                        tracing::info!(addr, cause, problem, hint, "{message}");
+                    } else {
+                        tracing::error!(addr, cause, problem, hint, "{message}");
                     }
                 });
             addresses.push(addr);

@@ -64,9 +64,12 @@ fn places(
         None if !inherited.is_empty()
             && !inherited.contains(&(Ipv6Addr::UNSPECIFIED, port).into()) =>
         {
-            let place = |bound: &SocketAddr| match bound.ip().is_unspecified() {
-                true => all("IPv4 addresses"),
-                false => bound.to_string(),
+            let place = |bound: &SocketAddr| {
+                if bound.ip().is_unspecified() {
+                    all("IPv4 addresses")
+                } else {
+                    bound.to_string()
+                }
             };
             inherited.iter().map(place).collect()
         }

@@ -203,9 +203,10 @@ impl Supervisor {
     /// Records that the file equals the active configuration. A reload of that same text may still
     /// have failed, for example on a certificate that it names.
     pub(super) fn note_unchanged(&mut self) {
-        match self.digests.failed.as_ref() == Some(&self.digests.current) {
-            true => self.clear_changes(),
-            false => self.note_up_to_date(),
+        if self.digests.failed.as_ref() == Some(&self.digests.current) {
+            self.clear_changes();
+        } else {
+            self.note_up_to_date();
         }
     }
 

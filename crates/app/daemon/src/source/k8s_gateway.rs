@@ -47,9 +47,10 @@ impl RecordSourceDirective for K8sGatewayDirective {
         let source = |directive: &Located<K8sGateway>| {
             Box::new(K8sGatewaySourceConfig {
                 directive: directive.clone(),
-                publishers: match takes_all || directive.publish_only {
-                    true => collecting_publishers(block),
-                    false => Vec::new(),
+                publishers: if takes_all || directive.publish_only {
+                    collecting_publishers(block)
+                } else {
+                    Vec::new()
                 },
                 clients: Arc::clone(&self.0),
             }) as _

@@ -72,11 +72,12 @@ impl RecordSourceConfig for PoolSourceConfig {
             layer,
             plugin: self.plugin(),
             zones: self.zones.clone(),
-            fallthrough: match self.is_last {
-                true => None,
-                false => Some(Fallthrough {
+            fallthrough: if self.is_last {
+                None
+            } else {
+                Some(Fallthrough {
                     zones: vec![Name::root()],
-                }),
+                })
             },
             fallthrough_unsupported: false,
             unknown: UnknownNameAction::NxDomain,

@@ -132,9 +132,10 @@ impl ActiveServerBlock {
                 .collect(),
             address: address.map(ToString::to_string),
             signed: block.tsig.as_ref().map(|tsig| {
-                let types = match tsig.require_opcode.applies_to(&Opcode::QUERY) {
-                    true => TsigRequirement::All,
-                    false => tsig.require.clone(),
+                let types = if tsig.require_opcode.applies_to(&Opcode::QUERY) {
+                    TsigRequirement::All
+                } else {
+                    tsig.require.clone()
                 };
                 (tsig.zones.clone(), types)
             }),

@@ -67,19 +67,21 @@ fn unreachable_directive(stage: &StageReachability, loses_public_names: bool) ->
         ..
     } = stage;
     let remedy = stage.remedy.as_ref()?;
-    let (title, detail) = match stage.reached {
-        true => (
+    let (title, detail) = if stage.reached {
+        (
             format!("Address queries do not reach {name} at {position}."),
             format!("It gets {note}."),
-        ),
-        false => (
+        )
+    } else {
+        (
             format!("No query reaches {name} at {position}."),
             format!("The reason is that {note}."),
-        ),
+        )
     };
-    let consequence = match *name == "forward" && loses_public_names {
-        true => "Public names do not resolve. ",
-        false => "",
+    let consequence = if *name == "forward" && loses_public_names {
+        "Public names do not resolve. "
+    } else {
+        ""
     };
     let problem = Problem::new(UNREACHABLE_DIRECTIVE, position.to_string(), title)
         .with_detail(format!("{consequence}{detail}"))

@@ -225,9 +225,10 @@ impl Device {
 
     /// Returns the word that selects the device in an explanation, which takes no MAC address.
     pub fn name_or_address(&self) -> String {
-        match self.identity.is_name_trusted {
-            true => self.identity.to_string(),
-            false => self.address().to_string(),
+        if self.identity.is_name_trusted {
+            self.identity.to_string()
+        } else {
+            self.address().to_string()
         }
     }
 

@@ -290,9 +290,10 @@ impl QueryFacts {
         for further in &self.further_deciders {
             targets.push(format!("to {}", further.phrase()));
         }
-        let forward = match self.lacks_forward {
-            true => ", and forward to the server block,",
-            false => "",
+        let forward = if self.lacks_forward {
+            ", and forward to the server block,"
+        } else {
+            ""
         };
         format!(
             "Add fallthrough {}{forward} to resolve unknown names upstream.",

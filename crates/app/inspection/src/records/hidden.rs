@@ -159,9 +159,10 @@ pub fn for_any_query(
         block.directive_location("transfer").is_some() && block.zones.enclosing(qname).is_some()
     };
     combined(block.samples(owner).iter().map(|qname| {
-        match block.is_looked_up(qname, rtype) || is_transferred(qname) {
-            true => reason(qname),
-            false => Some(NOT_ASKED),
+        if block.is_looked_up(qname, rtype) || is_transferred(qname) {
+            reason(qname)
+        } else {
+            Some(NOT_ASKED)
         }
     }))
 }

@@ -78,8 +78,9 @@ async fn check(view: &ServerView) -> Option<Vec<Problem>> {
     }
     let listing = view.list_rows().await?;
     let snapshot = view.server.table().load_full();
-    let found = tokio::task::spawn_blocking(move || problems(&listing, &snapshot, &layout));
-    found.await.ok()
+    tokio::task::spawn_blocking(move || problems(&listing, &snapshot, &layout))
+        .await
+        .ok()
 }
 
 fn problems(

@@ -129,9 +129,12 @@ impl ListedZone<'_> {
             }
             let (set, is_replaced) = self.listed_rrset(&name, set);
             // Most records are not on the page, and need no state.
-            let reason = LazyCell::new(|| match is_replaced {
-                true => Some(EARLIER_STAGE),
-                false => hidden::of_zone_record(&self.blocks, self.own.apex(), &name, rtype),
+            let reason = LazyCell::new(|| {
+                if is_replaced {
+                    Some(EARLIER_STAGE)
+                } else {
+                    hidden::of_zone_record(&self.blocks, self.own.apex(), &name, rtype)
+                }
             });
             let state = || if reason.is_some() { "hidden" } else { "served" };
             if filter

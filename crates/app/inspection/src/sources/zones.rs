@@ -14,27 +14,29 @@ pub(crate) fn sources(layout: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
         .blocks
         .iter()
         .flat_map(|block| block.zones.all())
-        .map(|zone| {
-            let problem = state_at(&zone, &zone.apex).unavailable_reason();
-            let mut last = None;
-            let names = zone
-                .content
-                .iter()
-                .flat_map(|content| content.rrsets())
-                .filter(|(name, _)| last.replace(name.clone()).as_ref() != Some(name));
-            RecordSourceItem {
-                kind: "zone".to_owned(),
-                name: zone.apex.to_string(),
-                state: if problem.is_some() { "away" } else { "read" }.to_owned(),
-                names: names.count(),
-                since: None,
-                problem: problem.map(str::to_owned).or_else(|| zone.error.clone()),
-            }
-        })
+        .map(|zone| source_item(&zone))
         .collect();
     items.sort_unstable();
     items.dedup_by(|later, first| later.name == first.name);
     items
+}
+
+fn source_item(zone: &ActiveZone) -> RecordSourceItem {
+    let problem = state_at(zone, &zone.apex).unavailable_reason();
+    let mut last = None;
+    let names = zone
+        .content
+        .iter()
+        .flat_map(|content| content.rrsets())
+        .filter(|(name, _)| last.replace(name.clone()).as_ref() != Some(name));
+    RecordSourceItem {
+        kind: "zone".to_owned(),
+        name: zone.apex.to_string(),
+        state: if problem.is_some() { "away" } else { "read" }.to_owned(),
+        names: names.count(),
+        since: None,
+        problem: problem.map(str::to_owned).or_else(|| zone.error.clone()),
+    }
 }
 
 /// Returns the state of a zone at `name`: unavailable, delegated, signed elsewhere, or answering

@@ -30,9 +30,10 @@ pub struct EtcdSourceItem {
 impl EtcdSourceItem {
     /// Describes the copy in a few words, for the list of sources.
     pub fn brief(&self) -> String {
-        match self.current {
-            true => count(self.keys, "key"),
-            false => format!("unreachable, {}", count(self.keys, "key")),
+        if self.current {
+            count(self.keys, "key")
+        } else {
+            format!("unreachable, {}", count(self.keys, "key"))
         }
     }
 

@@ -109,8 +109,8 @@ fn failures(answers: u64, failed: u64) -> Option<Problem> {
                 "{failed} of {answers} answers in the last minute were SERVFAIL."
             ))
             .with_remedy(
-                "Fix any other problem first. Then run portolan explain for one of the failing names, \
-                 which the errors directive logs.",
+                "Fix any other problem first. Then run portolan explain for one of the failing \
+                 names, which the errors directive logs.",
             )
     })
 }

@@ -21,9 +21,10 @@ pub(crate) fn series<const N: usize>(
                     .get_label()
                     .first()
                     .map_or_else(String::new, |label| label.value().to_owned());
-                let value = match is_counter {
-                    true => metric.get_counter().get_value(),
-                    false => metric.get_gauge().get_value(),
+                let value = if is_counter {
+                    metric.get_counter().get_value()
+                } else {
+                    metric.get_gauge().get_value()
                 };
                 // These counters and gauges hold whole numbers.
                 (label, format!("{value:.0}").parse().unwrap_or(0))

@@ -207,9 +207,10 @@ impl ServerStatus {
     /// Returns a sentence about the problems that are not listed, if there are any.
     pub fn unlisted(&self) -> Option<String> {
         let more = self.problem_count.saturating_sub(self.problems.len());
-        let logs = match self.problems.iter().any(|problem| problem.remote) {
-            true => "The logs of the members list",
-            false => "The log lists",
+        let logs = if self.problems.iter().any(|problem| problem.remote) {
+            "The logs of the members list"
+        } else {
+            "The log lists"
         };
         (more > 0).then(|| format!("{logs} {more} more of these problems."))
     }
@@ -377,9 +378,10 @@ impl ServerStatusOverview {
             self.has_custom_names
                 .then(|| "the custom records".to_owned()),
         );
-        let from_sources = match sources.is_empty() {
-            true => String::new(),
-            false => format!(" from {}", join_list(&sources)),
+        let from_sources = if sources.is_empty() {
+            String::new()
+        } else {
+            format!(" from {}", join_list(&sources))
         };
         let upstreams = self.upstream_summary();
         let names = count(self.names, "name");

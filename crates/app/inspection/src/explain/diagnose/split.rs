@@ -15,9 +15,10 @@ impl QueryFacts {
             values,
         } = self.bypassed.as_ref()?;
         let name = &self.name;
-        let local = match values.is_empty() {
-            true => format!("no {} record", self.rtype),
-            false => join_abridged(values, MAX_VALUES),
+        let local = if values.is_empty() {
+            format!("no {} record", self.rtype)
+        } else {
+            join_abridged(values, MAX_VALUES)
         };
         let text = format!(
             "Its public CNAME leads to {target}, which is also a local name, with {local}. The \

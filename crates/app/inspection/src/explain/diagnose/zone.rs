@@ -65,9 +65,10 @@ impl QueryFacts {
             }
             return self.diagnose_near_miss().or(Some(denied));
         }
-        let text = match self.aliases.is_empty() {
-            true => format!("The answer comes from {}.", zone.phrase()),
-            false => format!("The answer comes from {}. {effect}", zone.phrase()),
+        let text = if self.aliases.is_empty() {
+            format!("The answer comes from {}.", zone.phrase())
+        } else {
+            format!("The answer comes from {}. {effect}", zone.phrase())
         };
         Some(QueryDiagnosis::new("zone", self.zone_title(zone), text).with_file_error(zone))
     }
