@@ -132,9 +132,10 @@ impl AdminAccessDenied {
             detail,
             retry_after,
         } = self;
-        let mut response = match is_api(path) {
-            true => problem(status, &detail, None),
-            false => (status, format!("{detail}\n")).into_response(),
+        let mut response = if is_api(path) {
+            problem(status, &detail, None)
+        } else {
+            (status, format!("{detail}\n")).into_response()
         };
         if let Some(seconds) = retry_after {
             response.headers_mut().insert(RETRY_AFTER, seconds.into());

@@ -65,9 +65,10 @@ impl FailedAttempts {
     }
 
     fn key(&self, source: AttemptSource) -> AttemptSource {
-        match self.0.len() < MAX_CLIENTS || self.0.contains_key(&source) {
-            true => source,
-            false => AttemptSource::Others,
+        if self.0.len() < MAX_CLIENTS || self.0.contains_key(&source) {
+            source
+        } else {
+            AttemptSource::Others
         }
     }
 }

@@ -266,9 +266,10 @@ impl RequestIdentity {
     /// check of their origin.
     fn cookie(&self, id: &str, seconds: u64) -> String {
         let port = self.port.map(|port| format!("_{port}")).unwrap_or_default();
-        let (scheme, secure) = match self.is_https {
-            true => ("", "; Secure"),
-            false => ("_http", ""),
+        let (scheme, secure) = if self.is_https {
+            ("", "; Secure")
+        } else {
+            ("_http", "")
         };
         format!(
             "{COOKIE_PREFIX}{scheme}{port}={id}; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"

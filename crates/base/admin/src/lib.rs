@@ -277,9 +277,10 @@ impl AdminServer {
         // Required endpoints get their ports before optional ones.
         missing.sort_by_key(|listen| plan.get(listen).is_some_and(PlannedListener::is_optional));
         for listen in missing {
-            let bound = match self.is_reserved(listen) {
-                true => Err(ErrorKind::AddrInUse.into()),
-                false => self.listen(listen, &plan, &mut sharing),
+            let bound = if self.is_reserved(listen) {
+                Err(ErrorKind::AddrInUse.into())
+            } else {
+                self.listen(listen, &plan, &mut sharing)
             };
             match (bound, plan.get(&listen)) {
                 (Ok(bound), _) => {

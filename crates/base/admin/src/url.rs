@@ -26,9 +26,10 @@ pub fn local_page(next: &str) -> String {
     let next = next.strip_prefix('/').unwrap_or(next);
     let page = next.split('?').next().unwrap_or_default();
     let is_page = page.bytes().all(|byte| byte.is_ascii_lowercase());
-    match is_page && next.bytes().all(|byte| byte.is_ascii_graphic()) {
-        true => format!("./{next}"),
-        false => "./".to_owned(),
+    if is_page && next.bytes().all(|byte| byte.is_ascii_graphic()) {
+        format!("./{next}")
+    } else {
+        "./".to_owned()
     }
 }
 

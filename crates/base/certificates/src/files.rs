@@ -23,9 +23,10 @@ impl OpenCertificateFiles {
             Ok(file) => {
                 let read = read_all(&file);
                 // certbot renews by repointing a symlink, which an open descriptor would hide.
-                match path.is_symlink() {
-                    true => self.0.remove(path),
-                    false => self.0.insert(path.to_owned(), file),
+                if path.is_symlink() {
+                    self.0.remove(path)
+                } else {
+                    self.0.insert(path.to_owned(), file)
                 };
                 read
             }

@@ -29,17 +29,18 @@ pub(crate) fn unloadable(
         | CertificateSource::Traefik(path)
         | CertificateSource::Caddy(path) => path.display().to_string(),
     };
-    let (kind, title, consequence) = match is_empty {
-        true => (
+    let (kind, title, consequence) = if is_empty {
+        (
             NO_CERTIFICATE,
             format!("No certificate could be loaded from {location}."),
             "Clients that need the certificate cannot connect over TLS",
-        ),
-        false => (
+        )
+    } else {
+        (
             BAD_CERTIFICATE_FILE,
             format!("A certificate in {location} cannot be loaded."),
             "The previously loaded certificates are still used",
-        ),
+        )
     };
     Problem::new(kind, location, title)
         .with_detail(format!("{consequence}: {error}."))

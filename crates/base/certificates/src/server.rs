@@ -81,9 +81,10 @@ impl ServerTls {
                 let authorities = Arc::new(authorities);
                 let provider = Arc::clone(&provider);
                 let verifier = WebPkiClientVerifier::builder_with_provider(authorities, provider);
-                match is_optional {
-                    true => verifier.allow_unauthenticated().build()?,
-                    false => verifier.build()?,
+                if is_optional {
+                    verifier.allow_unauthenticated().build()?
+                } else {
+                    verifier.build()?
                 }
             }
         };

@@ -218,15 +218,8 @@ pub fn parse_authorities(path: &Path, text: &[u8]) -> Result<RootCertStore, Cert
 ///
 /// Fails if the bundle cannot be read or contains no certificate.
 pub fn system_authorities() -> Result<Option<RootCertStore>, CertificateError> {
-    let path = std::env::var_os(AUTHORITIES_VARIABLE)
-        .map(PathBuf::from)
-        .or_else(|| {
-            SYSTEM_AUTHORITIES
-                .iter()
-                .map(PathBuf::from)
-                .find(|path| path.is_file())
-        });
-    let Some(path) = path else {
+    let named = std::env::var_os(AUTHORITIES_VARIABLE).map(PathBuf::from);
+    let Some(path) = named.or_else(usual_bundle) else {
         return Ok(None);
     };
     let mut authorities = RootCertStore::empty();
@@ -234,6 +227,14 @@ pub fn system_authorities() -> Result<Option<RootCertStore>, CertificateError> {
     authorities
         .add_parsable_certificates(certificates(&path).map_err(|cause| cause.in_file(&path))?);
     Ok(Some(authorities))
+}
+
+/// Returns the first of the usual paths of the system's CA bundle that is a file.
+fn usual_bundle() -> Option<PathBuf> {
+    SYSTEM_AUTHORITIES
+        .iter()
+        .map(PathBuf::from)
+        .find(|path| path.is_file())
 }
 
 /// Starts a client configuration with ring and the default protocol versions.

@@ -223,9 +223,10 @@ fn candidates(conf: &ResolvConf, name: &Name) -> Vec<Name> {
     let mut names: Vec<Name> = domains
         .filter_map(|domain| name.clone().append_domain(&parse_name(domain).ok()?).ok())
         .collect();
-    match u32::from(name.num_labels()) > conf.options.ndots {
-        true => names.insert(0, absolute),
-        false => names.push(absolute),
+    if u32::from(name.num_labels()) > conf.options.ndots {
+        names.insert(0, absolute);
+    } else {
+        names.push(absolute);
     }
     names
 }

@@ -234,9 +234,10 @@ async fn read_end(mut stream: impl AsyncRead + Unpin, kept: &mut Vec<u8>) {
 fn failure(status: ExitStatus, output: &[u8]) -> Option<SshError> {
     let output = String::from_utf8_lossy(output).replace(char::is_control, " ");
     let words: Vec<&str> = output.split_whitespace().collect();
-    let message = match words.is_empty() {
-        true => status.to_string(),
-        false => words.join(" "),
+    let message = if words.is_empty() {
+        status.to_string()
+    } else {
+        words.join(" ")
     };
     match status.code() {
         Some(0) => None,

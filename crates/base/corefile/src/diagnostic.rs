@@ -121,9 +121,10 @@ impl ConfigError {
 
     /// Creates a syntax error for an unexpected token.
     pub fn syntax(token: &Token, expecting: &str, why: &str) -> Self {
-        let found = match token.text == expecting {
-            true => "end of file".to_owned(),
-            false => format!("token '{}'", token.text),
+        let found = if token.text == expecting {
+            "end of file".to_owned()
+        } else {
+            format!("token '{}'", token.text)
         };
         Self {
             plugin: None,

@@ -55,9 +55,10 @@ fn expand(token: Token, env: Env<'_>, sink: &mut Diagnostics, into: &mut Vec<Tok
         );
         return sink.stop(ConfigError::parsing(&token.position, message));
     }
-    let words = match token.literal {
-        true => 0,
-        false => text.split_whitespace().skip(1).count(),
+    let words = if token.literal {
+        0
+    } else {
+        text.split_whitespace().skip(1).count()
     };
     let bytes = text.len().saturating_sub(token.text.len());
     sink.count_words(words, bytes, &token.position);

@@ -48,9 +48,12 @@ fn quote_record(property: &mut RawProperty, sink: &mut Diagnostics) {
     if has_spaces(first) || words.iter().all(|word| word.literal) {
         return;
     }
-    let texts = words.iter().map(|word| match has_spaces(word) {
-        true => format!("\"{}\"", word.text.replace('"', "\\\"")),
-        false => word.text.clone(),
+    let texts = words.iter().map(|word| {
+        if has_spaces(word) {
+            format!("\"{}\"", word.text.replace('"', "\\\""))
+        } else {
+            word.text.clone()
+        }
     });
     let record = Token {
         text: texts.collect::<Vec<_>>().join(" "),

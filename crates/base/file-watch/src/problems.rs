@@ -210,12 +210,11 @@ pub(crate) fn raise_watch_fails(
         .with_detail(format!(
             "The files are only checked every {interval:?}, because there is {error}."
         ))
-        .with_remedy(match error.is_limit() {
-            true => "Raise that inotify limit with sysctl, and restart the server.",
-            false => {
-                "Allow the user that the server runs as to read the files and their directories, \
+        .with_remedy(if error.is_limit() {
+            "Raise that inotify limit with sysctl, and restart the server."
+        } else {
+            "Allow the user that the server runs as to read the files and their directories, \
                  and restart the server."
-            }
         })
         .with_plugin(plugin);
     reporter.raise_with(problem, |problem| {
@@ -295,9 +294,10 @@ fn path_problem(
 ) -> Option<Problem> {
     let path = &*path_error.path;
     let is_optional = target.optional.contains(&path);
-    let consequence = match path_error.has_old_content {
-        true => "The content that was read earlier is still in effect.",
-        false => "No content from this path is in effect.",
+    let consequence = if path_error.has_old_content {
+        "The content that was read earlier is still in effect."
+    } else {
+        "No content from this path is in effect."
     };
     let problem = |kind, detail| {
         Problem::new(kind, path, cause(target, path_error))

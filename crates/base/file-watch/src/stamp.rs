@@ -37,9 +37,10 @@ impl From<Metadata> for FileStamp {
 impl FileStamp {
     /// Returns the stamp of a regular file. Fails for any other kind of file.
     pub(crate) fn of_regular_file(metadata: Metadata) -> std::io::Result<Self> {
-        match metadata.is_file() {
-            true => Ok(metadata.into()),
-            false => Err(std::io::Error::other("not a regular file")),
+        if metadata.is_file() {
+            Ok(metadata.into())
+        } else {
+            Err(std::io::Error::other("not a regular file"))
         }
     }
 }

@@ -159,9 +159,10 @@ impl FileTracker {
                     complete,
                     truncated,
                 } => {
-                    let root_error = match truncated {
-                        true => Some(PathErrorKind::TooMany),
-                        false => found.is_empty().then_some(PathErrorKind::Empty),
+                    let root_error = if truncated {
+                        Some(PathErrorKind::TooMany)
+                    } else {
+                        found.is_empty().then_some(PathErrorKind::Empty)
                     };
                     self.set_error(index, root_error);
                     if let Some(lossless) = lossless.get_mut(index) {

@@ -195,10 +195,11 @@ impl<'t> TemplateRenderer<'t> {
                     .map(TemplateValue::Number)
                     .zip(list.items.iter().cloned()),
             ),
-            TemplateValue::Map(map) => {
-                let entries = map.entries.iter();
-                Box::new(entries.map(|(name, value)| (name.as_str().into(), value.clone())))
-            }
+            TemplateValue::Map(map) => Box::new(
+                map.entries
+                    .iter()
+                    .map(|(name, value)| (name.as_str().into(), value.clone())),
+            ),
             &TemplateValue::Number(count) => Box::new((0..count).map(|n| (n.into(), n.into()))),
             TemplateValue::Nil | TemplateValue::Bool(_) | TemplateValue::Text(_) => {
                 Box::new(iter::empty())

@@ -103,12 +103,13 @@ impl Usage {
     fn check(self, bytes: u64, taken: u64) -> Result<(), NotEnoughMemory> {
         let reserve = self.limit / RESERVE_DIVISOR / if bytes <= SMALL_BYTES { 2 } else { 1 };
         let free = (self.limit - reserve).saturating_sub(self.used + taken);
-        match bytes > free {
-            true => Err(NotEnoughMemory {
+        if bytes > free {
+            Err(NotEnoughMemory {
                 free_mib: free >> 20,
                 limit_mib: self.limit >> 20,
-            }),
-            false => Ok(()),
+            })
+        } else {
+            Ok(())
         }
     }
 }

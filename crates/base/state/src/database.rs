@@ -78,9 +78,10 @@ impl Database {
     ///
     /// Fails like [`Self::open`], or if the file cannot be created.
     pub fn open_or_create(path: &Path, format: &DatabaseFormat) -> Result<Self, DatabaseError> {
-        match path.try_exists()? {
-            true => Self::open(path, format),
-            false => Self::create(path, format),
+        if path.try_exists()? {
+            Self::open(path, format)
+        } else {
+            Self::create(path, format)
         }
     }
 
@@ -161,9 +162,10 @@ impl Database {
             Ok(transaction.commit()?)
         })?;
         // The system accepts writes to a deleted file, and drops them when it is closed.
-        match self.is_detached() {
-            true => Err(DatabaseError::Detached),
-            false => Ok(()),
+        if self.is_detached() {
+            Err(DatabaseError::Detached)
+        } else {
+            Ok(())
         }
     }
 

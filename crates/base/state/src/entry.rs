@@ -294,9 +294,10 @@ impl SettingEntry {
             let is_better = !other.is_estimate() || other.expires() < self.expires();
             return (self.is_estimate() && is_better).then_some(other);
         }
-        let (winner, loser) = match other.supersedes(self) {
-            true => (&other, self),
-            false => (self, &other),
+        let (winner, loser) = if other.supersedes(self) {
+            (&other, self)
+        } else {
+            (self, &other)
         };
         let is_unseen = winner.has_seen(loser) == Some(false);
         // A value that was only raised above a deletion must not overtake a later value.

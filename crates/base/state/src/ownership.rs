@@ -44,11 +44,10 @@ pub(crate) fn remedy(root: &Path) -> String {
             );
         }
     };
-    let in_container = match root == Path::new(SYSTEM_DIRECTORY) {
-        true => {
-            " (for a container, put this before it: docker run --rm --volumes-from CONTAINER busybox)"
-        }
-        false => "",
+    let in_container = if root == Path::new(SYSTEM_DIRECTORY) {
+        " (for a container, put this before it: docker run --rm --volumes-from CONTAINER busybox)"
+    } else {
+        ""
     };
     format!("Run this as root, and restart the server: {command}{in_container}")
 }

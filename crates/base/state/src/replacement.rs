@@ -91,9 +91,10 @@ mod tests {
             std::os::unix::fs::symlink(&path, &temporary).unwrap();
             let replacement = FileReplacement::create(temporary.clone(), 0o600).unwrap();
             replacement.file().write_all(b"new").unwrap();
-            match is_committed {
-                true => replacement.commit(&path).unwrap(),
-                false => drop(replacement),
+            if is_committed {
+                replacement.commit(&path).unwrap();
+            } else {
+                drop(replacement);
             }
             assert_eq!(fs::read_to_string(&path).unwrap(), expected);
             assert!(!temporary.is_symlink() && !temporary.exists());

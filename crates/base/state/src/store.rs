@@ -285,15 +285,16 @@ impl SettingsStore {
         let Some(database) = &self.database else {
             return Ok(());
         };
-        let committed = match self.needs_full_write {
-            true => database.commit(
+        let committed = if self.needs_full_write {
+            database.commit(
                 self.to_stored(next, next.entries().map(|entry| &*entry.key)),
                 true,
-            ),
-            false => database.commit(
+            )
+        } else {
+            database.commit(
                 self.to_stored(next, changed.iter().map(|key| &**key)),
                 false,
-            ),
+            )
         };
         committed.map_err(|error| self.fail(&error))?;
         self.needs_full_write = false;
@@ -364,11 +365,10 @@ fn not_stored(path: &Path, error: &DatabaseError, is_loaded: bool) -> Problem {
     };
     let path = path.display().to_string();
     let title = format!("Cannot store the settings in {path}: {error}.");
-    let detail = match is_loaded {
-        true => "The settings stay in effect, but this server refuses changes to them.",
-        false => {
-            "No stored list, rule, record or password applies, and this server refuses changes. The file is kept."
-        }
+    let detail = if is_loaded {
+        "The settings stay in effect, but this server refuses changes to them."
+    } else {
+        "No stored list, rule, record or password applies, and this server refuses changes. The file is kept."
     };
     Problem::new(SETTINGS_NOT_STORED, path, title)
         .with_detail(detail)

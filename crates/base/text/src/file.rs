@@ -66,9 +66,10 @@ pub fn open(path: impl AsRef<Path>) -> io::Result<File> {
 /// Fails like [`read_start`], or with [`ErrorKind::FileTooLarge`] if it has more than `limit` bytes.
 pub fn read_to_limit(source: impl Read, limit: u64) -> io::Result<Vec<u8>> {
     let bytes = read_start(source, limit.saturating_add(1))?;
-    match bytes.len() as u64 > limit {
-        true => Err(too_large(limit)),
-        false => Ok(bytes),
+    if bytes.len() as u64 > limit {
+        Err(too_large(limit))
+    } else {
+        Ok(bytes)
     }
 }
 

@@ -77,8 +77,11 @@ impl TsigKeyring {
 
 impl FromIterator<TsigKey> for TsigKeyring {
     fn from_iter<I: IntoIterator<Item = TsigKey>>(keys: I) -> Self {
-        let keys = keys.into_iter();
-        Self(keys.map(|key| (key.name().clone(), key)).collect())
+        Self(
+            keys.into_iter()
+                .map(|key| (key.name().clone(), key))
+                .collect(),
+        )
     }
 }
 

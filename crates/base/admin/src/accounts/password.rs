@@ -132,9 +132,10 @@ impl Accounts {
         };
         // Only a restore replaces lost settings, and in the console that needs a login.
         let is_unstored = is_first && settings.are_lost().await;
-        match is_unstored {
-            true => settings.update_even_if_unstored(author, decide).await?,
-            false => settings.update(author, decide).await?,
+        if is_unstored {
+            settings.update_even_if_unstored(author, decide).await?;
+        } else {
+            settings.update(author, decide).await?;
         }
         self.apply_settings();
         let client = identity.client();
@@ -221,8 +222,9 @@ fn check_length(password: &str) -> Result<(), UrlParameterError> {
 async fn with_hasher<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let permit = HASHING.acquire().await.ok()?;
     // The thread keeps the permit, because it goes on if the client disconnects.
-    let job = tokio::task::spawn_blocking(move || (work(), permit).0);
-    job.await.ok()
+    tokio::task::spawn_blocking(move || (work(), permit).0)
+        .await
+        .ok()
 }
 
 fn hash(password: &str) -> Option<String> {

@@ -202,11 +202,12 @@ impl FromStr for TokenName {
     fn from_str(text: &str) -> Result<Self, String> {
         let is_allowed =
             |character: char| character.is_alphanumeric() || " ._-".contains(character);
-        match text.chars().count() <= MAX_NAME_CHARACTERS && text.chars().all(is_allowed) {
-            true => Ok(Self(text.to_owned())),
-            false => Err(format!(
+        if text.chars().count() <= MAX_NAME_CHARACTERS && text.chars().all(is_allowed) {
+            Ok(Self(text.to_owned()))
+        } else {
+            Err(format!(
                 "write up to {MAX_NAME_CHARACTERS} letters, digits, spaces, dots, hyphens and underscores"
-            )),
+            ))
         }
     }
 }

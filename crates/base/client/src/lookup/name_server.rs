@@ -105,9 +105,10 @@ async fn query(
         udp: ConnectedSocket { socket, server },
         tokio: TokioRuntimeProvider::new(),
     };
-    let mut name_server = match options.tcp_only {
-        true => NameServerConfig::tcp(server.ip()),
-        false => NameServerConfig::udp_and_tcp(server.ip()),
+    let mut name_server = if options.tcp_only {
+        NameServerConfig::tcp(server.ip())
+    } else {
+        NameServerConfig::udp_and_tcp(server.ip())
     };
     for connection in &mut name_server.connections {
         connection.port = server.port();

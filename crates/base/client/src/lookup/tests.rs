@@ -156,9 +156,12 @@ async fn an_unanswered_aaaa_query_does_not_end_the_search() {
 
 #[tokio::test]
 async fn a_truncated_answer_is_fetched_over_tcp_with_two_servers() {
-    let script = |query: &ReceivedQuery| match query.tcp {
-        true => answer(query),
-        false => ReplyBuilder::to(query).truncated().send(),
+    let script = |query: &ReceivedQuery| {
+        if query.tcp {
+            answer(query)
+        } else {
+            ReplyBuilder::to(query).truncated().send()
+        }
     };
     let servers = [start(script).await, start(script).await];
     let found = resolve("", &servers.each_ref().map(FakeUpstream::addr), "web.test").await;

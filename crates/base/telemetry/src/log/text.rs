@@ -120,7 +120,8 @@ fn key(field: &Field) -> &str {
 /// Appends `text` with its control characters escaped.
 pub fn escape(text: &str, out: &mut String) {
     if text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
-        return out.push_str(text);
+        out.push_str(text);
+        return;
     }
     for character in text.chars() {
         match character {

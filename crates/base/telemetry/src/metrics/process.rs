@@ -103,9 +103,10 @@ impl Collector for ProcessCollector {
             .iter()
             .zip(METRICS)
             .filter_map(|(desc, (name, _, value))| {
-                let kind = match name.ends_with("_total") {
-                    true => MetricType::COUNTER,
-                    false => MetricType::GAUGE,
+                let kind = if name.ends_with("_total") {
+                    MetricType::COUNTER
+                } else {
+                    MetricType::GAUGE
                 };
                 Some(family(desc, kind, value(&stat)?))
             })
