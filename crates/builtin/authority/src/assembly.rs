@@ -464,11 +464,11 @@ impl ZoneAssembler {
             }
             let hidden = BTreeSet::from_iter(hidden);
             for (name, claims) in &claims {
-                match hidden.contains(name) {
-                    true => self
-                        .hidden
-                        .insert(name, claims, &zone.base, zone.origin.plugin),
-                    false => self.hidden.remove(name),
+                if hidden.contains(name) {
+                    self.hidden
+                        .insert(name, claims, &zone.base, zone.origin.plugin);
+                } else {
+                    self.hidden.remove(name);
                 }
             }
         }
@@ -481,9 +481,12 @@ impl ZoneAssembler {
         let mut touched = Vec::new();
         for apex in self.names.feeds.feeds().map(|feed| feed.apex()) {
             let content = self.names.feeds.dynamic_content(apex);
-            let serial = content.and_then(|content| match self.serials.is_transferred(apex) {
-                true => content.serial_base,
-                false => content.serial,
+            let serial = content.and_then(|content| {
+                if self.serials.is_transferred(apex) {
+                    content.serial_base
+                } else {
+                    content.serial
+                }
             });
             if let Some(zone) = self
                 .zones

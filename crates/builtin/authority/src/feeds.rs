@@ -64,14 +64,15 @@ impl LoadingFeedsStage {
         feeds: Vec<Arc<ZoneFeed>>,
         aliases: Vec<(Name, Name)>,
     ) -> Arc<dyn QueryStage> {
-        match feeds.is_empty() {
-            true => zones,
-            false => Arc::new(Self {
+        if feeds.is_empty() {
+            zones
+        } else {
+            Arc::new(Self {
                 zones,
                 served,
                 feeds,
                 aliases,
-            }),
+            })
         }
     }
 
@@ -112,9 +113,10 @@ impl QueryStage for LoadingFeedsStage {
     }
 
     fn answer_simple(&self, simple: &SimpleStageQuery<'_>, out: &mut Vec<u8>) -> SimpleStageResult {
-        match self.feeds.iter().all(|feed| feed.is_loaded()) {
-            true => self.zones.answer_simple(simple, out),
-            false => SimpleStageResult::Fallback,
+        if self.feeds.iter().all(|feed| feed.is_loaded()) {
+            self.zones.answer_simple(simple, out)
+        } else {
+            SimpleStageResult::Fallback
         }
     }
 

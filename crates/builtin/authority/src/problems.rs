@@ -6,9 +6,10 @@ use portolan_tsig::TsigVerifyError;
 /// Returns the label under which problems with a name or zone are reported: the name without its
 /// final dot.
 pub(crate) fn subject(name: &Name) -> String {
-    match name.is_root() {
-        true => name.to_string(),
-        false => name.to_string().trim_end_matches('.').to_owned(),
+    if name.is_root() {
+        name.to_string()
+    } else {
+        name.to_string().trim_end_matches('.').to_owned()
     }
 }
 

@@ -106,12 +106,13 @@ impl JoinScheduler {
 
     /// Sets the addresses of the known hosts, each with whether it was a member recently.
     pub(crate) fn set_hosts(&mut self, hosts: impl IntoIterator<Item = (SocketAddr, bool)>) {
-        let intervals = hosts
-            .into_iter()
-            .map(|(address, is_recent)| match is_recent {
-                true => (address, MIN_RETRY_INTERVAL),
-                false => (address, SLOW_RETRY_INTERVAL),
-            });
+        let intervals = hosts.into_iter().map(|(address, is_recent)| {
+            if is_recent {
+                (address, MIN_RETRY_INTERVAL)
+            } else {
+                (address, SLOW_RETRY_INTERVAL)
+            }
+        });
         self.hosts = intervals.collect();
     }
 

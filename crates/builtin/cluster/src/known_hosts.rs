@@ -290,9 +290,10 @@ impl KnownHost {
     /// Returns whether a live process stands for this absent host. One that has the same name is another
     /// host if both were running at the same time.
     fn is_replaced_by(&self, live: &MemberReplicationStatus) -> bool {
-        let has_overlapped = match self.is_restored {
-            true => live.state == MemberState::Local,
-            false => self.presence == HostPresence::Lost && self.heard_at > live.joined_at,
+        let has_overlapped = if self.is_restored {
+            live.state == MemberState::Local
+        } else {
+            self.presence == HostPresence::Lost && self.heard_at > live.joined_at
         };
         live.address == Some(self.address) || live.id.name() == self.id.name() && !has_overlapped
     }

@@ -263,19 +263,21 @@ pub(crate) struct BrokenLink<'a> {
 
 impl BrokenLink<'_> {
     fn cause(self) -> String {
-        match self.is_outbound {
-            true => format!("This host cannot connect to {}.", self.address),
-            false => format!(
+        if self.is_outbound {
+            format!("This host cannot connect to {}.", self.address)
+        } else {
+            format!(
                 "This host can connect to {}, so the other direction is probably blocked.",
                 self.member
-            ),
+            )
         }
     }
 
     fn remedy(self) -> String {
-        let (host, port) = match self.is_outbound {
-            true => (self.member, self.address.port()),
-            false => ("this host", self.own_port),
+        let (host, port) = if self.is_outbound {
+            (self.member, self.address.port())
+        } else {
+            ("this host", self.own_port)
         };
         format!(
             "On {host}, allow incoming TCP and UDP on port {port}, for example with 'ufw allow \
@@ -286,9 +288,10 @@ impl BrokenLink<'_> {
 }
 
 pub(crate) fn out_of_sync(link: BrokenLink<'_>, is_served: bool) -> Problem {
-    let records = match is_served {
-        true => "Its names are missing or outdated here.",
-        false => "Its names are withdrawn.",
+    let records = if is_served {
+        "Its names are missing or outdated here."
+    } else {
+        "Its names are withdrawn."
     };
     let title = format!(
         "The changes of the cluster member {} do not arrive.",
@@ -454,9 +457,10 @@ pub(crate) fn sensitive_name(member: &MemberId, name: &Name) -> Problem {
     let member = member.name();
     let text = name.to_string();
     let text = text.trim_end_matches('.');
-    let effect = match name.is_wildcard() {
-        true => "This wildcard sets the address of every name below a public suffix.",
-        false => "Clients that detect their proxy automatically take its settings from this name.",
+    let effect = if name.is_wildcard() {
+        "This wildcard sets the address of every name below a public suffix."
+    } else {
+        "Clients that detect their proxy automatically take its settings from this name."
     };
     let title = format!("The cluster member {member} has the sensitive name {text}.");
     problem(SENSITIVE_NAME, member, title)

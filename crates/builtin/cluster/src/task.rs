@@ -453,9 +453,10 @@ impl ClusterTask {
 
     /// Sends our leave notice (`Bye`) to the other members and stops the gossip layer.
     async fn leave(&mut self) {
-        let actions = match self.shared.leaves_for_good.load(Ordering::Acquire) {
-            true => self.replication.leave_permanently(now()),
-            false => self.replication.leave(now()),
+        let actions = if self.shared.leaves_for_good.load(Ordering::Acquire) {
+            self.replication.leave_permanently(now())
+        } else {
+            self.replication.leave(now())
         };
         self.perform(actions).await;
         self.gossip.leave(GOSSIP_LEAVE_TIMEOUT).await;

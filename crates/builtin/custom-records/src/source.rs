@@ -65,9 +65,10 @@ impl CustomRecordSource {
                     publish(&table, update).await;
                 }
                 served.send_replace(version);
-                let reached = match is_open {
-                    true => LoadState::Complete,
-                    false => LoadState::Partial,
+                let reached = if is_open {
+                    LoadState::Complete
+                } else {
+                    LoadState::Partial
                 };
                 reached.announce(&state);
 

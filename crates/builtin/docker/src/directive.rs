@@ -351,9 +351,10 @@ fn read_property(
                 .peek()
                 .is_some_and(|token| token.text == UNTIL_REMOVED);
             docker.is_linger_explicit = !docker.keeps_stopped;
-            docker.linger = match docker.keeps_stopped {
-                true => words.expect().map(|_| DEFAULT_LINGER)?,
-                false => read_linger(words)?,
+            docker.linger = if docker.keeps_stopped {
+                words.expect().map(|_| DEFAULT_LINGER)?
+            } else {
+                read_linger(words)?
             };
         }
         "traefik_labels" => docker.traefik_labels = true,

@@ -82,8 +82,10 @@ impl RunningTask {
     }
 
     pub(crate) async fn batch_within(&mut self, limit: Duration) -> Option<RecordChangeBatch> {
-        let batch = tokio::time::timeout(limit, self.batches.recv());
-        batch.await.ok().flatten()
+        tokio::time::timeout(limit, self.batches.recv())
+            .await
+            .ok()
+            .flatten()
     }
 
     /// Receives the first batch and waits until the task is idle.

@@ -47,9 +47,12 @@ impl FileRecordSink {
 
     /// Records whether a file exists but cannot be parsed.
     pub(crate) fn set_broken(&self, path: &Arc<str>, is_broken: bool) {
-        self.broken.send_if_modified(|broken| match is_broken {
-            true => broken.insert(Arc::clone(path)),
-            false => broken.remove(path),
+        self.broken.send_if_modified(|broken| {
+            if is_broken {
+                broken.insert(Arc::clone(path))
+            } else {
+                broken.remove(path)
+            }
         });
     }
 

@@ -141,9 +141,12 @@ impl K8sGateway {
     /// Returns the name servers of one of the directive's zones, the primary first.
     pub fn servers_of(&self, zone: &Name) -> Vec<Name> {
         let servers = std::iter::once(&self.apex).chain(&self.secondary);
-        let name = |server: &String| match server.ends_with('.') || zone.is_root() {
-            true => Name::from_host(server).ok(),
-            false => Name::from_ascii_or_idn(&format!("{server}.{zone}")).ok(),
+        let name = |server: &String| {
+            if server.ends_with('.') || zone.is_root() {
+                Name::from_host(server).ok()
+            } else {
+                Name::from_ascii_or_idn(&format!("{server}.{zone}")).ok()
+            }
         };
         servers.filter_map(name).collect()
     }

@@ -88,9 +88,10 @@ impl KubernetesHandle {
         SourceLoad {
             subject: format!("the Kubernetes cluster {}", self.cluster).into(),
             kind: SourceKind::Kubernetes,
-            zones: match self.config.publish_only {
-                true => Vec::new(),
-                false => self.config.zones.clone(),
+            zones: if self.config.publish_only {
+                Vec::new()
+            } else {
+                self.config.zones.clone()
             },
             state: self.state.subscribe(),
         }

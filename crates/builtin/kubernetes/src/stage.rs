@@ -71,9 +71,10 @@ impl K8sGatewayQueryStage {
     /// Wraps `zones`, the stage that answers from zones, or returns it unchanged if no
     /// `k8s_gateway` of the server block answers queries.
     pub fn wrap(self, zones: Option<Arc<dyn QueryStage>>) -> Vec<Arc<dyn QueryStage>> {
-        match self.sources.is_empty() {
-            true => zones.into_iter().collect(),
-            false => vec![Arc::new(Self { zones, ..self })],
+        if self.sources.is_empty() {
+            zones.into_iter().collect()
+        } else {
+            vec![Arc::new(Self { zones, ..self })]
         }
     }
 

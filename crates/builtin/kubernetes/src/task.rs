@@ -205,9 +205,10 @@ impl KubernetesTask {
         for kind in ResourceKind::all().filter(|kind| needs & kind.bit() != 0) {
             let watch = |namespace: &str| self.client.watch(kind, namespace, self.requires(kind));
             let namespaces = self.handle.config().namespaces_of(kind);
-            match namespaces.is_empty() {
-                true => watches.push(watch("")),
-                false => watches.extend(namespaces.iter().map(|it| watch(it))),
+            if namespaces.is_empty() {
+                watches.push(watch(""));
+            } else {
+                watches.extend(namespaces.iter().map(|it| watch(it)));
             }
         }
         self.watches = watches;
@@ -263,9 +264,10 @@ impl KubernetesTask {
             // missing.
             all.update(|wanted| {
                 for (source, desired) in changed_desired {
-                    match desired.is_empty() {
-                        true => wanted.by_source.remove(&source),
-                        false => wanted.by_source.insert(source, desired.into()),
+                    if desired.is_empty() {
+                        wanted.by_source.remove(&source)
+                    } else {
+                        wanted.by_source.insert(source, desired.into())
                     };
                 }
             });

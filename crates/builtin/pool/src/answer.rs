@@ -36,14 +36,16 @@ impl PoolAnswer {
             first_tier(targets, &usable, pool.min_up).or_else(|| first_tier(targets, &usable, 1));
         // A host name that does not resolve is like a target that is down.
         let is_all_down = up.is_none() && (!targets.is_empty() || pool.has_hosts());
-        let addresses = match is_all_down {
-            true => self.all_down_addresses(pool, targets, public),
-            false => up.unwrap_or_default(),
+        let addresses = if is_all_down {
+            self.all_down_addresses(pool, targets, public)
+        } else {
+            up.unwrap_or_default()
         };
         let is_first = self.addresses.is_empty() && !self.is_all_down;
-        let short_until = match addresses == self.addresses || is_first {
-            true => self.short_until.filter(|until| now < *until),
-            false => Some(now + Duration::from_secs(pool.ttl.into())),
+        let short_until = if addresses == self.addresses || is_first {
+            self.short_until.filter(|until| now < *until)
+        } else {
+            Some(now + Duration::from_secs(pool.ttl.into()))
         };
         let is_short = short_until.is_some() || targets.iter().any(|it| it.is_in_doubt);
         Self {

@@ -65,9 +65,10 @@ pub(crate) fn target_down(
 pub(crate) fn target_unresolved(pool: &str, host: &HostLookupStatus, error: &str) -> Problem {
     let name = &host.name;
     let title = format!("Cannot resolve the target {name} of {pool}.");
-    let effect = match host.addresses.is_empty() {
-        true => "It is not served.",
-        false => "Its last known addresses stay in the pool.",
+    let effect = if host.addresses.is_empty() {
+        "It is not served."
+    } else {
+        "Its last known addresses stay in the pool."
     };
     problem(TARGET_UNRESOLVED, pool, target_subject(pool, name), title)
         .with_detail(format!("The lookup failed: {error}. {effect}"))

@@ -31,9 +31,10 @@ pub(crate) async fn query_all(
     let began = Instant::now();
     let answer = |server: String, seen: io::Result<IpAddr>| {
         let address = seen.map_err(|error| error.to_string()).and_then(|seen| {
-            let accepted = match seen.is_ipv6() == is_v6 {
-                true => accept(seen, settings, host),
-                false => Err("wrong address family"),
+            let accepted = if seen.is_ipv6() == is_v6 {
+                accept(seen, settings, host)
+            } else {
+                Err("wrong address family")
             };
             accepted.map_err(|why| format!("{seen} {REFUSED}: {why}"))
         });

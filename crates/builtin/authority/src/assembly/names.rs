@@ -64,8 +64,11 @@ impl LocalNameTracker {
             let Ok(name) = Name::from_wire(name) else {
                 return;
             };
-            let aliases = self.aliases.iter();
-            names.extend(aliases.filter_map(|(alias, zone)| rebase(&name, zone, alias)));
+            names.extend(
+                self.aliases
+                    .iter()
+                    .filter_map(|(alias, zone)| rebase(&name, zone, alias)),
+            );
             names.push(name);
         };
         if let Some(before) = &before {

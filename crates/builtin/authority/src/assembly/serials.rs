@@ -119,9 +119,10 @@ impl ZoneSerialAssigner {
         // A member's serial rises by up to 64 with each change. Following the clock at half speed
         // leaves room for that below the serial with which the next start begins.
         let uptime = now.instant.saturating_duration_since(state.started.instant);
-        let reserve = match versions.is_some() && self.secondaries.any_for(apex) {
-            true => u32::try_from(uptime.as_secs() / 2).unwrap_or_default(),
-            false => 0,
+        let reserve = if versions.is_some() && self.secondaries.any_for(apex) {
+            u32::try_from(uptime.as_secs() / 2).unwrap_or_default()
+        } else {
+            0
         };
         let minimum = clock.map(|clock| clock.wrapping_sub(reserve));
         let before = state.assigned.get(apex).map(|entry| entry.serials.serial());
@@ -184,9 +185,10 @@ impl ZoneSerialAssigner {
         if is_kept {
             self.served.record(apex, serial);
         }
-        match is_kept && self.served.are_kept() {
-            true => self.clear_problem(apex),
-            false => self.report_lead(zone, serial, clock),
+        if is_kept && self.served.are_kept() {
+            self.clear_problem(apex);
+        } else {
+            self.report_lead(zone, serial, clock);
         }
         serial
     }

@@ -125,9 +125,10 @@ impl SigningServices {
             is_compact: dnssec.is_compact,
             has_cds: dnssec.has_cds,
             is_shared: !block.transfer.is_empty() || block.is_clustered,
-            max_negative_ttl: match block.has_dynamic_names {
-                true => MAX_NEGATIVE_TTL,
-                false => u32::MAX,
+            max_negative_ttl: if block.has_dynamic_names {
+                MAX_NEGATIVE_TTL
+            } else {
+                u32::MAX
             },
             earliest: self.earliest,
             cache: Arc::clone(&retained.cache),

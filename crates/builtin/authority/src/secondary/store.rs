@@ -232,9 +232,10 @@ fn file_name(apex: &Name) -> String {
         octets.collect()
     };
     let labels: Vec<String> = apex.labels().map(label).collect();
-    match labels.is_empty() {
-        true => "%2e".to_owned(),
-        false => labels.join("."),
+    if labels.is_empty() {
+        "%2e".to_owned()
+    } else {
+        labels.join(".")
     }
 }
 

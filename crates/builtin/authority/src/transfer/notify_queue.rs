@@ -147,9 +147,10 @@ impl NotifyQueue {
             state.due = (!is_taken).then(|| now + retry);
             state.sent = 0;
         }
-        match is_taken {
-            true => NotifyOutcome::Acknowledged,
-            false => NotifyOutcome::Refused,
+        if is_taken {
+            NotifyOutcome::Acknowledged
+        } else {
+            NotifyOutcome::Refused
         }
     }
 

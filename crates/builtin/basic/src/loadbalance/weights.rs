@@ -150,9 +150,10 @@ fn raise_bad_file(reporter: &ProblemReporter, file: &Path, error: &anyhow::Error
         format!("The weights in {file} cannot be loaded."),
     )
     .with_detail("The weights that were read earlier are still in effect.")
-    .with_remedy(match error.is::<std::io::Error>() {
-        true => format!("Make the file readable for the server: {error:#}."),
-        false => format!("Correct {error:#}."),
+    .with_remedy(if error.is::<std::io::Error>() {
+        format!("Make the file readable for the server: {error:#}.")
+    } else {
+        format!("Correct {error:#}.")
     })
     .with_plugin("loadbalance");
     reporter.raise_with(problem, |problem| {

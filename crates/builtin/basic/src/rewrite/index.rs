@@ -96,7 +96,10 @@ impl RewriteIndex {
             NameMatch::Prefix(text) => (&mut self.prefixes, text),
             NameMatch::Suffix(text) => (&mut self.suffixes, text),
             NameMatch::Substring(text) => (&mut self.substrings, text),
-            NameMatch::Pattern(pattern) => return self.patterns.push((position, pattern.clone())),
+            NameMatch::Pattern(pattern) => {
+                self.patterns.push((position, pattern.clone()));
+                return;
+            }
         };
         if !rules.lengths.contains(&text.len()) {
             rules.lengths.push(text.len());

@@ -82,8 +82,10 @@ async fn new_member_is_answered_immediately() {
         .await
         .unwrap();
     let mut buffer = [0; 600];
-    let answer = timeout(Duration::from_secs(1), newcomer.recv_from(&mut buffer));
-    let (length, _) = answer.await.unwrap().unwrap();
+    let (length, _) = timeout(Duration::from_secs(1), newcomer.recv_from(&mut buffer))
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(
         DiscoveryPacket::parse(&buffer[..length]),
         Some(DiscoveryPacket::new(&id, 7_946))

@@ -150,9 +150,10 @@ impl StoredHost {
         KnownHost {
             id: MemberId::new(&self.name, number),
             address: self.address,
-            presence: match self.has_stopped {
-                true => HostPresence::Stopped,
-                false => HostPresence::Lost,
+            presence: if self.has_stopped {
+                HostPresence::Stopped
+            } else {
+                HostPresence::Lost
             },
             absent_for,
             keeps_names_for,

@@ -167,9 +167,10 @@ impl SettingsSender {
                 }
                 () = tokio::time::sleep_until(next_announcement) => {
                     let snapshot = self.settings.snapshot();
-                    let checksums = match announced < ANNOUNCEMENTS_WITHOUT_ESTIMATES {
-                        true => snapshot.checksums_without_estimates(),
-                        false => snapshot.checksums().clone(),
+                    let checksums = if announced < ANNOUNCEMENTS_WITHOUT_ESTIMATES {
+                        snapshot.checksums_without_estimates()
+                    } else {
+                        snapshot.checksums().clone()
                     };
                     announced = announced.saturating_add(1);
                     self.announce(checksums, false).await;

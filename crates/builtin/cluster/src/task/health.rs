@@ -530,9 +530,10 @@ impl ClusterHealth {
         let mut subjects = Vec::new();
         for (id, invalid) in &self.invalid {
             for (reason, records) in &invalid.refusals {
-                let problem = match id == me {
-                    true => problems::records_host_local(*records, reason),
-                    false => problems::records_ignored(id, *records, reason),
+                let problem = if id == me {
+                    problems::records_host_local(*records, reason)
+                } else {
+                    problems::records_ignored(id, *records, reason)
                 };
                 subjects.push(problem.subject.clone());
                 self.raise_ignored(problem, id, *records, reason);

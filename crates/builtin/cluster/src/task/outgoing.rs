@@ -136,9 +136,10 @@ impl ClusterTask {
     /// next batch of those that are repeated periodically.
     pub(super) async fn announce_versions(&mut self, are_new: bool) {
         loop {
-            let versions = match are_new {
-                true => self.shared.versions.take_unannounced(),
-                false => self.shared.versions.next_page(),
+            let versions = if are_new {
+                self.shared.versions.take_unannounced()
+            } else {
+                self.shared.versions.next_page()
             };
             if versions.is_empty() {
                 return;
@@ -198,9 +199,10 @@ async fn send_to_table(to: &TableAttachmentState, changes: &[RemoteRecordChange]
         return;
     }
     let change = |change: &RemoteRecordChange| SourceRecordsUpdate {
-        layer: match is_derived(change.key) {
-            true => to.derived.layer,
-            false => to.written.layer,
+        layer: if is_derived(change.key) {
+            to.derived.layer
+        } else {
+            to.written.layer
         },
         source: RecordSource::Remote {
             member: change.member.shared(),

@@ -226,9 +226,10 @@ fn read_placeholder(text: &str) -> Result<NamePatternPlaceholder, String> {
             let known = PLACEHOLDERS.map(|it| format!("{{{it}}}"));
             let word = format!("{{{}}}", text.trim_start_matches('{'));
             let suggestion = suggestion(&word, known.iter().map(String::as_str));
-            let remedy = match suggestion.is_empty() {
-                true => format!(" ({}, {{label:KEY}})", known.join(", ")),
-                false => suggestion,
+            let remedy = if suggestion.is_empty() {
+                format!(" ({}, {{label:KEY}})", known.join(", "))
+            } else {
+                suggestion
             };
             format!("unknown placeholder '{{{text}}}'{remedy}")
         })

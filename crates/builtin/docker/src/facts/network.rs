@@ -96,9 +96,10 @@ impl ContainerNetworks {
 
     /// Sets the published ports. A container in the host's network needs none to be reachable.
     pub(crate) fn with_ports(self, ports: PublishedPorts) -> Self {
-        match self.networks.contains_key("host") {
-            true => self,
-            false => Self { ports, ..self },
+        if self.networks.contains_key("host") {
+            self
+        } else {
+            Self { ports, ..self }
         }
     }
 
@@ -115,9 +116,10 @@ impl ContainerNetworks {
     /// Returns the addresses at which other hosts reach the container's ports.
     pub(crate) fn ports(&self, lan: &LanNetworks) -> PublishedPorts {
         let own = self.addresses(&[]);
-        match !own.is_empty() && self.networks.values().all(|attachment| lan.has(attachment)) {
-            true => PublishedPorts::Own(own.into()),
-            false => self.ports.clone(),
+        if !own.is_empty() && self.networks.values().all(|attachment| lan.has(attachment)) {
+            PublishedPorts::Own(own.into())
+        } else {
+            self.ports.clone()
         }
     }
 

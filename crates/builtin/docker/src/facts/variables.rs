@@ -114,9 +114,10 @@ fn keys(text: &str) -> Result<Vec<String>, InvalidVirtualHostMap> {
             _ => {}
         }
     }
-    match keys.is_empty() && !text.contains('{') {
-        true => Err(InvalidVirtualHostMap),
-        false => Ok(keys),
+    if keys.is_empty() && !text.contains('{') {
+        Err(InvalidVirtualHostMap)
+    } else {
+        Ok(keys)
     }
 }
 

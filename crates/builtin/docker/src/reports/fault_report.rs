@@ -176,9 +176,10 @@ impl ContainerProblemLogger<'_> {
                 "container has invalid labels of external-dns"
             );
         }
-        let fault = match ignored.are_all_variables() {
-            true => "has variables that cannot be used, ignoring",
-            false => "has labels that cannot be used, ignoring",
+        let fault = if ignored.are_all_variables() {
+            "has variables that cannot be used, ignoring"
+        } else {
+            "has labels that cannot be used, ignoring"
         };
         let message = format!("{kind} {name} {fault}: {}", ignored.descriptions.join("; "));
         self.warn(Some(ignored.count), &message);

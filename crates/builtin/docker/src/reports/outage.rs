@@ -112,9 +112,10 @@ fn diagnose_socket(kind: io::ErrorKind, path: &Path) -> EngineOutageCause {
         (io::ErrorKind::NotFound | io::ErrorKind::NotADirectory, _) => {
             // Only root may look into Podman's directory.
             let has_podman = Path::new(PODMAN_SOCKET).parent().is_some_and(Path::exists);
-            match has_podman && path.ends_with("docker.sock") {
-                true => EngineOutageCause::OnlyPodman,
-                false => EngineOutageCause::NoSocket,
+            if has_podman && path.ends_with("docker.sock") {
+                EngineOutageCause::OnlyPodman
+            } else {
+                EngineOutageCause::NoSocket
             }
         }
         (_, Ok(file)) if !file.file_type().is_socket() => EngineOutageCause::NotASocket,

@@ -48,9 +48,10 @@ pub(crate) fn docker_away(
     cause: EngineOutageCause,
     was_synced: bool,
 ) -> Problem {
-    let effect = match was_synced {
-        true => "The last known records are served, and changes are not seen.",
-        false => "The containers of this engine are unknown, and may have no DNS names.",
+    let effect = if was_synced {
+        "The last known records are served, and changes are not seen."
+    } else {
+        "The containers of this engine are unknown, and may have no DNS names."
     };
     let remedy = match cause {
         EngineOutageCause::NoSocket if was_synced => {
@@ -80,18 +81,16 @@ pub(crate) fn stopped_list_fails(
     error: &EngineError,
     lacks_names: bool,
 ) -> Problem {
-    let effect = match lacks_names {
-        true => {
-            "Running containers have their names, and stopped ones keep those that they had. \
+    let effect = if lacks_names {
+        "Running containers have their names, and stopped ones keep those that they had. \
              Publishers update and delete nothing without the list."
-        }
-        false => "Running containers have their names.",
+    } else {
+        "Running containers have their names."
     };
-    let remedy = match error.is_from_engine() {
-        true => "If the error names a container, remove it with `podman rm` or `docker rm`.",
-        false => {
-            "Check that `docker ps -a` responds, and remove the containers that are not needed."
-        }
+    let remedy = if error.is_from_engine() {
+        "If the error names a container, remove it with `podman rm` or `docker rm`."
+    } else {
+        "Check that `docker ps -a` responds, and remove the containers that are not needed."
     };
     let subject = format!("stopped containers at {endpoint}");
     let title = format!("The stopped containers at {endpoint} cannot be listed.");
@@ -128,9 +127,10 @@ pub(crate) fn remote_engine(endpoint: &EngineEndpoint) -> Problem {
 }
 
 pub(crate) fn swarm_fails(endpoint: &EngineEndpoint, error: &EngineError) -> Problem {
-    let remedy = match error.is_blocked() {
-        true => "Remove 'swarm', or let the proxy pass /services, /tasks and /nodes.",
-        false => "Run `docker node ls` on that host, and check that most managers are reachable.",
+    let remedy = if error.is_blocked() {
+        "Remove 'swarm', or let the proxy pass /services, /tasks and /nodes."
+    } else {
+        "Run `docker node ls` on that host, and check that most managers are reachable."
     };
     let title = format!("Cannot list the Swarm services at {endpoint}.");
     new(SWARM_FAILS, endpoint.to_string(), title)
@@ -267,9 +267,10 @@ fn bad_labels(kind: WorkloadKind, name: &str, faults: &LabelDiagnostics) -> Prob
         zone,
         ..
     } = faults;
-    let what = match ignored.count > 0 && ignored.are_all_variables() {
-        true => "variables",
-        false => "labels",
+    let what = if ignored.count > 0 && ignored.are_all_variables() {
+        "variables"
+    } else {
+        "labels"
     };
     let mut sentences = Vec::new();
     if ignored.count > 0 {

@@ -64,9 +64,10 @@ pub(super) fn decide(
 /// Returns the mark of rows in the table. An explicit `linger` serves them unchanged.
 pub(super) fn mark(hold: Option<Hold>, context: &VerdictContext<'_>) -> Option<HoldReason> {
     let is_marked = |hold: &Hold| hold.is_stored() || !context.config.settings.is_linger_explicit;
-    match context.engine.is_away {
-        true => Some(HoldReason::EngineAway),
-        false => hold.filter(is_marked).map(|hold| hold.reason),
+    if context.engine.is_away {
+        Some(HoldReason::EngineAway)
+    } else {
+        hold.filter(is_marked).map(|hold| hold.reason)
     }
 }
 

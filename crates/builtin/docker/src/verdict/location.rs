@@ -167,9 +167,10 @@ impl HostState {
                     .copied()
                     .filter(|address| self.second.contains(address))
                     .collect();
-                match second.is_empty() {
-                    true => Placement::Usual,
-                    false => Placement::At(second),
+                if second.is_empty() {
+                    Placement::Usual
+                } else {
+                    Placement::At(second)
                 }
             }
             Some(PublishedPorts::At(bound))

@@ -37,9 +37,10 @@ impl TraefikProblemReporter {
     pub(super) fn broken(&self, path: &str, error: &TraefikFileError, has_old_names: bool) {
         self.reporter.clear(BAD_TRAEFIK_ROUTERS, path);
         let problem = Problem::new(BAD_TRAEFIK_FILE, path, format!("{path} cannot be parsed."))
-            .with_detail(match has_old_names {
-                true => "The names that were read from it earlier are still served.",
-                false => "Its names are not served.",
+            .with_detail(if has_old_names {
+                "The names that were read from it earlier are still served."
+            } else {
+                "Its names are not served."
             })
             .with_remedy(format!("Correct the file: {error}."))
             .with_plugin(PLUGIN);

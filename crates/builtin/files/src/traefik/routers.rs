@@ -227,9 +227,10 @@ fn read_yaml(
     // This is only a hint, so it must not fail a file that is close to the limit of complexity.
     let rule_of = |router| document.text(document.value(router, "rule").ok()??);
     for (key, value) in document.entries(root).unwrap_or_default() {
-        let routers = match is_routers_key(key) {
-            true => document.entries(value).unwrap_or_default(),
-            false => vec![(key, value)],
+        let routers = if is_routers_key(key) {
+            document.entries(value).unwrap_or_default()
+        } else {
+            vec![(key, value)]
         };
         for (name, router) in routers {
             if let Some(rule) = rule_of(router) {

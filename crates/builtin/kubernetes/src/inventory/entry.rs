@@ -215,9 +215,10 @@ impl TrackedKubeObject {
         }
         // Each publisher prefers addresses among its own desired records, and chooses the TTLs for
         // `names all`.
-        let (mut records, precedence) = match config.publish_only {
-            true => (self.outcome.names.clone(), PublishPrecedence::Labelled),
-            false => (
+        let (mut records, precedence) = if config.publish_only {
+            (self.outcome.names.clone(), PublishPrecedence::Labelled)
+        } else {
+            (
                 self.visible_names()
                     .map(|it| DesiredRecord {
                         ttl: None,
@@ -225,7 +226,7 @@ impl TrackedKubeObject {
                     })
                     .collect(),
                 PublishPrecedence::Explicit,
-            ),
+            )
         };
         for omission in &self.outcome.omissions {
             if has_grace && omission.reason == SkippedNameReason::NoAddress {

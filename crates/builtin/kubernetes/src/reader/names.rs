@@ -83,9 +83,10 @@ impl ObjectRecordBuilder<'_> {
                 self.too_many();
                 break;
             }
-            match item.contains('.') {
-                true => names.extend(self.name(item)),
-                false => names.extend(self.below(item, &self.config.zones)),
+            if item.contains('.') {
+                names.extend(self.name(item));
+            } else {
+                names.extend(self.below(item, &self.config.zones));
             }
         }
         names
@@ -93,9 +94,12 @@ impl ObjectRecordBuilder<'_> {
 
     /// Prepends `labels` to each of `parents`.
     pub(super) fn below(&mut self, labels: &str, parents: &[Name]) -> Vec<Name> {
-        let name = |parent: &Name| match parent.is_root() {
-            true => self.name(labels),
-            false => self.name(&format!("{labels}.{parent}")),
+        let name = |parent: &Name| {
+            if parent.is_root() {
+                self.name(labels)
+            } else {
+                self.name(&format!("{labels}.{parent}"))
+            }
         };
         parents.iter().filter_map(name).collect()
     }

@@ -30,9 +30,10 @@ impl<'a> ObjectRecordBuilder<'a> {
         };
         if publishes {
             let internal = self.annotated("internal-hostname");
-            match is_headless || class == "ExternalName" {
-                true => names.extend(internal),
-                false => self.add_with_targets(&internal, &[object], &service.cluster_ips),
+            if is_headless || class == "ExternalName" {
+                names.extend(internal);
+            } else {
+                self.add_with_targets(&internal, &[object], &service.cluster_ips);
             }
         }
         names.retain(|name| self.config.covers(name));
@@ -155,8 +156,9 @@ fn relative_name(object: &KubeObject) -> String {
 
 /// Returns the addresses at which a Service is reachable from outside the cluster.
 fn addresses<'o>(object: &'o KubeObject, service: &'o ServiceSpec) -> &'o [Box<str>] {
-    match service.external.is_empty() && *object.class == *"LoadBalancer" {
-        true => &object.status,
-        false => &service.external,
+    if service.external.is_empty() && *object.class == *"LoadBalancer" {
+        &object.status
+    } else {
+        &service.external
     }
 }

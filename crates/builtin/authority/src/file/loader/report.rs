@@ -112,12 +112,11 @@ impl ZoneFileReporter {
             } else {
                 " The log lists more."
             };
-            let remedy = match warnings.iter().any(|it| is_misread_as_root(it)) {
-                true => {
-                    "Name the zone in the Corefile, as in 'file DBFILE example.org'. Without that, \
+            let remedy = if warnings.iter().any(|it| is_misread_as_root(it)) {
+                "Name the zone in the Corefile, as in 'file DBFILE example.org'. Without that, \
                      the file answers for all names."
-                }
-                false => "Correct the zone file; portolan check lists all its warnings.",
+            } else {
+                "Correct the zone file; portolan check lists all its warnings."
             };
             let problem = Problem::new(kind, &*zone, title)
                 .with_detail(format!("{first}.{others}"))

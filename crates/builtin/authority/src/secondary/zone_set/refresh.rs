@@ -516,9 +516,12 @@ impl<'c> ZoneRefreshTask<'c> {
         let file = store.path(self.apex);
         let is_unsaved = self.is_unsaved;
         let confirmed = time_of_day().latest().as_secs();
-        let write = move || match is_unsaved {
-            true => store.save(&zone, confirmed),
-            false => store.confirm(zone.apex(), confirmed),
+        let write = move || {
+            if is_unsaved {
+                store.save(&zone, confirmed)
+            } else {
+                store.confirm(zone.apex(), confirmed)
+            }
         };
         let written = tokio::task::spawn_blocking(write).await;
         self.is_unsaved = !matches!(written, Ok(Ok(())));

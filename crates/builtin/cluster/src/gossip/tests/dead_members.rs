@@ -56,8 +56,10 @@ async fn a_renewal_keeps_members_keys_and_incarnation() {
         }
     }
     let message = Bytes::from_static(b"over TCP");
-    let sent = b.gossip.send(a.gossip.address(), true, message.clone());
-    sent.await.unwrap();
+    b.gossip
+        .send(a.gossip.address(), true, message.clone())
+        .await
+        .unwrap();
     a.expect_within(&GossipEvent::Message(message), PATIENCE)
         .await;
     // `a` still answers probes, so only its leave can remove it.

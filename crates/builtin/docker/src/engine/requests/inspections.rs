@@ -48,9 +48,10 @@ impl ContainerInspectQueue {
             );
         }
         // A request that waits for its turn in the client would use up its timeout there.
-        let limit = match self.client.connection().is_sequential() {
-            true => 1,
-            false => MAX_INSPECTIONS,
+        let limit = if self.client.connection().is_sequential() {
+            1
+        } else {
+            MAX_INSPECTIONS
         };
         // Those in the background leave room for the others, even if they hang.
         while let Some(next) = self.waiting.first_entry()

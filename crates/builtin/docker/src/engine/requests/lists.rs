@@ -59,9 +59,10 @@ impl ContainerListScheduler {
         let with_networks = self.with_networks;
         self.pending = Some(Box::pin(async move {
             let containers = client.list_live().await?;
-            let lan_networks = match with_networks {
-                true => client.lan_networks().await,
-                false => Ok(Vec::new()),
+            let lan_networks = if with_networks {
+                client.lan_networks().await
+            } else {
+                Ok(Vec::new())
             };
             Ok(EngineList {
                 containers,

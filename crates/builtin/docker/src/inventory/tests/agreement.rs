@@ -149,7 +149,8 @@ impl Simulation {
                 };
                 world.apply(&actions);
                 assert_eq!(world.table, before);
-                return self.requests.clear();
+                self.requests.clear();
+                return;
             }
         };
         self.requests.extend(actions.inspect);

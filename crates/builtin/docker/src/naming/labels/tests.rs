@@ -327,9 +327,10 @@ fn container_can_opt_out_of_patterns_and_rules() {
         (("traefik.enable", "true"), chosen, true),
     ] {
         let request = read(&labels([("names", "a.example"), rule, label]), options);
-        let expected = match is_open {
-            true => vec!["a.example.", "r.example.", "app.x."],
-            false => vec!["a.example."],
+        let expected = if is_open {
+            vec!["a.example.", "r.example.", "app.x."]
+        } else {
+            vec!["a.example."]
         };
         assert_eq!(texts(&request.names), expected, "{label:?}");
         assert_eq!(request.problems.count, u64::from(label.1 == "no"));

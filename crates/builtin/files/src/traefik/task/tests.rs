@@ -430,9 +430,9 @@ fn templated(variables: &[&str]) -> String {
 }
 
 fn variables(pairs: &[(&str, &str)]) -> Arc<EnvVariables> {
-    let pairs = pairs.iter();
     Arc::new(
         pairs
+            .iter()
             .map(|&(name, value)| (name.to_owned(), value.to_owned()))
             .collect(),
     )
