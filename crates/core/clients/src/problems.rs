@@ -63,9 +63,9 @@ pub(crate) fn device_missing(names: &BTreeSet<ClientName>) -> Option<Problem> {
     let problem = Problem::new(DEVICE_MISSING, "", title)
         .with_detail(detail)
         .with_remedy(
-            "Look for the device among the clients without a name. If it is there, say on its page \
-         which device it is, and turn off changing addresses in its Wi-Fi settings. Otherwise \
-         name the unknown devices.",
+            "Look for the device among the clients without a name. If it is there, say on its \
+             page which device it is, and turn off changing addresses in its Wi-Fi settings. \
+             Otherwise name the unknown devices.",
         );
     with_clients(problem, names)
 }
@@ -97,12 +97,19 @@ pub(crate) fn router_only() -> Problem {
 }
 
 pub(crate) fn router_relays() -> Problem {
-    Problem::new(ROUTER_RELAYS, "", "Many queries come through the router, and get no device's group or rules.")
-        .with_detail("Usually the router announces itself as the DNS server for IPv6, and passes those queries on.")
-        .with_remedy(
-            "In the router's IPv6 settings, announce this server or no DNS server. If the queries are \
-             from a guest network, give the router a name and a group instead.",
-        )
+    Problem::new(
+        ROUTER_RELAYS,
+        "",
+        "Many queries come through the router, and get no device's group or rules.",
+    )
+    .with_detail(
+        "Usually the router announces itself as the DNS server for IPv6, and passes those \
+             queries on.",
+    )
+    .with_remedy(
+        "In the router's IPv6 settings, announce this server or no DNS server. If the \
+             queries are from a guest network, give the router a name and a group instead.",
+    )
 }
 
 /// Adds the affected clients to a problem. Returns `None` if there are none.

@@ -237,13 +237,12 @@ impl HouseholdIndex {
         client: Option<&ClientIdentity>,
         now: Instant,
     ) -> OfflineState {
-        match !group.offline.is_empty()
-            && client.is_some_and(|client| self.is_unnamed_server(client))
+        if !group.offline.is_empty() && client.is_some_and(|client| self.is_unnamed_server(client))
         {
-            true => self
-                .household
-                .client_state(client, &OfflinePeriods::default(), now),
-            false => self.household.client_state(client, &group.offline, now),
+            self.household
+                .client_state(client, &OfflinePeriods::default(), now)
+        } else {
+            self.household.client_state(client, &group.offline, now)
         }
     }
 

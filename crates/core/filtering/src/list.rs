@@ -125,9 +125,10 @@ impl SharedList {
     /// Returns the name to which blocked queries are attributed, which no other cause has.
     pub(crate) fn name_as_cause(&self) -> Arc<str> {
         let name = self.name();
-        match UnlistedCause::named(&name).is_some() || name.starts_with(ServiceId::PREFIX) {
-            true => format!("{name} (list)").into(),
-            false => name,
+        if UnlistedCause::named(&name).is_some() || name.starts_with(ServiceId::PREFIX) {
+            format!("{name} (list)").into()
+        } else {
+            name
         }
     }
 

@@ -157,11 +157,13 @@ fn read_entries(source: impl Read) -> Result<Vec<(ServiceId, CatalogFileEntry)>,
     }
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
     let file: CatalogFile = serde_json::from_slice(text).map_err(|error| {
-        ListLoadError::NoCatalog(match error.is_eof() {
-            true => "it is empty or cut off".to_owned(),
+        let cause = if error.is_eof() {
+            "it is empty or cut off".to_owned()
+        } else {
             // The message of the parser may quote any amount of the file.
-            false => format!("line {} is not in the format of a catalog", error.line()),
-        })
+            format!("line {} is not in the format of a catalog", error.line())
+        };
+        ListLoadError::NoCatalog(cause)
     })?;
     if file.blocked_services.len() > MAX_SERVICES {
         return Err(ListLoadError::NoCatalog(format!(

@@ -59,8 +59,7 @@ impl AllowedClients {
     /// address.
     pub fn contains(&self, client: IpAddr) -> bool {
         let client = client.to_canonical();
-        let mut ranges = self.ranges.iter();
-        ranges.any(|range| range.contains(&client))
+        self.ranges.iter().any(|range| range.contains(&client))
             || self
                 .neighbors
                 .as_ref()

@@ -54,9 +54,10 @@ impl UpstreamOutage {
         is_looping: bool,
     ) -> Self {
         let [remedy, common_remedy] = [short(address), EACH_UPSTREAM].map(|upstream| {
-            match is_looping && cause.can_depend_on_name() {
-                true => loop_remedy(upstream),
-                false => remedy(upstream, cause),
+            if is_looping && cause.can_depend_on_name() {
+                loop_remedy(upstream)
+            } else {
+                remedy(upstream, cause)
             }
         });
         Self {
@@ -121,18 +122,19 @@ impl UpstreamOutage {
 
 /// Builds the problem report for a zone whose upstreams all fail.
 pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
-    let (title, consequence) = match zone.is_root() {
-        true => (
+    let (title, consequence) = if zone.is_root() {
+        (
             "No upstream answers.".to_owned(),
             "Only local and cached names resolve.",
-        ),
-        false => (
+        )
+    } else {
+        (
             format!(
                 "No upstream answers for {}.",
                 zone.to_string().trim_end_matches('.')
             ),
             "In this zone, only local and cached names resolve.",
-        ),
+        )
     };
 
     let mut by_cause = BTreeMap::<_, Vec<_>>::new();
@@ -233,9 +235,10 @@ pub(crate) fn upstream_unresolved(outage: &UpstreamOutage) -> Problem {
 /// Builds the problem report for a resolv.conf file that is missing, unreadable or empty.
 pub(crate) fn bad_upstream_file(outage: &UpstreamOutage, has_upstreams: bool) -> Problem {
     let title = format!("{} {}.", outage.upstream, outage.symptom);
-    let consequence = match has_upstreams {
-        true => "The upstreams last read from the file are still used",
-        false => "The file supplies no upstreams",
+    let consequence = if has_upstreams {
+        "The upstreams last read from the file are still used"
+    } else {
+        "The file supplies no upstreams"
     };
     new(BAD_UPSTREAM_FILE, &outage.upstream, title)
         .with_detail(format!("{consequence}: {}.", outage.cause))
@@ -299,17 +302,18 @@ pub(crate) fn clients_refused(
     client: IpAddr,
     line: &str,
 ) -> Problem {
-    let (kind, title, detail) = match are_all {
-        true => (
+    let (kind, title, detail) = if are_all {
+        (
             ALL_CLIENTS_REFUSED,
             "The forward directive refused all recent clients.",
             "No query from an allowed client was forwarded recently.",
-        ),
-        false => (
+        )
+    } else {
+        (
             CLIENT_REFUSED,
             "A client was refused.",
             "Allowed clients are not affected.",
-        ),
+        )
     };
     let subject = zones.first().map(Name::to_string).unwrap_or_default();
     new(kind, &subject, title.to_owned())

@@ -298,8 +298,8 @@ impl ForwardStanza {
         let _slot = self.slot()?;
         let upstreams = self.upstreams_for(&question.qname, question.qtype);
         let plan = self.plan(&upstreams, question)?;
-        let race = self.race(question, &upstreams, plan, None, deadline, late);
-        race.await
+        self.race(question, &upstreams, plan, None, deadline, late)
+            .await
     }
 
     /// Plans the first attempt of a query that a UDP worker thread sends upstream itself. Returns
@@ -581,9 +581,10 @@ const MAX_SCOPE: usize = 64;
 /// `block`.
 fn scope(from: &Name, block: &[Name]) -> Vec<Name> {
     let inner = block.iter().filter(|zone| zone.is_within(from));
-    match block.iter().any(|zone| from.is_within(zone)) || inner.clone().next().is_none() {
-        true => vec![from.clone()],
-        false => inner.take(MAX_SCOPE).cloned().collect(),
+    if block.iter().any(|zone| from.is_within(zone)) || inner.clone().next().is_none() {
+        vec![from.clone()]
+    } else {
+        inner.take(MAX_SCOPE).cloned().collect()
     }
 }
 

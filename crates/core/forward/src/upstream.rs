@@ -107,9 +107,10 @@ impl Upstream {
     /// answers all follow from this.
     #[inline]
     pub(crate) fn condition(&self) -> UpstreamCondition {
-        match self.is_settled.load(Ordering::Acquire) {
-            true => UpstreamCondition::Good,
-            false => self.inspect(UpstreamHealth::condition),
+        if self.is_settled.load(Ordering::Acquire) {
+            UpstreamCondition::Good
+        } else {
+            self.inspect(UpstreamHealth::condition)
         }
     }
 

@@ -81,9 +81,12 @@ impl Audience {
         match self {
             Self::All => true,
             Self::Group(name) => name == group,
-            Self::Clients(pattern) => client.is_some_and(|client| match lifts {
-                true => pattern.matches_trusted(client),
-                false => pattern.matches(client),
+            Self::Clients(pattern) => client.is_some_and(|client| {
+                if lifts {
+                    pattern.matches_trusted(client)
+                } else {
+                    pattern.matches(client)
+                }
             }),
         }
     }

@@ -72,11 +72,12 @@ pub fn is_invisible(character: char) -> bool {
 }
 
 fn check_label(text: String) -> Result<String, String> {
-    match text.chars().count() > MAX_LABEL_LENGTH || text.contains(is_invisible) {
-        true => Err(format!(
+    if text.chars().count() > MAX_LABEL_LENGTH || text.contains(is_invisible) {
+        Err(format!(
             "write a name of one line with at most {MAX_LABEL_LENGTH} characters"
-        )),
-        false => Ok(text),
+        ))
+    } else {
+        Ok(text)
     }
 }
 
@@ -120,11 +121,12 @@ impl Client {
     }
 
     pub(crate) fn check(&self) -> Result<(), String> {
-        match self.ids.len() > MAX_IDS {
-            true => Err(format!(
+        if self.ids.len() > MAX_IDS {
+            Err(format!(
                 "a client can have {MAX_IDS} IDs: use a range of addresses"
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }

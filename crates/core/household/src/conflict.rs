@@ -117,15 +117,16 @@ impl fmt::Display for Conflict {
                     f,
                     "Both {winner} and {name} were given the ID {id}. It belongs to {winner}."
                 )?;
-                match ids.is_empty() {
-                    true => write!(
+                if ids.is_empty() {
+                    write!(
                         f,
                         " The client {name}, which was in the group {group}, is gone."
-                    ),
-                    false => write!(
+                    )
+                } else {
+                    write!(
                         f,
                         " The client {name} in the group {group} keeps its other IDs."
-                    ),
+                    )
                 }
             }
             ConflictKind::InvalidList(name) => {

@@ -119,11 +119,13 @@ impl OfflineException {
     /// device may have chosen gives no extra time.
     #[inline]
     pub fn selects(&self, client: &ClientIdentity) -> bool {
-        self.pattern()
-            .is_some_and(|pattern| match self.is_offline() {
-                true => pattern.matches(client),
-                false => pattern.matches_trusted(client),
-            })
+        self.pattern().is_some_and(|pattern| {
+            if self.is_offline() {
+                pattern.matches(client)
+            } else {
+                pattern.matches_trusted(client)
+            }
+        })
     }
 }
 

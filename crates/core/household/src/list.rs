@@ -99,9 +99,10 @@ impl List {
         };
         let named = names(&value.groups)?;
         let exceptions = names(&value.except_groups)?;
-        let (groups, remaining_groups) = match exceptions.is_empty() && !named.is_empty() {
-            true => (GroupSelection::Only(named), BTreeSet::new()),
-            false => (GroupSelection::AllExcept(exceptions), named),
+        let (groups, remaining_groups) = if exceptions.is_empty() && !named.is_empty() {
+            (GroupSelection::Only(named), BTreeSet::new())
+        } else {
+            (GroupSelection::AllExcept(exceptions), named)
         };
         Ok(Self {
             name: name.to_owned(),
@@ -150,11 +151,10 @@ impl List {
     ///
     /// Fails with a message if it does not.
     pub fn check(&self) -> Result<(), String> {
-        match self.encode().len() > MAX_VALUE_BYTES {
-            true => Err(
-                "the URL of the list and the names of its groups are too long together".to_owned(),
-            ),
-            false => Ok(()),
+        if self.encode().len() > MAX_VALUE_BYTES {
+            Err("the URL of the list and the names of its groups are too long together".to_owned())
+        } else {
+            Ok(())
         }
     }
 
@@ -230,9 +230,10 @@ impl GroupSelection {
     pub(crate) fn set(&mut self, group: ClientName, is_selected: bool) {
         let is_named = is_selected == matches!(self, Self::Only(_));
         let (Self::AllExcept(names) | Self::Only(names)) = self;
-        match is_named {
-            true => names.insert(group),
-            false => names.remove(&group),
+        if is_named {
+            names.insert(group)
+        } else {
+            names.remove(&group)
         };
     }
 }

@@ -122,8 +122,11 @@ impl OfflinePeriods {
     /// Returns the state of the group at a time.
     #[inline]
     pub fn state(&self, now: Instant) -> OfflineState {
-        let mut periods = self.0.iter();
-        match periods.find(|period| period.end.is_none_or(|end| now < end)) {
+        match self
+            .0
+            .iter()
+            .find(|period| period.end.is_none_or(|end| now < end))
+        {
             None => OfflineState::default(),
             Some(period) if now < period.start => OfflineState {
                 is_offline: false,

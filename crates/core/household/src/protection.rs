@@ -41,9 +41,12 @@ impl Household {
             .lists
             .iter()
             .filter(|list| group.filtering && list.applies_to(name))
-            .map(|list| match list.is_allowlist {
-                true => GroupSetting::Allowlist(list.name.clone()),
-                false => GroupSetting::Blocklist(list.name.clone()),
+            .map(|list| {
+                if list.is_allowlist {
+                    GroupSetting::Allowlist(list.name.clone())
+                } else {
+                    GroupSetting::Blocklist(list.name.clone())
+                }
             });
         let rules = self
             .rules

@@ -165,9 +165,10 @@ impl Dice {
             18 => _ = draft.bring_client_online(&self.client(group))?,
             19 => _ = draft.give_client_time(&self.client(group), hour)?,
             14 | 15 => {
-                let value = match flag {
-                    true => Rdata::Cname(self.site()),
-                    false => Rdata::A([192, 0, 2, self.0.random()].into()),
+                let value = if flag {
+                    Rdata::Cname(self.site())
+                } else {
+                    Rdata::A([192, 0, 2, self.0.random()].into())
                 };
                 let name = self.site();
                 let rtype = value.rtype();

@@ -165,9 +165,10 @@ impl fmt::Display for Schedule {
             .filter(|&day| is_included(day) && !is_included(day + 6))
             .map(|first| {
                 let last = (first..).find(|day| !is_included(day + 1)).unwrap_or(first);
-                match last == first {
-                    true => format!("{:.3}", DAYS[first]),
-                    false => format!("{:.3}-{:.3}", DAYS[first], DAYS[last % 7]),
+                if last == first {
+                    format!("{:.3}", DAYS[first])
+                } else {
+                    format!("{:.3}-{:.3}", DAYS[first], DAYS[last % 7])
                 }
             })
             .collect::<Vec<_>>()
@@ -191,9 +192,10 @@ pub(crate) fn check_count(
     subject: &str,
     plural: &str,
 ) -> Result<(), String> {
-    match schedules.len() > MAX_SCHEDULES {
-        true => Err(format!("{subject} {MAX_SCHEDULES} {plural}: join some")),
-        false => Ok(()),
+    if schedules.len() > MAX_SCHEDULES {
+        Err(format!("{subject} {MAX_SCHEDULES} {plural}: join some"))
+    } else {
+        Ok(())
     }
 }
 

@@ -58,11 +58,12 @@ impl FromStr for ServiceId {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let is_allowed = |it: u8| it.is_ascii_alphanumeric() || matches!(it, b'_' | b'-' | b'.');
-        match (1..=MAX_LABEL).contains(&text.len()) && text.bytes().all(is_allowed) {
-            true => Ok(Self(text.to_ascii_lowercase().into())),
-            false => Err(format!(
+        if (1..=MAX_LABEL).contains(&text.len()) && text.bytes().all(is_allowed) {
+            Ok(Self(text.to_ascii_lowercase().into()))
+        } else {
+            Err(format!(
                 "write the ID of a service with at most {MAX_LABEL} letters, digits, underscores, hyphens and dots, as in service:youtube"
-            )),
+            ))
         }
     }
 }

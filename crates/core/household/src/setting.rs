@@ -391,8 +391,9 @@ pub(crate) fn to_json(value: &impl Serialize) -> String {
 }
 
 pub(crate) fn one_line(text: &str) -> Result<&str, String> {
-    match text.contains(char::is_control) {
-        true => Err("the text must be one line without control characters".to_owned()),
-        false => Ok(text),
+    if text.contains(char::is_control) {
+        Err("the text must be one line without control characters".to_owned())
+    } else {
+        Ok(text)
     }
 }

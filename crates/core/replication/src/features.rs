@@ -145,9 +145,10 @@ impl ProtocolFeatures {
                 row = row.standby();
             }
         }
-        match !self.checks && row.is_down() {
-            true => row.unmarked(),
-            false => row,
+        if !self.checks && row.is_down() {
+            row.unmarked()
+        } else {
+            row
         }
     }
 }

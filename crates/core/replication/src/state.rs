@@ -181,9 +181,10 @@ impl ReplicationState {
         for LocalRecordChange { key, origin, rows } in changes {
             let mut refused = BTreeMap::new();
             let rows = serve::retain_valid(rows, &[], &mut refused);
-            match refused.is_empty() {
-                true => self.own_refusals.remove(&key),
-                false => self.own_refusals.insert(key, refused.clone()),
+            if refused.is_empty() {
+                self.own_refusals.remove(&key)
+            } else {
+                self.own_refusals.insert(key, refused.clone())
             };
             serve::report_refused(&self.me, refused, &mut actions);
             let text = origin.as_str();

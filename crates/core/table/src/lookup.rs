@@ -170,9 +170,10 @@ impl TableSnapshot {
         if view.wildcard_depth == WildcardDepth::One {
             return run;
         }
-        let (nearest, run) = match run.is_empty() {
-            true => self.nearest_existing(layer, parent),
-            false => (parent, run),
+        let (nearest, run) = if run.is_empty() {
+            self.nearest_existing(layer, parent)
+        } else {
+            (parent, run)
         };
         let above = wire::ancestors(nearest).take_while(may_match);
         std::iter::once(run)

@@ -168,9 +168,10 @@ impl RecordRow {
     /// record that is on standby or down itself stays so.
     #[must_use]
     pub fn held(self, reason: HoldReason) -> Self {
-        let flags = match self.is_standby() {
-            true => self.ttl & (STANDBY | DOWN | HELD),
-            false => STANDBY | HELD,
+        let flags = if self.is_standby() {
+            self.ttl & (STANDBY | DOWN | HELD)
+        } else {
+            STANDBY | HELD
         };
         let ttl = seconds(self.ttl).min(HELD_TTL) | flags | (reason as u32) << REASON_SHIFT;
         Self { ttl, ..self }

@@ -43,9 +43,10 @@ impl ZoneDiff {
             let is = sets(is);
             push_missing(&owner, &was, &is, &mut difference.removed);
             push_missing(&owner, &is, &was, &mut difference.added);
-            match difference.removed.len() + difference.added.len() > max_records {
-                true => ControlFlow::Break(()),
-                false => ControlFlow::Continue(()),
+            if difference.removed.len() + difference.added.len() > max_records {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
             }
         });
         for records in [&mut difference.removed, &mut difference.added] {

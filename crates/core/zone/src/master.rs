@@ -204,7 +204,8 @@ impl ParsedZone {
                 ZoneWarningKind::UnusableDigest(owner, rtype, length.found, length.expected)
             }
         } else {
-            return self.records.push(record);
+            self.records.push(record);
+            return;
         };
         self.warn(Some(position), kind);
     }

@@ -178,9 +178,10 @@ impl MergedZone {
         claims: &OverlayRrsets,
     ) -> OtherRrsets {
         let is_apex = key.octets().is_empty();
-        match self.base.has_cuts() && is_below_cut(self.base.tree(), key) {
-            true => merge(own, &OverlayRrsets::default(), is_apex),
-            false => merge(own, claims, is_apex),
+        if self.base.has_cuts() && is_below_cut(self.base.tree(), key) {
+            merge(own, &OverlayRrsets::default(), is_apex)
+        } else {
+            merge(own, claims, is_apex)
         }
     }
 

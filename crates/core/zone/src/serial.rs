@@ -99,9 +99,10 @@ impl SoaSerialAllocator {
     /// `serial`. That serial is kept if it is newer than all conflicting ones. Returns the
     /// resulting serial.
     pub fn adopt(&mut self, content: u64, serial: u32) -> u32 {
-        let known = match content == self.content {
-            true => self.serial,
-            false => self.highest,
+        let known = if content == self.content {
+            self.serial
+        } else {
+            self.highest
         };
         if !is_newer(serial, known) {
             return self.change(content, serial);
@@ -213,9 +214,10 @@ pub fn is_newer(serial: u32, other: u32) -> bool {
 
 /// Returns the later of two serials.
 pub fn newest(serial: u32, other: u32) -> u32 {
-    match is_newer(serial, other) {
-        true => serial,
-        false => other,
+    if is_newer(serial, other) {
+        serial
+    } else {
+        other
     }
 }
 

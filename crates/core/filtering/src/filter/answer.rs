@@ -104,9 +104,10 @@ impl<'a> ClientFilter<'a> {
                 protecting.get_or_insert(directive);
             }
         }
-        Some(match address.is_unspecified() {
-            true => AnswerFinding::FilteringUpstream(address, protecting?),
-            false => AnswerFinding::Rebinding(address, protecting?),
+        Some(if address.is_unspecified() {
+            AnswerFinding::FilteringUpstream(address, protecting?)
+        } else {
+            AnswerFinding::Rebinding(address, protecting?)
         })
     }
 }

@@ -217,9 +217,10 @@ impl<'a> ClientFilter<'a> {
         if !is_cancelled {
             let verdict = RuleVerdict {
                 origin: RuleOrigin::List(used.list, rule.id),
-                strength: match used.is_allowlist {
-                    true => RuleStrength::Allowlist,
-                    false => RuleStrength::Blocklist(rule.rank),
+                strength: if used.is_allowlist {
+                    RuleStrength::Allowlist
+                } else {
+                    RuleStrength::Blocklist(rule.rank)
                 },
                 response: used.directive.response,
                 types: rule.types,

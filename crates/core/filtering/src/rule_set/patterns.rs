@@ -125,8 +125,12 @@ impl PatternSet {
 
 impl PatternEffect {
     fn apply(&self, name: &CheckedName<'_>, visit: &mut impl FnMut(RuleMatch)) {
-        let mut spared = self.conditions.except_domains.iter();
-        if !spared.any(|domain| name.suffixes().any(|suffix| suffix == domain.as_wire())) {
+        if !self
+            .conditions
+            .except_domains
+            .iter()
+            .any(|domain| name.suffixes().any(|suffix| suffix == domain.as_wire()))
+        {
             visit(RuleMatch {
                 id: self.id,
                 rank: self.rank,

@@ -151,9 +151,10 @@ impl UpstreamFetcher {
             Some(ServeStaleMode::Verify { timeout }) if !timeout.is_zero() => timeout,
             _ => VERIFY_TIMEOUT,
         };
-        match self.forwarding_state(question).is_resolvable {
-            true => timeout,
-            false => timeout.min(OUTAGE_VERIFY_TIMEOUT),
+        if self.forwarding_state(question).is_resolvable {
+            timeout
+        } else {
+            timeout.min(OUTAGE_VERIFY_TIMEOUT)
         }
     }
 

@@ -13,16 +13,17 @@ use crate::upstream::health::UpstreamCondition;
 impl Resolver {
     /// Returns whether the `forward` directives for all names work, or `None` if there are none.
     pub fn resolves_all_names(&self) -> Option<bool> {
-        let chain = self.default_chain().into_iter();
-        chain.rfold(None, |next_works, stanza| {
-            let passes_denials =
-                stanza.config.next_on_nodata || stanza.config.next.contains(&Rcode::NXDOMAIN);
-            Some(match (stanza.works(), next_works) {
-                (true, Some(false)) => !passes_denials,
-                (false, Some(true)) => stanza.passes_its_errors_on(),
-                (works, _) => works,
+        self.default_chain()
+            .into_iter()
+            .rfold(None, |next_works, stanza| {
+                let passes_denials =
+                    stanza.config.next_on_nodata || stanza.config.next.contains(&Rcode::NXDOMAIN);
+                Some(match (stanza.works(), next_works) {
+                    (true, Some(false)) => !passes_denials,
+                    (false, Some(true)) => stanza.passes_its_errors_on(),
+                    (works, _) => works,
+                })
             })
-        })
     }
 
     /// Probes the upstreams for all names, so that their state is known without any client.

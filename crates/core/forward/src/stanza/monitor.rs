@@ -244,9 +244,10 @@ impl UpstreamProblemMonitor {
             .active()
             .iter()
             .any(|it| it.problem.kind == all);
-        match is_raised {
-            true => self.reporter.replace_with(all, of_kind(all), |_| {}),
-            false => self.reporter.replace(all, of_kind(all)),
+        if is_raised {
+            self.reporter.replace_with(all, of_kind(all), |_| {});
+        } else {
+            self.reporter.replace(all, of_kind(all));
         }
         self.reporter.replace_with(stray, of_kind(stray), |_| {});
         verdict.is_some_and(|(_, are_all)| are_all)

@@ -181,11 +181,12 @@ impl UpstreamHost {
             self.addrs = found;
         }
         self.error = error;
-        let delay = match self.addrs.is_empty() {
-            true => self.backoff.next(rand::random()),
-            false => ttl.map_or(MAX_LOOKUP_INTERVAL, |ttl| {
+        let delay = if self.addrs.is_empty() {
+            self.backoff.next(rand::random())
+        } else {
+            ttl.map_or(MAX_LOOKUP_INTERVAL, |ttl| {
                 ttl.clamp(MIN_LOOKUP_INTERVAL, MAX_LOOKUP_INTERVAL)
-            }),
+            })
         };
         self.due = Instant::now() + delay;
     }

@@ -188,9 +188,10 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
                         self.continue_late(attempts.running);
                         break;
                     }
-                    match wake >= limit {
-                        true => self.move_on(&mut attempts),
-                        false => self.on_timer(&mut attempts),
+                    if wake >= limit {
+                        self.move_on(&mut attempts);
+                    } else {
+                        self.on_timer(&mut attempts);
                     }
                     None
                 }

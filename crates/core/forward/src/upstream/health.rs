@@ -218,9 +218,10 @@ impl UpstreamHealth {
             self.probes.answered();
             return self.failed(&cause, None, query.at, now);
         }
-        match self.rules.is_strict && rcode == Rcode::SERVFAIL {
-            true => self.probes.query_failed(now),
-            false => self.probes.answered(),
+        if self.rules.is_strict && rcode == Rcode::SERVFAIL {
+            self.probes.query_failed(now);
+        } else {
+            self.probes.answered();
         }
         // A router without upstreams of its own refuses the addresses that it has not leased.
         if rcode == Rcode::REFUSED && is_reverse(query.qname.as_wire()) {
@@ -528,9 +529,10 @@ impl FailureStreak {
     /// Records that the upstream is at fault, and not the names. Its test failed after `elapsed`.
     fn confirm(&mut self, cause: &ExchangeErrorKind, elapsed: Duration) {
         self.cause = cause.clone();
-        self.finding = Some(match cause.is_error_response() && elapsed < SLOW_ERROR {
-            true => UpstreamCondition::Rejecting,
-            false => UpstreamCondition::Stalling,
+        self.finding = Some(if cause.is_error_response() && elapsed < SLOW_ERROR {
+            UpstreamCondition::Rejecting
+        } else {
+            UpstreamCondition::Stalling
         });
     }
 

@@ -88,9 +88,10 @@ impl Upstream {
 
     /// Returns the smoothed round-trip time over UDP, or over an encrypted connection.
     pub(crate) fn round_trip(&self) -> Option<Duration> {
-        let transport = match self.target().is_encrypted() {
-            true => Transport::Tcp,
-            false => Transport::Udp,
+        let transport = if self.target().is_encrypted() {
+            Transport::Tcp
+        } else {
+            Transport::Udp
         };
         self.transports
             .round_trip(transport)

@@ -65,9 +65,10 @@ impl Upstream {
 
     /// Returns the question for a label below the forwarded zone, or for the root below `example.com`.
     fn unused_name(&self, label: &str) -> Question {
-        let zone = match self.settings.health.is_for_root {
-            true => name("example.com."),
-            false => self.settings.zone_question.qname.to_name(),
+        let zone = if self.settings.health.is_for_root {
+            name("example.com.")
+        } else {
+            self.settings.zone_question.qname.to_name()
         };
         let name = format!("{label}.{zone}").parse().unwrap_or(zone);
         Question::new(&name, Rtype::NS, Class::IN)

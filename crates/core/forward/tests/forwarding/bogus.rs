@@ -142,9 +142,12 @@ async fn a_verdict_on_a_prefetch_replaces_the_entry() {
 
 #[tokio::test(start_paused = true)]
 async fn verdicts_do_not_count_against_the_upstream() {
-    let validator = FakeUpstream::start(|query| match query.is_probe() {
-        true => ReplyBuilder::to(query).send(),
-        false => bogus(query),
+    let validator = FakeUpstream::start(|query| {
+        if query.is_probe() {
+            ReplyBuilder::to(query).send()
+        } else {
+            bogus(query)
+        }
     })
     .await
     .unwrap();
@@ -189,9 +192,9 @@ async fn answering() -> FakeUpstream {
 
 async fn slow(millis: u64, reply: fn(&ReceivedQuery) -> UpstreamAction) -> FakeUpstream {
     let delay = Duration::from_millis(millis);
-    let upstream =
-        FakeUpstream::start(move |query| UpstreamAction::After(delay, Box::new(reply(query))));
-    upstream.await.unwrap()
+    FakeUpstream::start(move |query| UpstreamAction::After(delay, Box::new(reply(query))))
+        .await
+        .unwrap()
 }
 
 /// Starts a validator that answers its first query with `ttl`, and rejects all others.

@@ -138,9 +138,12 @@ impl<'a> Site<'a> {
     ) -> Self {
         let has_fault = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&has_fault);
-        let first = scripted(move |query| match flag.load(Ordering::Relaxed) {
-            true => respond(fault, query),
-            false => address(query),
+        let first = scripted(move |query| {
+            if flag.load(Ordering::Relaxed) {
+                respond(fault, query)
+            } else {
+                address(query)
+            }
         })
         .await;
         let backup = scripted(|query| after(15, address(query))).await;

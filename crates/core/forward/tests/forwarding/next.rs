@@ -76,9 +76,9 @@ async fn a_special_name_passes_a_stanza_that_does_not_forward_it() {
 
 /// Starts an upstream whose responses have no answer.
 async fn negative(rcode: Rcode) -> FakeUpstream {
-    let upstream =
-        FakeUpstream::start(move |query| ReplyBuilder::to(query).rcode(rcode).soa(60, 60).send());
-    upstream.await.unwrap()
+    FakeUpstream::start(move |query| ReplyBuilder::to(query).rcode(rcode).soa(60, 60).send())
+        .await
+        .unwrap()
 }
 
 fn pass_on(config: &mut ForwardConfig) {

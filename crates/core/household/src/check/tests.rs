@@ -302,9 +302,12 @@ async fn of_a_change_and_a_removal_of_one_group_the_later_applies_in_full() {
                 filtering: Some(false),
                 ..GroupChange::default()
             };
-            let changed = member.change(|draft| match removes {
-                true => draft.remove_group(name("kids")).map(drop),
-                false => draft.set_group(name("kids"), options),
+            let changed = member.change(|draft| {
+                if removes {
+                    draft.remove_group(name("kids")).map(drop)
+                } else {
+                    draft.set_group(name("kids"), options)
+                }
             });
             changed.await.unwrap();
         }

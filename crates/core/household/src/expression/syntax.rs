@@ -48,9 +48,10 @@ impl ExpressionSyntax {
                 let name = Name::from_host(&text)
                     .ok()
                     .filter(|name| !name.is_wildcard() && dotted(name) == text)?;
-                Some(match is_label_start(start) {
-                    true => NamePattern::Subdomains(name),
-                    false => NamePattern::Exact(name),
+                Some(if is_label_start(start) {
+                    NamePattern::Subdomains(name)
+                } else {
+                    NamePattern::Exact(name)
                 })
             }
             _ => None,

@@ -180,9 +180,10 @@ impl ReplicationState {
                 .min()?;
             Some((
                 *job,
-                match *id == self.me {
-                    true => PublishJobLeader::ThisMember,
-                    false => PublishJobLeader::OtherMember(id.name().to_owned()),
+                if *id == self.me {
+                    PublishJobLeader::ThisMember
+                } else {
+                    PublishJobLeader::OtherMember(id.name().to_owned())
                 },
             ))
         };

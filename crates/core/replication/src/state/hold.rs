@@ -189,16 +189,18 @@ impl RecordHold {
     fn record(&mut self, response: HostResponse) {
         self.has_responded |= response != HostResponse::Silent;
         self.has_ended |= response == HostResponse::Refused;
-        self.misses = match self.has_ended && response != HostResponse::Silent {
-            true => 0,
-            false => self.misses + 1,
+        self.misses = if self.has_ended && response != HostResponse::Silent {
+            0
+        } else {
+            self.misses + 1
         };
     }
 
     fn is_over(&self) -> bool {
-        let limit = match self.has_responded {
-            true => MAX_MISSES,
-            false => MAX_FIRST_MISSES,
+        let limit = if self.has_responded {
+            MAX_MISSES
+        } else {
+            MAX_FIRST_MISSES
         };
         self.misses >= limit
     }

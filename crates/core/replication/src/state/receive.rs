@@ -87,9 +87,10 @@ impl ReplicationState {
             }
             return;
         }
-        let delay = match delta.epoch > member.set.stamp().epoch {
-            true => RecordPullDelay::Short,
-            false => RecordPullDelay::Long,
+        let delay = if delta.epoch > member.set.stamp().epoch {
+            RecordPullDelay::Short
+        } else {
+            RecordPullDelay::Long
         };
         match member.set.apply_delta(delta, &self.rules) {
             RecordSetUpdateOutcome::Old => return,

@@ -44,12 +44,12 @@ pub(super) fn valid_rows(source: &SourceRecords, zones: &[Name]) -> Vec<RecordRo
 
 /// Returns a member's rows in the form in which they are in the table.
 pub(super) fn as_served(member: &RemoteMember, rows: Vec<RecordRow>) -> Vec<RecordRow> {
-    match member.is_held {
-        true => rows
-            .into_iter()
+    if member.is_held {
+        rows.into_iter()
             .map(|row| row.held(HoldReason::MemberDown))
-            .collect(),
-        false => rows,
+            .collect()
+    } else {
+        rows
     }
 }
 

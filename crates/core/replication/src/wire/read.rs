@@ -340,9 +340,10 @@ impl<'a> WireReader<'a> {
     /// Reads the length prefix of the newer message kinds and checks it against the remaining
     /// input.
     fn length(&mut self) -> Result<(), WireError> {
-        match self.count(1, usize::MAX)? == self.rest.len() {
-            true => Ok(()),
-            false => Err(WireError::Trailing),
+        if self.count(1, usize::MAX)? == self.rest.len() {
+            Ok(())
+        } else {
+            Err(WireError::Trailing)
         }
     }
 
@@ -401,9 +402,10 @@ impl<'a> WireReader<'a> {
             offers: offers.into_iter().collect(),
             wanted: Arc::new(wanted),
         };
-        match desired_set.kind(ProtocolFeatures::OURS) == kind {
-            true => Ok(desired_set),
-            false => Err(WireError::Kind),
+        if desired_set.kind(ProtocolFeatures::OURS) == kind {
+            Ok(desired_set)
+        } else {
+            Err(WireError::Kind)
         }
     }
 
@@ -505,9 +507,10 @@ impl<'a> WireReader<'a> {
 
     fn held_set(&mut self) -> Result<HeldRecordSet, WireError> {
         self.length()?;
-        let ip = match self.flag()? {
-            false => IpAddr::from(self.array::<4>()?),
-            true => IpAddr::from(self.array::<16>()?),
+        let ip = if self.flag()? {
+            IpAddr::from(self.array::<16>()?)
+        } else {
+            IpAddr::from(self.array::<4>()?)
         };
         Ok(HeldRecordSet {
             address: SocketAddr::new(ip, u16::from_be_bytes(self.array()?)),

@@ -218,9 +218,10 @@ impl AntiEntropyDigestBuilder {
     /// Adds an entry. Returns `false` if it does not fit.
     pub(crate) fn push(&mut self, entry: &AntiEntropyDigestEntry) -> bool {
         let mut owner = Vec::new();
-        match self.is_short {
-            true => owner.extend(entry.owner.short()),
-            false => write_member(&mut owner, &entry.owner),
+        if self.is_short {
+            owner.extend(entry.owner.short());
+        } else {
+            write_member(&mut owner, &entry.owner);
         }
         self.push_encoded(&owner, entry.stamp, entry.beat)
     }
@@ -247,9 +248,10 @@ impl AntiEntropyDigestBuilder {
         let mut out = self.head;
         write_count(&mut out, self.count);
         out.extend_from_slice(&self.body);
-        match self.is_short {
-            true => with_length(kind::SHORT_DIGEST, &out).into(),
-            false => [start(kind::DIGEST), out].concat().into(),
+        if self.is_short {
+            with_length(kind::SHORT_DIGEST, &out).into()
+        } else {
+            [start(kind::DIGEST), out].concat().into()
         }
     }
 }

@@ -33,8 +33,9 @@ impl AccessRules {
             // A block may have 100,000 zones, which share one copy.
             let mut copies = HashMap::default();
             let strip = |(zone, block): Route<'_>| {
-                let copy = copies.entry(Arc::as_ptr(block));
-                let copy = copy.or_insert_with(|| Arc::new(block.access_rules_only()));
+                let copy = copies
+                    .entry(Arc::as_ptr(block))
+                    .or_insert_with(|| Arc::new(block.access_rules_only()));
                 (zone.clone(), Arc::clone(copy))
             };
             let routes = ZoneRoutes::new(routes.iter().map(strip));
@@ -84,12 +85,9 @@ impl AccessRules {
             return Some(response);
         }
         reply.flags.0 &= !Flags::AUTHENTIC_DATA;
-        let question = [
-            qname.as_wire(),
-            &qtype.0.to_be_bytes(),
-            &qclass.0.to_be_bytes(),
-        ]
-        .concat();
+        let mut question = qname.as_wire().to_vec();
+        question.extend(qtype.0.to_be_bytes());
+        question.extend(qclass.0.to_be_bytes());
         reply.to_message(&question)
     }
 
@@ -134,13 +132,14 @@ fn cut_chain(reply: &mut DecodedReply, qname: &Name, permits: impl Fn(&Name) -> 
         }
         if !permits(&target) {
             reply.rcode = Rcode::NOERROR;
-            return reply.records.retain(|record| {
+            reply.records.retain(|record| {
                 let is_dname = covered_type(record) == Rtype::DNAME;
                 let leads_here = |owner: &Name| {
                     *owner == record.owner || is_dname && owner.is_within(&record.owner)
                 };
                 record.section == Section::Answer && owners.iter().any(leads_here)
             });
+            return;
         }
         owners.push(target);
     }

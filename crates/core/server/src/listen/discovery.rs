@@ -147,9 +147,10 @@ impl DesignatedResolver {
         let listens_on_ip = self.addr.ip.is_none_or(|ip| {
             ip == queried_ip || ip.is_unspecified() && ip.is_ipv4() == queried_ip.is_ipv4()
         });
-        match self.addresses.is_empty() && listens_on_ip {
-            true => vec![queried_ip],
-            false => self.addresses.clone(),
+        if self.addresses.is_empty() && listens_on_ip {
+            vec![queried_ip]
+        } else {
+            self.addresses.clone()
         }
     }
 

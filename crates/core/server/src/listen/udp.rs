@@ -280,7 +280,8 @@ impl UdpWorker {
             let octets = inbox.octets(query);
             let checked = proxies.check(query.peer.ip(), octets, &self.shared.families);
             let ProxyHeaderVerdict::Accepted { length, client } = checked else {
-                return self.shared.families.malformed.inc();
+                self.shared.families.malformed.inc();
+                return;
             };
             let mut received = self.received(query, octets.get(length..).unwrap_or_default(), now);
             received.client = client.unwrap_or(received.client);

@@ -202,9 +202,10 @@ impl TableBuilder {
         let all = at.map_or_else(ShardEntrySlice::default, |at| shard.entries_at(at));
         let own = all.of_layer(id).of_kind(ShardEntryKind::Own);
         let has_below = layer.has_below(name);
-        let child = match has_below && layer.has_wildcards() {
-            true => name.wildcard_child(),
-            false => None,
+        let child = if has_below && layer.has_wildcards() {
+            name.wildcard_child()
+        } else {
+            None
         };
         let below = child
             .as_ref()

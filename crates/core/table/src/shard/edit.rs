@@ -54,8 +54,7 @@ impl ShardView<'_> {
             };
             chunks = draft.copy(self, copied..at, chunks);
             copied = at + replaced;
-            let (_, rest) = self.split_chunks(at..copied, chunks);
-            chunks = rest;
+            (_, chunks) = self.split_chunks(at..copied, chunks);
             draft.push(edit);
         }
         draft.copy(self, copied..self.count(), chunks);

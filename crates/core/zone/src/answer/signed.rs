@@ -135,9 +135,10 @@ impl AnswerBuilder<'_> {
     /// Returns the next name for the compact NSEC of `name`, whose records are in `node`.
     fn compact_next(&self, name: &Name, node: &ZoneNode) -> Name {
         // RFC 9824 §3.4: the names below a delegation do not belong to this zone.
-        match nsec::is_delegation(node) {
-            true => nsec::after_descendants(name, self.zone.apex()),
-            false => nsec::successor(name, self.zone.apex()),
+        if nsec::is_delegation(node) {
+            nsec::after_descendants(name, self.zone.apex())
+        } else {
+            nsec::successor(name, self.zone.apex())
         }
     }
 

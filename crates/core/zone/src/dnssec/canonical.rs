@@ -128,8 +128,9 @@ fn lowercase_names(rtype: Rtype, rdata: &[u8]) -> Cow<'_, [u8]> {
         2..=5 | 7..=9 | 12 | 14 | 17 | 24 | 35 | 39 => Some(rdata),
         _ => None,
     };
-    match names.is_some_and(|names| names.iter().any(u8::is_ascii_uppercase)) {
-        true => fields::canonical(rtype, rdata).into(),
-        false => rdata.into(),
+    if names.is_some_and(|names| names.iter().any(u8::is_ascii_uppercase)) {
+        fields::canonical(rtype, rdata).into()
+    } else {
+        rdata.into()
     }
 }

@@ -79,9 +79,10 @@ impl<'t> RdataParser<'_, 't> {
         while !self.tokens.is_empty() {
             text.push_str(self.next(expected)?.ascii());
         }
-        match text.is_empty() && !expected.is_empty() {
-            true => Err(ParseErrorKind::Missing(expected)),
-            false => Ok(text),
+        if text.is_empty() && !expected.is_empty() {
+            Err(ParseErrorKind::Missing(expected))
+        } else {
+            Ok(text)
         }
     }
 }

@@ -65,9 +65,10 @@ impl<'e, 't> RdataParser<'e, 't> {
         if self.out.len() != length {
             return Err(ParseErrorKind::LengthMismatch(length, self.out.len()));
         }
-        match fields::matches_layout(rtype, &self.out) {
-            true => Ok(()),
-            false => Err(ParseErrorKind::InvalidRdata(rtype)),
+        if fields::matches_layout(rtype, &self.out) {
+            Ok(())
+        } else {
+            Err(ParseErrorKind::InvalidRdata(rtype))
         }
     }
 

@@ -27,9 +27,10 @@ pub(crate) fn read_name(
         _ if text.is_ascii() => push_labels(text, out)?,
         _ => push_idn_labels(text, out)?,
     };
-    match is_absolute {
-        true => out.push(0),
-        false => out.extend_from_slice(origin),
+    if is_absolute {
+        out.push(0);
+    } else {
+        out.extend_from_slice(origin);
     }
     if out.len() - start > MAX_NAME {
         return Err(ParseErrorKind::BadName("longer than 255 bytes"));

@@ -181,9 +181,10 @@ fn is_path(text: &str) -> bool {
 
 /// Returns the error message for a text that is not a valid upstream.
 fn not_address(text: &str) -> String {
-    let advice = match text.contains([';', '"']) {
-        true => " (here and in UPSTREAMS, separate upstreams with spaces, and use no quotes)",
-        false => " (correct the variable UPSTREAMS if it is set, or else this line)",
+    let advice = if text.contains([';', '"']) {
+        " (here and in UPSTREAMS, separate upstreams with spaces, and use no quotes)"
+    } else {
+        " (correct the variable UPSTREAMS if it is set, or else this line)"
     };
     format!("failed to resolve {text:?}: not an IP address, host name or file{advice}")
 }

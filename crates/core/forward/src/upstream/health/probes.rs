@@ -94,9 +94,10 @@ impl ProbeSchedule {
 
     /// Schedules a probe as soon as the interval allows.
     pub(crate) fn request(&mut self, now: Instant) {
-        let gap = match self.is_failing() {
-            true => self.interval,
-            false => self.interval.min(MAX_GAP),
+        let gap = if self.is_failing() {
+            self.interval
+        } else {
+            self.interval.min(MAX_GAP)
         };
         let wanted = self.last_probe.map_or(now, |last| now.max(last + gap));
         let due = self.next_probe.map_or(wanted, |next| next.min(wanted));

@@ -244,7 +244,10 @@ impl<'a> ClusterSimulation<'a> {
         {
             match self.processes[process].state {
                 SimulatedProcessState::Running | SimulatedProcessState::Leaving => {}
-                SimulatedProcessState::Paused => return self.processes[process].inbox.push(event),
+                SimulatedProcessState::Paused => {
+                    self.processes[process].inbox.push(event);
+                    return;
+                }
                 SimulatedProcessState::Dead => return,
             }
         }

@@ -67,9 +67,10 @@ impl<P: PeerAddr> UdpReceiveBatch<P> {
             .get(query.start..query.start + query.length)
             .unwrap_or_default();
         // Keep only the header of an oversized query, so that the client gets FORMERR.
-        match octets.len() > MAX_QUERY_SIZE && !is_update(octets) {
-            true => &octets[..HEADER_LEN],
-            false => octets,
+        if octets.len() > MAX_QUERY_SIZE && !is_update(octets) {
+            &octets[..HEADER_LEN]
+        } else {
+            octets
         }
     }
 }

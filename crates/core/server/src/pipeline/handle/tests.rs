@@ -207,11 +207,12 @@ fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
             zones: vec![name("test")],
             unknown: action,
             is_hosts: true,
-            fallthrough: match has_fallthrough {
-                true => Some(Fallthrough {
+            fallthrough: if has_fallthrough {
+                Some(Fallthrough {
                     zones: vec![Name::root()],
-                }),
-                false => None,
+                })
+            } else {
+                None
             },
             ..layer(0)
         };

@@ -33,9 +33,10 @@ pub(super) fn begin(
             let client = received.client.ip();
             let mut sending = OutgoingTransfer::new(transfers, query, grant, client, signing);
             sending.next(out);
-            let step = match received.transport.carries_transfers() {
-                false => MessageDisposition::Respond,
-                true => MessageDisposition::Transfer(Box::new(sending)),
+            let step = if received.transport.carries_transfers() {
+                MessageDisposition::Transfer(Box::new(sending))
+            } else {
+                MessageDisposition::Respond
             };
             return (QueryOutcome::answered(plugin, Rcode::NOERROR), step);
         }

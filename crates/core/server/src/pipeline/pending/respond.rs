@@ -366,7 +366,8 @@ impl PendingQuery {
         }
         for (index, sent) in self.originals.iter().enumerate() {
             let Ok(query) = &Query::read(&sent.message) else {
-                return out.clear();
+                out.clear();
+                return;
             };
             pipeline::finish(
                 &sent.block,
