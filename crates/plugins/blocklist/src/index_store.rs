@@ -83,9 +83,12 @@ impl IndexStore {
     pub(crate) async fn prepare(self: &Arc<Self>, inputs: IndexInputs) -> Arc<HouseholdIndex> {
         self.settings.open_unless_on_standby().await;
         let store = Arc::clone(self);
-        let prepared = self.runtime.spawn_blocking(move || match store.rebuild() {
-            true => store.current.load_full(),
-            false => store.build(&inputs),
+        let prepared = self.runtime.spawn_blocking(move || {
+            if store.rebuild() {
+                store.current.load_full()
+            } else {
+                store.build(&inputs)
+            }
         });
         // The task fails only if the runtime is shutting down.
         prepared.await.unwrap_or_default()
@@ -216,12 +219,13 @@ impl IndexStore {
             .instant
             .saturating_duration_since(previous.built.instant);
         let is_same = Arc::ptr_eq(&household, &previous.household);
-        let uses_services = match is_same {
-            true => !previous.services.is_empty(),
-            false => household
+        let uses_services = if is_same {
+            !previous.services.is_empty()
+        } else {
+            household
                 .rules()
                 .iter()
-                .any(|rule| rule.names.service().is_some()),
+                .any(|rule| rule.names.service().is_some())
         };
         let catalog = (uses_services || self.is_catalog_wanted.load(Ordering::Relaxed))
             .then_some(&inputs.services);

@@ -53,8 +53,14 @@ pub(crate) fn unknown_services(ids: &[String]) -> Option<Problem> {
     let problem = Problem::new(SERVICE_UNKNOWN, "services", title)
         .with_plugin(BlockedResponse::PLUGIN)
         .with_detail("These rules are kept, but have no effect.")
-        .with_private_detail(format!("The services are {}.", join_abridged(ids, MAX_NAMED_SERVICES)))
-        .with_remedy("Run portolan block services to see whether they have new IDs, and replace or remove the rules.");
+        .with_private_detail(format!(
+            "The services are {}.",
+            join_abridged(ids, MAX_NAMED_SERVICES)
+        ))
+        .with_remedy(
+            "Run portolan block services to see whether they have new IDs, and replace or \
+             remove the rules.",
+        );
     (!ids.is_empty()).then_some(problem)
 }
 
@@ -155,7 +161,8 @@ pub(crate) fn blocks_suffix(location: &ListLocation, list: &ParsedList) -> Optio
         ListLocation::Url(_) => (
             "is skipped, because it is almost certainly a mistake",
             format!(
-                "Tell the publisher. If you do want that, add your own rule for {suffix} with portolan block deny or portolan block allow."
+                "Tell the publisher. If you do want that, add your own rule for {suffix} with \
+                 portolan block deny or portolan block allow."
             ),
         ),
         ListLocation::File(_) => (
@@ -192,8 +199,8 @@ fn remedy(location: &ListLocation, error: &ListLoadError) -> &'static str {
             "Make sure that the path is a regular file that the server's user can read."
         }
         ListLoadError::Download(_) | ListLoadError::Read(_) => {
-            "Check the URL and the network connection. The download is retried, and portolan block \
-             refresh retries it now."
+            "Check the URL and the network connection. The download is retried, and portolan \
+             block refresh retries it now."
         }
         ListLoadError::RetryLater(..) => {
             "Wait. The download is retried when the server asks for it."
@@ -203,22 +210,24 @@ fn remedy(location: &ListLocation, error: &ListLoadError) -> &'static str {
              accepted after 7 days."
         }
         ListLoadError::BlocksMost { .. } => {
-            "If the list names the sites to allow, add it as an allow list. Otherwise wait for its publisher to \
-             correct it. To use it as it is, save it as a local file."
+            "If the list names the sites to allow, add it as an allow list. Otherwise wait for \
+             its publisher to correct it. To use it as it is, save it as a local file."
         }
         ListLoadError::Html => {
-            "Use the URL of the raw text, not that of a page which displays it. A login page of the \
-             network or a proxy can also cause this."
+            "Use the URL of the raw text, not that of a page which displays it. A login page \
+             of the network or a proxy can also cause this."
         }
         ListLoadError::OtherFormat(_) | ListLoadError::NoRules => {
             "Use the publisher's list in Adblock, hosts or domains format."
         }
         ListLoadError::NoCatalog(_) => {
-            "Check that the property services names a copy of AdGuard's services.json. The attempt is repeated."
+            "Check that the property services names a copy of AdGuard's services.json. The \
+             attempt is repeated."
         }
         ListLoadError::TooLarge => "Use a smaller list, or split it.",
         ListLoadError::TooManyPatterns | ListLoadError::ComplexRegexes => {
-            "Use lists that are made for DNS servers rather than browsers, or remove some patterns."
+            "Use lists that are made for DNS servers rather than browsers, or remove some \
+             patterns."
         }
         ListLoadError::OutOfMemory => "Use fewer or smaller lists, or raise the memory limit.",
     }

@@ -135,9 +135,10 @@ impl StoredCopy {
             let length = piece.len();
             self.body.consume(length);
         }
-        match hexadecimal(&checksum) == expected {
-            true => Ok(()),
-            false => Err(damaged("the checksum is wrong")),
+        if hexadecimal(&checksum) == expected {
+            Ok(())
+        } else {
+            Err(damaged("the checksum is wrong"))
         }
     }
 

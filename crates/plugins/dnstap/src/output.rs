@@ -165,7 +165,8 @@ impl DnstapOutput {
     pub(crate) fn send(&self, frames: &[u8], capacity: usize) {
         let mut batch = self.buffer.batch.lock();
         if batch.frames.len() + frames.len() > capacity {
-            return self.buffer.dropped.inc();
+            self.buffer.dropped.inc();
+            return;
         }
         batch.frames.extend(frames);
         batch.exchanges += 1;

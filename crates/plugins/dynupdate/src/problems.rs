@@ -24,9 +24,10 @@ const MAX_SHOWN_KEY: usize = 300;
 const NOT_STORED: ProblemKind = ProblemKind::warning("dynupdate_not_stored");
 
 pub(crate) fn store_failed(apex: &Name, error: &StoreError, is_loaded: bool) -> Problem {
-    let detail = match is_loaded {
-        true => "Updates fail, and the last known records are still served.",
-        false => "Updates fail, and the zone's dynamic records are not served.",
+    let detail = if is_loaded {
+        "Updates fail, and the last known records are still served."
+    } else {
+        "Updates fail, and the zone's dynamic records are not served."
     };
     let title = format!(
         "The store of the zone {} has failed: {error}.",

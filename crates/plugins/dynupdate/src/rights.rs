@@ -46,9 +46,10 @@ impl KeyRights<'_> {
             Rtype::ANY => format!("key {key} may not delete all RRsets of {owner}"),
             _ => format!("key {key} may not change {owner} {type_name}"),
         };
-        let scope = match name.is_wildcard() {
-            true => ", where it also covers all names that the wildcard matches",
-            false => "",
+        let scope = if name.is_wildcard() {
+            ", where it also covers all names that the wildcard matches"
+        } else {
+            ""
         };
         let hint = format!("Add this line to dynupdate{scope}: allow {key} {owner} {type_name}");
         let refusal = Refusal::new(RefusalKind::NotPermitted, reason);

@@ -211,9 +211,10 @@ impl StoreProperties {
 
     /// Returns the [base](ZoneRecords::serial_base) for a zone that has none and has this serial.
     pub(crate) fn serial_base(self, serial: u32, clock: u32) -> u32 {
-        match self.is_shared {
-            true => portolan_zone::newest(clock, serial),
-            false => serial,
+        if self.is_shared {
+            portolan_zone::newest(clock, serial)
+        } else {
+            serial
         }
     }
 }

@@ -28,9 +28,10 @@ pub(crate) fn cannot_read(source: &str, error: &EtcdError, has_copy: bool) -> Pr
             "Check that etcd is running and has a leader, and check 'endpoint' and 'tls'.",
         ),
     };
-    let effect = match has_copy {
-        true => "The last complete copy is served, without later changes.",
-        false => "Queries for its names get SERVFAIL.",
+    let effect = if has_copy {
+        "The last complete copy is served, without later changes."
+    } else {
+        "Queries for its names get SERVFAIL."
     };
     Problem::new(kind, source, format!("etcd ({source}) cannot be read."))
         .with_detail(format!("The last error is: {error}. {effect}"))

@@ -69,9 +69,10 @@ impl QueryStage for EtcdStage {
             }
             Lookup::Missing if self.falls_through(&name) => {
                 // Only the general path can keep the negative answer while it searches the layers.
-                return match self.earlier.is_empty() && self.later.is_empty() {
-                    true => SimpleStageResult::Next,
-                    false => SimpleStageResult::Fallback,
+                return if self.earlier.is_empty() && self.later.is_empty() {
+                    SimpleStageResult::Next
+                } else {
+                    SimpleStageResult::Fallback
                 };
             }
             Lookup::Missing if name != *apex => Rcode::NXDOMAIN,

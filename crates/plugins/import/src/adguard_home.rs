@@ -62,7 +62,8 @@ pub(super) fn import(file: &[u8]) -> anyhow::Result<SetupDraft> {
 }
 
 fn parse(file: &[u8]) -> anyhow::Result<serde_json::Value> {
-    const FOREIGN: &str = "this is not a configuration of AdGuard Home: use AdGuardHome.yaml from its directory, or from the volume conf of its container";
+    const FOREIGN: &str = "this is not a configuration of AdGuard Home: use AdGuardHome.yaml from its directory, \
+         or from the volume conf of its container";
     ensure!(recognizes(file), FOREIGN);
     ensure!(
         file.len() <= MAX_FILE_BYTES,
@@ -74,14 +75,19 @@ fn parse(file: &[u8]) -> anyhow::Result<serde_json::Value> {
     let version = config.get("schema_version").text();
     ensure!(
         !version.is_empty(),
-        "schema_version is missing, which AdGuard Home writes last, so the file may be truncated: copy it again, or add the line 'schema_version: {NEWEST_SCHEMA}'"
+        "schema_version is missing, which AdGuard Home writes last, so the file may be \
+         truncated: copy it again, or add the line 'schema_version: {NEWEST_SCHEMA}'"
     );
     let version: u32 = version.parse().ok().with_context(|| {
-        format!("schema_version is not a whole number: change it to {NEWEST_SCHEMA} in a copy and check the result")
+        format!(
+            "schema_version is not a whole number: change it to {NEWEST_SCHEMA} in a copy and \
+             check the result"
+        )
     })?;
     ensure!(
         version <= NEWEST_SCHEMA,
-        "schema_version {version} is newer than this release knows: upgrade Portolan, or change it to {NEWEST_SCHEMA} in a copy and check the result"
+        "schema_version {version} is newer than this release knows: upgrade Portolan, or \
+         change it to {NEWEST_SCHEMA} in a copy and check the result"
     );
     ensure!(config.get("dns").0.is_object(), FOREIGN);
     Ok(value)

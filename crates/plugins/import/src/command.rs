@@ -101,8 +101,9 @@ fn run(
 }
 
 fn read(path: &Path, limit: u64) -> anyhow::Result<Vec<u8>> {
-    Ok(match path == "-" {
-        true => read_to_limit(std::io::stdin(), limit)?,
-        false => read_to_limit(File::open(path)?, limit)?,
+    Ok(if path == "-" {
+        read_to_limit(std::io::stdin(), limit)?
+    } else {
+        read_to_limit(File::open(path)?, limit)?
     })
 }

@@ -108,9 +108,10 @@ impl CorefileDraft {
     pub(super) fn render(&self) -> String {
         let mut file = CorefileWriter::default();
         file.line("# Beside systemd-resolved, set BIND to an interface or address, such as `eth0 127.0.0.1`.");
-        let addresses = match self.addresses.is_empty() {
-            true => "0.0.0.0 ::".to_owned(),
-            false => joined(&self.addresses),
+        let addresses = if self.addresses.is_empty() {
+            "0.0.0.0 ::".to_owned()
+        } else {
+            joined(&self.addresses)
         };
         file.line(format_args!("bind {{$BIND:{addresses}}}"));
         file.gap();

@@ -129,9 +129,10 @@ impl SetupDraft {
 
     /// Returns the audiences of a rule for some groups.
     pub(super) fn audiences(&self, groups: &[ClientName]) -> Vec<Audience> {
-        match groups.len() == self.groups.len() {
-            true => vec![Audience::All],
-            false => groups.iter().copied().map(Audience::Group).collect(),
+        if groups.len() == self.groups.len() {
+            vec![Audience::All]
+        } else {
+            groups.iter().copied().map(Audience::Group).collect()
         }
     }
 

@@ -222,12 +222,13 @@ async fn any_change(sources: &mut [watch::Receiver<DesiredRecords>]) {
         .map(|it| Box::pin(it.changed()))
         .collect();
     std::future::poll_fn(|context| {
-        match changes
+        if changes
             .iter_mut()
             .any(|it| it.as_mut().poll(context).is_ready())
         {
-            true => Poll::Ready(()),
-            false => Poll::Pending,
+            Poll::Ready(())
+        } else {
+            Poll::Pending
         }
     })
     .await;

@@ -166,11 +166,12 @@ async fn take_over(
 /// back.
 fn confirm(manager: &PublisherManager, query: &str) -> Result<Confirmed, UrlParameterError> {
     let ConfirmParameters { name } = fields::read(query)?;
-    match manager.confirm(&name) {
-        true => Ok(Confirmed { name }),
-        false => Err(UrlParameterError::new(
+    if manager.confirm(&name) {
+        Ok(Confirmed { name })
+    } else {
+        Err(UrlParameterError::new(
             "name",
             format!("there is no publisher {name:?}"),
-        )),
+        ))
     }
 }

@@ -64,10 +64,10 @@ pub struct OwnershipNameAffixes {
 /// instead of address records.
 pub(crate) fn publishable_types(name: &Name) -> impl Iterator<Item = Rtype> + use<> {
     let is_below = |zone: &[u8]| name.as_wire().ends_with(zone);
-    let types: &[Rtype] = match is_below(b"\x07in-addr\x04arpa\0") || is_below(b"\x03ip6\x04arpa\0")
-    {
-        true => &[Rtype::PTR, Rtype::CNAME],
-        false => &[Rtype::A, Rtype::AAAA, Rtype::CNAME],
+    let types: &[Rtype] = if is_below(b"\x07in-addr\x04arpa\0") || is_below(b"\x03ip6\x04arpa\0") {
+        &[Rtype::PTR, Rtype::CNAME]
+    } else {
+        &[Rtype::A, Rtype::AAAA, Rtype::CNAME]
     };
     types.iter().copied()
 }
@@ -185,9 +185,10 @@ impl OwnershipNameScheme {
     pub(crate) fn owned_name(&self, ownership_name: &Name) -> Option<(Name, Rtype)> {
         let label = ownership_name.labels().next()?;
         let (name, rtype) = self.labels.iter().find_map(|(rtype, known)| {
-            let name = match self.is_suffix {
-                true => without_suffix(ownership_name, known)?,
-                false => (known.as_bytes() == label).then(|| ownership_name.parent())??,
+            let name = if self.is_suffix {
+                without_suffix(ownership_name, known)?
+            } else {
+                (known.as_bytes() == label).then(|| ownership_name.parent())??
             };
             Some((name, rtype))
         })?;
@@ -196,9 +197,10 @@ impl OwnershipNameScheme {
             return None;
         }
         let is_wildcard = name.labels().next()? == self.wildcard.as_bytes();
-        let name = match is_wildcard {
-            true => name.parent()?.wildcard_child()?,
-            false => name,
+        let name = if is_wildcard {
+            name.parent()?.wildcard_child()?
+        } else {
+            name
         };
         Some((name, *rtype))
     }
@@ -256,9 +258,10 @@ impl OwnershipNameAffixes {
         let affix = |affix: &str| affix.to_ascii_lowercase().replace(TYPE_PLACEHOLDER, &rtype);
         let prefix = affix(&self.prefix);
         let suffix = affix(&self.suffix);
-        let kind = match with_type && !self.has_type() {
-            true => format!("{rtype}-"),
-            false => String::new(),
+        let kind = if with_type && !self.has_type() {
+            format!("{rtype}-")
+        } else {
+            String::new()
         };
         format!("{prefix}{kind}{first}{suffix}.{rest}").parse().ok()
     }

@@ -425,9 +425,10 @@ impl NameChange {
     pub fn values(&self) -> impl Iterator<Item = (Rtype, &PublishedRrset)> {
         let is_deletion = self.op() == NameChangeKind::Delete;
         self.parts.iter().filter_map(move |part| {
-            let set = match is_deletion {
-                true => part.before.as_ref(),
-                false => part.after.as_ref(),
+            let set = if is_deletion {
+                part.before.as_ref()
+            } else {
+                part.after.as_ref()
             };
             Some((part.rtype, set?))
         })

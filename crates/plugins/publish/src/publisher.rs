@@ -218,9 +218,10 @@ impl<P: DnsProvider> Publisher<P> {
             if !self.is_scheduled(zone) || zone.schedule.due() > Instant::now() {
                 continue;
             }
-            match self.is_active() {
-                true => self.cycle(zone, index == 0).await,
-                false => self.probe(zone).await,
+            if self.is_active() {
+                self.cycle(zone, index == 0).await;
+            } else {
+                self.probe(zone).await;
             }
         }
         self.zones = zones;

@@ -112,9 +112,10 @@ fn list(options: &ServerOptions, args: &QueriesArgs) -> anyhow::Result<()> {
         print(&serde_json::to_string(&list)?);
     } else {
         list.notes().iter().for_each(|note| print_error(note));
-        match list.items.is_empty() {
-            true => print_error("No queries found."),
-            false => show(&args.server, "", show_logged_queries(&list.items)),
+        if list.items.is_empty() {
+            print_error("No queries found.");
+        } else {
+            show(&args.server, "", show_logged_queries(&list.items));
         }
         if list.next.is_some() {
             print_error(&format!(

@@ -127,9 +127,10 @@ impl Directive for QueryLogDirective {
             Some(false) => "counts queries, and keeps no history",
             Some(true) | None => "records queries for portolan queries",
         };
-        match self.except.is_empty() && self.except_clients.is_empty() {
-            true => action.to_owned(),
-            false => format!("{action}, with exceptions"),
+        if self.except.is_empty() && self.except_clients.is_empty() {
+            action.to_owned()
+        } else {
+            format!("{action}, with exceptions")
         }
     }
 

@@ -45,9 +45,10 @@ pub(crate) fn without_lost_name(
     };
     let now = directory.by_address(earlier.address);
     let is_forgotten = now.name.is_none() && !now.is_pending && directory.by_name(name).is_none();
-    match is_forgotten || current_client(earlier, directory).name.is_none() {
-        true => without_name(earlier),
-        false => earlier,
+    if is_forgotten || current_client(earlier, directory).name.is_none() {
+        without_name(earlier)
+    } else {
+        earlier
     }
 }
 

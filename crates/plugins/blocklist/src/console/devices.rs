@@ -73,9 +73,10 @@ pub(super) fn with_filters(
         .find_map(filter_of);
     devices.retain(|device| intent.concerns(device, &index));
     for (position, device) in devices.iter_mut().enumerate() {
-        device.filter = match is_assumed(device) || position >= MAX_TRACED_DEVICES {
-            true => usual.clone(),
-            false => filter_of(device),
+        device.filter = if is_assumed(device) || position >= MAX_TRACED_DEVICES {
+            usual.clone()
+        } else {
+            filter_of(device)
         };
     }
     devices

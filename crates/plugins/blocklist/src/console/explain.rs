@@ -85,9 +85,10 @@ pub(super) async fn explain(
     };
     let subject = BlockingSubject {
         name: display_name(&query.name),
-        client: match is_authorized {
-            true => durable_client(&view.clients.by_address(request.client)),
-            false => request.client.to_string(),
+        client: if is_authorized {
+            durable_client(&view.clients.by_address(request.client))
+        } else {
+            request.client.to_string()
         },
         is_authorized,
         has_chosen_client: context.has_chosen_client,
@@ -102,13 +103,12 @@ pub(super) async fn explain(
         (Some(found), _) => subject.describe(&found).apply(explanation, is_blocked),
         (None, Some(reason)) => subject.blocked_by(&reason.list).apply(explanation, true),
         (None, None) => {
-            let text = match explanation.pending {
-                true => {
-                    "no rule blocks this name itself for this client\n\
+            let text = if explanation.pending {
+                "no rule blocks this name itself for this client\n\
                      a blocked alias or address is only known after resolving:\n\
                      use --resolve, or \"Query them now\" in the console"
-                }
-                false => "no rule blocks this name for this client",
+            } else {
+                "no rule blocks this name for this client"
             };
             set_step(explanation, "passes", text);
         }
@@ -166,11 +166,12 @@ impl BlockingFinding {
             explanation.text = format!("{} {} {}", self.text, explanation.title, explanation.text);
         } else {
             // The user is looking for the cause of a failure, which lies elsewhere.
-            return explanation.near.push(SecondaryAnswerCause {
+            explanation.near.push(SecondaryAnswerCause {
                 cause: self.cause.to_owned(),
                 text: self.text,
                 remedy: self.remedy,
             });
+            return;
         }
         if matches!(self.cause, "blocked" | "offline") {
             let later = explanation
@@ -363,13 +364,14 @@ impl BlockingSubject {
         let name = &self.name;
         let own = self.client.parse().map_or(Audience::All, Audience::Clients);
         let allow = |audience| block_command("allow", Some(name), audience);
-        let commands = match self.has_chosen_client {
-            true => format!(
+        let commands = if self.has_chosen_client {
+            format!(
                 "{} for this client only, or {} for all clients",
                 allow(&own),
                 allow(&Audience::All)
-            ),
-            false => allow(&Audience::All),
+            )
+        } else {
+            allow(&Audience::All)
         };
         match rule {
             MatchedRule::List { .. } => format!("Run {commands}"),

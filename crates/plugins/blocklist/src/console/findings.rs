@@ -86,9 +86,10 @@ impl EffectWording<'_> {
         }
 
         let name = display_name(&first.name);
-        let scope = match self.audiences(&findings) == [self.intent.audience().0] {
-            true => String::new(),
-            false => self.scope(&findings),
+        let scope = if self.audiences(&findings) == [self.intent.audience().0] {
+            String::new()
+        } else {
+            self.scope(&findings)
         };
         match self.intent {
             Intent::Pause(_) => Some(format!("It was already paused{scope}.")),

@@ -235,9 +235,12 @@ fn split_pasted(action: BlockAction, fields: Fields) -> Result<Vec<Fields>, UrlP
     // A URL may contain commas.
     let words: Vec<_> = text
         .split_whitespace()
-        .flat_map(|word| match word.contains('/') {
-            true => vec![word.trim_end_matches(',')],
-            false => word.split(',').collect(),
+        .flat_map(|word| {
+            if word.contains('/') {
+                vec![word.trim_end_matches(',')]
+            } else {
+                word.split(',').collect()
+            }
         })
         .filter(|word| !word.is_empty())
         .collect();

@@ -201,9 +201,10 @@ pub(crate) struct BlockingOverview {
 
 impl BlockListItem {
     pub(super) fn new(list: &ListStatus, redact: fn(&str) -> String) -> Self {
-        let kind = match list.is_allowlist {
-            true => "allowlist",
-            false => "blocklist",
+        let kind = if list.is_allowlist {
+            "allowlist"
+        } else {
+            "blocklist"
         };
         Self {
             name: redact(&list.name),
@@ -225,15 +226,16 @@ impl BlockListItem {
 
     /// Leaves out whom the list is for and how often it has blocked, unless it is for all.
     pub(super) fn for_visitor(self) -> Self {
-        match self.groups.is_empty() && self.except_groups.is_empty() {
-            true => self,
-            false => Self {
+        if self.groups.is_empty() && self.except_groups.is_empty() {
+            self
+        } else {
+            Self {
                 groups: Vec::new(),
                 except_groups: Vec::new(),
                 blocked_queries: 0,
                 private: true,
                 ..self
-            },
+            }
         }
     }
 }

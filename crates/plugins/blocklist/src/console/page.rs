@@ -158,9 +158,10 @@ fn weekly_times(schedules: &[Schedule]) -> String {
 
 /// Says what a pause for an audience does not lift.
 fn pause_hint(index: &HouseholdIndex, audience: &Audience, is_authorized: bool) -> String {
-    match is_authorized {
-        true => still_on(index, audience).unwrap_or_default(),
-        false => STILL_ON_IN_GENERAL.to_owned(),
+    if is_authorized {
+        still_on(index, audience).unwrap_or_default()
+    } else {
+        STILL_ON_IN_GENERAL.to_owned()
     }
 }
 

@@ -86,9 +86,10 @@ impl ChangeReport {
 
     /// Reports the removal of something, such as `group kids`.
     pub(super) fn removed(existed: bool, subject: &str) -> Self {
-        match existed {
-            true => Self::changed(format!("The {subject} is removed."), None),
-            false => Self::unchanged(format!("There is no {subject}.")),
+        if existed {
+            Self::changed(format!("The {subject} is removed."), None)
+        } else {
+            Self::unchanged(format!("There is no {subject}."))
         }
     }
 

@@ -231,12 +231,13 @@ impl NamesParameters {
     fn parse(&self) -> Result<NamePattern, String> {
         let text = self.name.as_str();
         if let Some(id) = self.service() {
-            return match is_on(self.exact) {
-                true => Err(
+            return if is_on(self.exact) {
+                Err(
                     "a service cannot be exact, because its rules say which names it has"
                         .to_owned(),
-                ),
-                false => id.parse().map(NamePattern::Service),
+                )
+            } else {
+                id.parse().map(NamePattern::Service)
             };
         } else if let Some(text) = self.expression() {
             return Expression::parse(text)
@@ -258,7 +259,10 @@ impl NamesParameters {
             Err(_) => None,
         };
         host.map(|host| self.pattern(host)).ok_or_else(|| {
-            format!("{text:.100} is not a domain name: write a name such as example.org, or a regular expression between slashes")
+            format!(
+                "{text:.100} is not a domain name: write a name such as example.org, or a \
+                 regular expression between slashes"
+            )
         })
     }
 
@@ -272,9 +276,10 @@ impl NamesParameters {
     }
 
     fn pattern(&self, name: Name) -> NamePattern {
-        match is_on(self.exact) {
-            true => NamePattern::Exact(name),
-            false => NamePattern::Subdomains(name),
+        if is_on(self.exact) {
+            NamePattern::Exact(name)
+        } else {
+            NamePattern::Subdomains(name)
         }
     }
 }

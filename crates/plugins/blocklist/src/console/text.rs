@@ -303,9 +303,10 @@ impl GroupItem {
     pub(super) fn settings_sentence(&self) -> String {
         let [filtering, safe_search] = [self.filtering, self.safe_search].map(on_or_off);
         let options = format!("Filtering is {filtering}, and safe search is {safe_search}.");
-        match self.schedule.is_empty() {
-            true => options,
-            false => format!("{options} The offline times are {}.", self.schedule_text()),
+        if self.schedule.is_empty() {
+            options
+        } else {
+            format!("{options} The offline times are {}.", self.schedule_text())
         }
     }
 

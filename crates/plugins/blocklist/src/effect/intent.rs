@@ -101,11 +101,13 @@ impl Intent {
         if !is_due {
             return None;
         }
-        Some(match self.is_met_by(after, is_now)? {
-            false => Judgment::Unmet,
-            true if self.is_met_by(before, is_now) == Some(true) => Judgment::AlreadyMet,
-            true => Judgment::Met,
-        })
+        if !self.is_met_by(after, is_now)? {
+            return Some(Judgment::Unmet);
+        }
+        if self.is_met_by(before, is_now) == Some(true) {
+            return Some(Judgment::AlreadyMet);
+        }
+        Some(Judgment::Met)
     }
 
     fn is_met_by(&self, decision: &Decision, is_now: bool) -> Option<bool> {

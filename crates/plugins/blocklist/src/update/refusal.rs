@@ -52,9 +52,12 @@ impl RefusalStore {
         }
         let file = Arc::clone(&self.file);
         // The other stores report a disk that cannot be written.
-        let store = move || match refusals == Refusals::default() {
-            true => file.remove(),
-            false => drop(file.write(&refusals)),
+        let store = move || {
+            if refusals == Refusals::default() {
+                file.remove();
+            } else {
+                drop(file.write(&refusals));
+            }
         };
         drop(spawn_blocking(store).await);
     }

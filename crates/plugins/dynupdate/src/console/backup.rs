@@ -81,17 +81,16 @@ impl ZonesPart {
             return invalid_entry(&wanted, "the file has this zone twice");
         }
         // A guess could put a private record into a public view.
-        let advice = match same.is_empty() {
-            true => {
-                format!(
-                    "add dynupdate for it to the Corefile if no other server has names in it, or \
+        let advice = if same.is_empty() {
+            format!(
+                "add dynupdate for it to the Corefile if no other server has names in it, or \
                      remove the zone from the file{CorefileAdvice}"
-                )
-            }
-            false => format!(
+            )
+        } else {
+            format!(
                 "it has {}, so change the field 'store' in the file",
                 join_abridged(&same, MAX_LISTED_ZONES)
-            ),
+            )
         };
         let detail = format!("this server has no dynamic zone {wanted}: {advice}");
         failure(409, detail)
@@ -210,9 +209,10 @@ impl StoredZone {
     }
 
     fn records(&self) -> Result<ZoneRecords, RequestError> {
-        match self.handle.status().is_loaded {
-            true => Ok(self.handle.snapshot()),
-            false => Err(not_loaded(self.handle.apex())),
+        if self.handle.status().is_loaded {
+            Ok(self.handle.snapshot())
+        } else {
+            Err(not_loaded(self.handle.apex()))
         }
     }
 

@@ -97,9 +97,10 @@ impl DynamicQuery<'_> {
                     remedy: None,
                 });
             } else if reason.is_none() && is_from_zone && !explanation.records.is_empty() {
-                let action = match owner == self.name {
-                    true => "set it".to_owned(),
-                    false => format!("set the wildcard {}", display_name(owner)),
+                let action = if owner == self.name {
+                    "set it".to_owned()
+                } else {
+                    format!("set the wildcard {}", display_name(owner))
                 };
                 "dynamic".clone_into(&mut explanation.cause);
                 explanation.text = format!("{}.", self.describe(set, &action));
@@ -247,9 +248,10 @@ impl DynamicQuery<'_> {
         let change = describe_change(origin, "sent an update for it", self.is_authorized);
         let rcode = refusal.rcode();
         // The cause of a failure names the path or the address of the store.
-        let reason = match refusal.kind == RefusalKind::StoreFailed && !self.is_authorized {
-            true => "the store has failed",
-            false => &refusal.reason,
+        let reason = if refusal.kind == RefusalKind::StoreFailed && !self.is_authorized {
+            "the store has failed"
+        } else {
+            &refusal.reason
         };
         SecondaryAnswerCause {
             cause: "update_refused".to_owned(),

@@ -46,9 +46,10 @@ pub(super) async fn recover_zone(
     };
 
     let body: ZoneRecovery = parse_body(&request.body, r#"{"accept_loss":false}"#)?;
-    let choice = match body.accept_loss {
-        true => RecoveryChoice::AcceptLoss,
-        false => RecoveryChoice::PutBack,
+    let choice = if body.accept_loss {
+        RecoveryChoice::AcceptLoss
+    } else {
+        RecoveryChoice::PutBack
     };
     let records = zone
         .handle

@@ -117,8 +117,12 @@ impl<'l> ListedDynamicZone<'l> {
         let always_wins = name == apex && matches!(rtype, Rtype::SOA | Rtype::NS);
         let mut first = None;
         for block in &self.blocks {
-            let sources = block.zones.other_sources.as_ref();
-            let reason = match sources.and_then(|it| it.rrsets(apex, name)) {
+            let reason = match block
+                .zones
+                .other_sources
+                .as_ref()
+                .and_then(|it| it.rrsets(apex, name))
+            {
                 None => "zone_missing",
                 Some(_) if is_delegated(block, name, rtype) => "delegated",
                 Some(others) if others.hides(rtype) && !always_wins => EARLIER_STAGE,

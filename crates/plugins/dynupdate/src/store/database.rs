@@ -56,9 +56,10 @@ impl RecordDatabase {
 
     /// Fails if the file has been deleted, replaced or overwritten.
     pub(super) fn check(&self) -> Result<(), DatabaseError> {
-        match self.0.is_detached() {
-            true => Err(DatabaseError::Detached),
-            false => Ok(()),
+        if self.0.is_detached() {
+            Err(DatabaseError::Detached)
+        } else {
+            Ok(())
         }
     }
 

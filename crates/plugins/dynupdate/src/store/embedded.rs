@@ -68,9 +68,10 @@ pub(crate) fn default_path(state_directory: &Path, apex: &Name) -> PathBuf {
     let mut stem = String::new();
     for label in apex.labels() {
         for &byte in label {
-            match byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_') {
-                true => stem.push(char::from(byte)),
-                false => write!(stem, "%{byte:02x}").expect("a string grows as needed"),
+            if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_') {
+                stem.push(char::from(byte));
+            } else {
+                write!(stem, "%{byte:02x}").expect("a string grows as needed");
             }
         }
         stem.push('.');

@@ -148,8 +148,10 @@ impl EtcdStore {
         let mut copy = self.copy.subscribe();
         let before = copy.borrow().revision;
         let key = &self.keys.head;
-        let read = self.retry(deadline, |client| async move { client.get(key).await });
-        let read = read.await.map_err(|it| self.error("read", &it))?;
+        let read = self
+            .retry(deadline, |client| async move { client.get(key).await })
+            .await
+            .map_err(|it| self.error("read", &it))?;
         let written = read.entry.as_ref().map_or(0, |entry| entry.mod_revision);
         let head = read
             .entry

@@ -45,9 +45,10 @@ pub(super) fn check(draft: &mut ZoneDraft<'_>, records: &[ReplyRecord]) -> Resul
             .map(|rdata| canonical_rdata(rtype, rdata))
             .collect();
         if actual != values {
-            let state = match actual.is_empty() {
-                true => "does not exist",
-                false => "has other values",
+            let state = if actual.is_empty() {
+                "does not exist"
+            } else {
+                "has other values"
             };
             let fact = format!("{} {state}", describe(name, rtype));
             return Err(failed(Rcode::NXRRSET, &fact).about(name, rtype));
@@ -72,9 +73,10 @@ fn check_existence(draft: &mut ZoneDraft<'_>, record: &ReplyRecord) -> Result<()
         (true, true) => (Rcode::YXDOMAIN, "is already in use"),
         (true, false) => (Rcode::YXRRSET, "already exists"),
     };
-    let subject = match is_name {
-        true => relative(name),
-        false => describe(name, rtype),
+    let subject = if is_name {
+        relative(name)
+    } else {
+        describe(name, rtype)
     };
     Err(failed(rcode, &format!("{subject} {state}")).about(name, rtype))
 }

@@ -77,9 +77,10 @@ impl ZoneWriter {
             StoreHistory::Recovered(Some(commits)) if self.diverged.is_some() => commits,
             _ => return history,
         };
-        match stored < self.served_commits() {
-            true => StoreHistory::Broken,
-            false => history,
+        if stored < self.served_commits() {
+            StoreHistory::Broken
+        } else {
+            history
         }
     }
 
@@ -101,9 +102,10 @@ impl ZoneWriter {
             (None, false) => "the zone's key 'head' in etcd is missing or invalid",
         };
         let command = format!("portolan record recover {}", relative(&self.zone.apex));
-        let place = match *self.zone.is_loaded.borrow() {
-            true => "here",
-            false => "on a host that still serves them",
+        let place = if *self.zone.is_loaded.borrow() {
+            "here"
+        } else {
+            "on a host that still serves them"
         };
         let remedy = format!(
             "To put the records back, run '{command}' {place}. To go on with what etcd has, add \
@@ -167,13 +169,14 @@ impl ZoneWriter {
         records.serial_base = serial_base;
 
         let totals = records.totals;
-        let content = match records.has_same_records(&stored) && !stored.tree().is_empty() {
-            true => StoredContent::Names(Arc::new(ZoneChange {
+        let content = if records.has_same_records(&stored) && !stored.tree().is_empty() {
+            StoredContent::Names(Arc::new(ZoneChange {
                 serial: Some(serial),
                 serial_base,
                 ..ZoneChange::default()
-            })),
-            false => StoredContent::Whole(Box::new(records)),
+            }))
+        } else {
+            StoredContent::Whole(Box::new(records))
         };
         let commit = ZoneCommit {
             content,

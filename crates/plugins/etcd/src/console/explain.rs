@@ -137,9 +137,10 @@ fn describe(
 /// Returns a sentence that says since when the copy has not been updated, if it is not current.
 fn outage(status: &EtcdStatus) -> Option<String> {
     let since = format_timestamp(status.failing_since?);
-    Some(match status.is_over_limit {
-        true => format!("etcd has had too many keys to copy since {since}."),
-        false => format!("etcd has been unreachable since {since}."),
+    Some(if status.is_over_limit {
+        format!("etcd has had too many keys to copy since {since}.")
+    } else {
+        format!("etcd has been unreachable since {since}.")
     })
 }
 

@@ -69,7 +69,8 @@ impl SortedEntries {
         let (at, index) = self.locate(|other| other.position < entry.position);
         self.len += 1;
         let Some(chunk) = self.chunks.get_mut(at) else {
-            return self.chunks.push(Arc::new(vec![entry]));
+            self.chunks.push(Arc::new(vec![entry]));
+            return;
         };
         let chunk = Arc::make_mut(chunk);
         chunk.insert(index, entry);

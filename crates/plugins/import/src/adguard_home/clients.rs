@@ -262,17 +262,19 @@ impl<'n> SourceClient<'n> {
             tags: tags
                 .map(|tag| one_line(&tag.text(), MAX_TEXT_LENGTH))
                 .collect(),
-            protection: match node.get("use_global_settings").is_set() {
-                true => unknown.protection,
-                false => Protection::read(|key| node.get(key)),
+            protection: if node.get("use_global_settings").is_set() {
+                unknown.protection
+            } else {
+                Protection::read(|key| node.get(key))
             },
-            services: match node.get("use_global_blocked_services").is_set() {
-                true => Rc::clone(&unknown.services),
-                false => Rc::new(BlockedServices::read(
+            services: if node.get("use_global_blocked_services").is_set() {
+                Rc::clone(&unknown.services)
+            } else {
+                Rc::new(BlockedServices::read(
                     node.get("blocked_services"),
                     &name,
                     notes,
-                )),
+                ))
             },
             name,
         }

@@ -71,9 +71,10 @@ pub(super) fn import(
             name: name.to_owned(),
             url: entry.url.to_owned(),
             is_allowlist: false,
-            groups: match users.contains(&default_name()) {
-                true => GroupSelection::AllExcept(others),
-                false => GroupSelection::Only(users),
+            groups: if users.contains(&default_name()) {
+                GroupSelection::AllExcept(others)
+            } else {
+                GroupSelection::Only(users)
             },
             is_disabled: false,
         });

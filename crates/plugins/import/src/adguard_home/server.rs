@@ -95,9 +95,21 @@ fn import_access(dns: ConfigNode<'_>, draft: &mut SetupDraft) {
     for network in &allowed {
         draft.corefile.forward.admit(*network);
     }
-    let (importance, advice) = match allowed.is_empty() {
-        true => (Importance::Outage, "it has no address, so every client is refused; add 'allow net ADDRESS' above 'block' in acl in the Corefile".to_owned()),
-        false => (Importance::Minor, format!("other clients cannot open the console either, except from {PROXY_NETWORKS}; add any other proxy to allow_from in console in the Corefile")),
+    let (importance, advice) = if allowed.is_empty() {
+        (
+            Importance::Outage,
+            "it has no address, so every client is refused; add 'allow net ADDRESS' above \
+             'block' in acl in the Corefile"
+                .to_owned(),
+        )
+    } else {
+        (
+            Importance::Minor,
+            format!(
+                "other clients cannot open the console either, except from {PROXY_NETWORKS}; \
+                 add any other proxy to allow_from in console in the Corefile"
+            ),
+        )
     };
     draft
         .notes

@@ -79,16 +79,15 @@ fn import_rule(
 ) -> anyhow::Result<()> {
     let source = || SourceEntry::new(rule.text, rule.rank, "");
     if let Some((address, names)) = hosts_line(rule.text) {
-        return names
-            .into_iter()
-            .try_for_each(|name| match address.is_unspecified() {
-                true => {
-                    draft
-                        .rules
-                        .add(source(), &NamePattern::Exact(domain_name(name)?), audiences)
-                }
-                false => draft.records.add(name, &address.to_string(), None),
-            });
+        return names.into_iter().try_for_each(|name| {
+            if address.is_unspecified() {
+                draft
+                    .rules
+                    .add(source(), &NamePattern::Exact(domain_name(name)?), audiences)
+            } else {
+                draft.records.add(name, &address.to_string(), None)
+            }
+        });
     }
     if let Some(answer) = rule.answer {
         return import_rewrite(rule, answer, draft);
@@ -111,9 +110,10 @@ fn import_rewrite(rule: &UserRule<'_>, answer: &str, draft: &mut SetupDraft) -> 
         "a record needs a name or a wildcard; for a pattern, use template in the Corefile"
     );
     let is_exact = rule.pattern.starts_with('|') && !rule.pattern.starts_with("||");
-    match is_exact || name.starts_with("*.") {
-        true => draft.records.add(name, answer, None),
-        false => draft.records.add_domain(name, answer),
+    if is_exact || name.starts_with("*.") {
+        draft.records.add(name, answer, None)
+    } else {
+        draft.records.add_domain(name, answer)
     }
 }
 

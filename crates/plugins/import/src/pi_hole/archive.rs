@@ -44,8 +44,8 @@ impl TeleporterArchive {
     pub(super) fn unpack(file: &[u8]) -> anyhow::Result<Self> {
         ensure!(
             !is_version_5(file),
-            "this archive is from Pi-hole 5: upgrade Pi-hole with pihole -up, or import the archive into a \
-             temporary Pi-hole 6, and then export a new one"
+            "this archive is from Pi-hole 5: upgrade Pi-hole with pihole -up, or import the \
+             archive into a temporary Pi-hole 6, and then export a new one"
         );
         ensure!(
             file.starts_with(ZIP_SIGNATURE),
@@ -110,14 +110,16 @@ fn unpack_entry(
 ) -> anyhow::Result<Vec<u8>> {
     let size = entry.uncompressed_size_hint();
     // Entries may share their packed data, so that counts too.
-    *room = room.checked_sub(size.max(entry.compressed_size_hint())).with_context(|| {
-        format!(
-            "the archive unpacks to more than {} MiB of database or {} MiB of text: move long lists of names \
-             into subscribed lists, and {EXPORT_ADVICE}",
-            MAX_DATABASE_BYTES >> 20,
-            MAX_TEXT_BYTES >> 20
-        )
-    })?;
+    *room = room
+        .checked_sub(size.max(entry.compressed_size_hint()))
+        .with_context(|| {
+            format!(
+                "the archive unpacks to more than {} MiB of database or {} MiB of text: move long \
+             lists of names into subscribed lists, and {EXPORT_ADVICE}",
+                MAX_DATABASE_BYTES >> 20,
+                MAX_TEXT_BYTES >> 20
+            )
+        })?;
     let packed = zip
         .get_entry(entry.wayfinder())
         .ok()

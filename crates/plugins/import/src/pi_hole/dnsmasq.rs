@@ -32,9 +32,10 @@ pub(super) fn import_lines(lines: &[String], draft: &mut SetupDraft) {
         let line = line.split(" #").next().unwrap_or_default().trim();
         if let Err(advice) = import_option(line, draft) {
             let option = line.split('=').next().unwrap_or_default().trim();
-            let importance = match PROTECTIVE_OPTIONS.contains(&option) {
-                true => Importance::Exposure,
-                false => Importance::Answer,
+            let importance = if PROTECTIVE_OPTIONS.contains(&option) {
+                Importance::Exposure
+            } else {
+                Importance::Answer
             };
             draft.notes.skipped(importance, line, advice);
         }
@@ -140,10 +141,13 @@ fn import_domain(
                 &[Audience::All],
             )?;
         }
-        ("address", _) if target.parse::<IpAddr>().is_ok() => match domain.starts_with("*.") {
-            true => draft.records.add(domain, target, None)?,
-            false => draft.records.add_domain(domain, target)?,
-        },
+        ("address", _) if target.parse::<IpAddr>().is_ok() => {
+            if domain.starts_with("*.") {
+                draft.records.add(domain, target, None)?;
+            } else {
+                draft.records.add_domain(domain, target)?;
+            }
+        }
         _ => bail!(UNSUPPORTED),
     }
     Ok(())

@@ -33,9 +33,10 @@ pub(crate) fn import(
     let replies: Vec<_> = parts
         .map(|option| reply_option(option, &regex, rank))
         .collect::<anyhow::Result<_>>()?;
-    let names = match is_regex {
-        true => draft.rules.parse_regex(&regex)?,
-        false => NamePattern::Exact(domain_name(text)?),
+    let names = if is_regex {
+        draft.rules.parse_regex(&regex)?
+    } else {
+        NamePattern::Exact(domain_name(text)?)
     };
     let subject = format_args!("rule {text}");
     if rank == SourceRank::Deny && !replies.is_empty() {

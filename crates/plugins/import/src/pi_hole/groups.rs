@@ -40,13 +40,13 @@ impl CombinedGroups {
         groups.get_or_add(enabled(&[DEFAULT_ID]), DEFAULT_GROUP, draft)?;
         for client in &database.clients {
             let ids = enabled(&client.groups);
-            let label = match ids.is_empty() {
-                true => "unfiltered".to_owned(),
-                false => ids
-                    .iter()
+            let label = if ids.is_empty() {
+                "unfiltered".to_owned()
+            } else {
+                ids.iter()
                     .filter_map(|id| labels.get(id).cloned())
                     .collect::<Vec<_>>()
-                    .join("-"),
+                    .join("-")
             };
             let group = groups.get_or_add(ids, &label, draft)?;
             add_client(client, group, draft);

@@ -83,9 +83,10 @@ fn files_below(directory: &str) -> Vec<PathBuf> {
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(&directory).expect("it is there") {
             let path = entry.expect("it can be read").path();
-            match path.is_dir() {
-                true => directories.push(path),
-                false => files.push(path),
+            if path.is_dir() {
+                directories.push(path);
+            } else {
+                files.push(path);
             }
         }
     }
@@ -180,9 +181,10 @@ fn every_corefile_in_tests_and_docs_round_trips_through_toml() {
                 continue;
             };
             let name = file.to_string_lossy();
-            let texts: Vec<String> = match name.ends_with(".md") {
-                true => text.split("~~~ corefile\n").map(str::to_owned).collect(),
-                false => literals(&text),
+            let texts: Vec<String> = if name.ends_with(".md") {
+                text.split("~~~ corefile\n").map(str::to_owned).collect()
+            } else {
+                literals(&text)
             };
             for text in texts.iter().filter(|text| text.contains(" {")) {
                 let text = text.split("~~~").next().unwrap_or_default();

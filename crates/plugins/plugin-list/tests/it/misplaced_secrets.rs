@@ -56,17 +56,19 @@ fn messages(errors: &ConfigErrors) -> String {
 fn output(text: &str, is_toml: bool, secret: &str) -> String {
     let env = |name: &str| (name == "VALUE").then(|| secret.to_owned());
     let options = load_options(&env);
-    let loaded = match is_toml {
-        true => load_toml("file", text, &options),
-        false => load_corefile("file", text, &options),
+    let loaded = if is_toml {
+        load_toml("file", text, &options)
+    } else {
+        load_corefile("file", text, &options)
     };
     let warnings = match loaded {
         Ok(loaded) => loaded.warnings,
         Err(errors) => return messages(&errors),
     };
-    let converted = match is_toml {
-        true => toml_to_corefile("file", text, &options),
-        false => corefile_to_toml("file", text, &options),
+    let converted = if is_toml {
+        toml_to_corefile("file", text, &options)
+    } else {
+        corefile_to_toml("file", text, &options)
     };
     format!("{warnings:?} {:?}", converted.as_ref().err().map(messages))
 }
@@ -85,9 +87,10 @@ fn a_secret_is_hidden_in_every_position() {
             .chain([(TOML, true)]);
         for (text, is_toml) in texts {
             let quoted = format!("\"{secret}\"");
-            let words = match is_toml {
-                true => vec![secret, &quoted, "\"{$VALUE}\""],
-                false => vec![secret, "{$VALUE}"],
+            let words = if is_toml {
+                vec![secret, &quoted, "\"{$VALUE}\""]
+            } else {
+                vec![secret, "{$VALUE}"]
             };
             for text in words.into_iter().flat_map(|word| variants(text, word)) {
                 let output = output(&text, is_toml, secret).to_ascii_lowercase();

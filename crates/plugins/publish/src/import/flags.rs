@@ -75,9 +75,12 @@ impl ExternalDnsFlags {
 
     /// Treats the environment of this process as that of external-dns.
     pub(super) fn inherit_environment(&mut self) {
-        let inherited = self.environment.clone().into_iter();
-        self.variables
-            .extend(inherited.map(|(name, value)| (name, Some(value))));
+        self.variables.extend(
+            self.environment
+                .clone()
+                .into_iter()
+                .map(|(name, value)| (name, Some(value))),
+        );
     }
 
     /// Adds the flags that `EXTERNAL_DNS_*` variables set, unless they are given as flags.

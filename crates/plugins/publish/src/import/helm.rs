@@ -162,9 +162,10 @@ fn report_other_values(values: YamlNode<'_>, draft: &mut CorefileDraft) -> anyho
             continue;
         }
         let lower = key.to_ascii_lowercase();
-        let key = match key.chars().all(|c| c.is_ascii_alphanumeric()) {
-            true => key,
-            false => "(a key with other characters)",
+        let key = if key.chars().all(|c| c.is_ascii_alphanumeric()) {
+            key
+        } else {
+            "(a key with other characters)"
         };
         if UNREADABLE_VALUES.contains(&key) {
             draft.hold_for_unread(key);

@@ -69,9 +69,10 @@ impl PublisherManager {
             let mut directives = running.iter().map(|it| &it.directive);
             PublisherZoneStatus {
                 publisher: publisher.to_string(),
-                zone: match zone.is_root() {
-                    true => "all zones".to_owned(),
-                    false => zone.to_string().trim_end_matches('.').to_owned(),
+                zone: if zone.is_root() {
+                    "all zones".to_owned()
+                } else {
+                    zone.to_string().trim_end_matches('.').to_owned()
                 },
                 elsewhere: report.elsewhere.clone(),
                 is_dry_run: directives.any(|it| it.dry_run && it.name == **publisher),

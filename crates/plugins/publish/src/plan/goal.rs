@@ -308,9 +308,10 @@ impl MergedDesiredRecords {
                 }
             }
         }
-        match sets.is_empty() {
-            true => DesiredNameRecords::Alias { targets, empty },
-            false => DesiredNameRecords::Addresses(sets),
+        if sets.is_empty() {
+            DesiredNameRecords::Alias { targets, empty }
+        } else {
+            DesiredNameRecords::Addresses(sets)
         }
     }
 }

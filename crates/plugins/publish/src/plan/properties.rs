@@ -49,9 +49,10 @@ impl RandomZone {
         };
         for name in NAMES.map(|name| name.parse::<Name>().unwrap()) {
             let is_alias = random.random_ratio(1, 4) && name != ModelZone::apex();
-            let types = match is_alias {
-                true => &[Rtype::CNAME][..],
-                false => &[Rtype::A, Rtype::AAAA, Rtype::TXT, Rtype::MX],
+            let types = if is_alias {
+                &[Rtype::CNAME][..]
+            } else {
+                &[Rtype::A, Rtype::AAAA, Rtype::TXT, Rtype::MX]
             };
             for rtype in types {
                 if random.random_ratio(1, 2) {

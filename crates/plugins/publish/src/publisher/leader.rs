@@ -143,9 +143,10 @@ impl<P: DnsProvider> Publisher<P> {
             zone.history = NameChangeHistory::default();
             zone.held.clear();
             zone.confirmed.clear();
-            match is_active {
-                true => zone.schedule.run_now(now),
-                false => zone.schedule.postpone(now + PROBE_INTERVAL),
+            if is_active {
+                zone.schedule.run_now(now);
+            } else {
+                zone.schedule.postpone(now + PROBE_INTERVAL);
             }
             zone.report = Arc::new(ZonePublishStatus {
                 failure: zone.report.failure.clone(),

@@ -41,12 +41,11 @@ impl<P: DnsProvider> Publisher<P> {
             .max()
             .unwrap_or(PublishRunResult::Empty);
         if result == PublishRunResult::Empty {
-            let hint = match self.is_withdrawing {
-                true => "check 'owner', 'zone' and 'txt_prefix'",
-                false => {
-                    "check the container labels, and the names that are logged as 'name left \
+            let hint = if self.is_withdrawing {
+                "check 'owner', 'zone' and 'txt_prefix'"
+            } else {
+                "check the container labels, and the names that are logged as 'name left \
                      alone'"
-                }
             };
             tracing::warn!(
                 plugin = "publish",

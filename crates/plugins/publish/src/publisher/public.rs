@@ -177,14 +177,15 @@ fn resolve_targets(public: &PublicAddresses, targets: &[AddressTarget]) -> Vec<I
 /// Returns the sync state of a record with the public address after its zone has been listed, but
 /// before changes are applied.
 pub(super) fn before_changes(plan: &plan::ZoneChangePlan, name: &Name) -> RecordSyncState {
-    match plan.skipped.contains_key(name)
+    if plan.skipped.contains_key(name)
         || plan
             .changes
             .binary_search_by(|it| it.name.cmp(name))
             .is_ok()
     {
-        true => RecordSyncState::Differs,
-        false => RecordSyncState::InSync,
+        RecordSyncState::Differs
+    } else {
+        RecordSyncState::InSync
     }
 }
 

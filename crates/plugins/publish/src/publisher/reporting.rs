@@ -123,11 +123,13 @@ impl<P: DnsProvider> Publisher<P> {
                 .unwrap_or(PublishRequestLevel::None);
             let scope = &self.config.plan.scope;
             let is_claimable = claimable.contains(name);
-            let remedy = match is_claimable {
-                true => Some(problems::takeover_remedy(name, state).into()),
+            let remedy = if is_claimable {
+                Some(problems::takeover_remedy(name, state).into())
+            } else if put_off.contains(name) {
                 // The incomplete source has a problem of its own.
-                false if put_off.contains(name) => None,
-                false => problems::remedy(name, (state, &why), demand, scope).map(Cow::from),
+                None
+            } else {
+                problems::remedy(name, (state, &why), demand, scope).map(Cow::from)
             };
             if before.is_none() && state != NamePublishStatusKind::Published {
                 self.log_left_alone(&zone.apex, name, (state, &why), remedy.as_deref());

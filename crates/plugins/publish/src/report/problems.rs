@@ -245,9 +245,10 @@ fn not_published(publisher: &str, name: &Name, entry: &NamePublishStatus, remedy
             "Another source gives the name addresses, which take precedence.".to_owned(),
         ),
         _ => (
-            match entry.sources.is_empty() {
-                true => format!("{text} cannot be deleted at the provider."),
-                false => format!("{text} is not published."),
+            if entry.sources.is_empty() {
+                format!("{text} cannot be deleted at the provider.")
+            } else {
+                format!("{text} is not published.")
             },
             format!("The publisher {publisher} skips it: {why}."),
         ),
@@ -266,9 +267,10 @@ fn not_published(publisher: &str, name: &Name, entry: &NamePublishStatus, remedy
 fn in_zone(kind: ProblemKind, (publisher, zone): &PublishReportKey, title: String) -> Problem {
     let subject = format!("{} ({publisher})", zone_text(zone));
     let problem = Problem::new(kind, subject, title).with_plugin(PLUGIN);
-    match zone.is_root() {
-        true => problem,
-        false => problem.with_zone(zone),
+    if zone.is_root() {
+        problem
+    } else {
+        problem.with_zone(zone)
     }
 }
 
@@ -283,9 +285,10 @@ fn count(report: &ZonePublishStatus, state: NamePublishStatusKind) -> Option<usi
 
 /// Formats a zone for a message. The root represents the zones that have not been discovered yet.
 fn zone_text(zone: &Name) -> String {
-    match zone.is_root() {
-        true => "all zones".to_owned(),
-        false => without_final_dot(zone),
+    if zone.is_root() {
+        "all zones".to_owned()
+    } else {
+        without_final_dot(zone)
     }
 }
 

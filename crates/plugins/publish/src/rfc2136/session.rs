@@ -77,11 +77,12 @@ impl DynamicUpdateSession {
         let stream = timeout(response_timeout, connecting)
             .await
             .map_err(|_| PublishError::Timeout(server.to_string(), response_timeout))??;
-        let stream = match config.tls {
-            true => timeout(response_timeout, Box::pin(encrypt(stream, server, config)))
+        let stream = if config.tls {
+            timeout(response_timeout, Box::pin(encrypt(stream, server, config)))
                 .await
-                .map_err(|_| PublishError::Timeout(server.to_string(), response_timeout))??,
-            false => Box::new(stream),
+                .map_err(|_| PublishError::Timeout(server.to_string(), response_timeout))??
+        } else {
+            Box::new(stream)
         };
         Ok(Self {
             server: server.clone(),

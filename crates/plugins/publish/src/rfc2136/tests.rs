@@ -119,14 +119,14 @@ fn changes(labels: &[&str]) -> Vec<NameChange> {
 
 #[tokio::test]
 async fn changes_applied_before_a_failure_are_reported() {
-    let mut server =
-        start_provider(
-            |request| match is_update(request) && contains_label(request, "n060") {
-                true => Rcode::SERVFAIL,
-                false => Rcode::NOERROR,
-            },
-        )
-        .await;
+    let mut server = start_provider(|request| {
+        if is_update(request) && contains_label(request, "n060") {
+            Rcode::SERVFAIL
+        } else {
+            Rcode::NOERROR
+        }
+    })
+    .await;
     let labels: Vec<String> = (0..120).map(|n| format!("n{n:03}")).collect();
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
     let apex = ModelZone::apex();
@@ -147,14 +147,14 @@ async fn changes_applied_before_a_failure_are_reported() {
 
 #[tokio::test]
 async fn a_refused_name_is_no_failure_if_others_were_accepted() {
-    let mut server =
-        start_provider(
-            |request| match is_update(request) && contains_label(request, "bad") {
-                true => Rcode::REFUSED,
-                false => Rcode::NOERROR,
-            },
-        )
-        .await;
+    let mut server = start_provider(|request| {
+        if is_update(request) && contains_label(request, "bad") {
+            Rcode::REFUSED
+        } else {
+            Rcode::NOERROR
+        }
+    })
+    .await;
     let apex = ModelZone::apex();
     server
         .list(&apex, &FallbackNameLookups::default())
@@ -213,12 +213,13 @@ async fn a_zone_without_an_authoritative_soa_is_transferred_in_every_cycle() {
     for (transfer, is_usable) in [(Rcode::NOERROR, true), (Rcode::NOTAUTH, false)] {
         let transfers = Arc::new(AtomicUsize::new(0));
         let count = Arc::clone(&transfers);
-        let mut server = start_provider(move |request| match is_about(request, Rtype::AXFR) {
-            true => {
+        let mut server = start_provider(move |request| {
+            if is_about(request, Rtype::AXFR) {
                 count.fetch_add(1, Ordering::Relaxed);
                 transfer
+            } else {
+                Rcode::SERVFAIL
             }
-            false => Rcode::SERVFAIL,
         })
         .await;
         for _ in 0..2 {

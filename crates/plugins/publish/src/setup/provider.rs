@@ -230,20 +230,22 @@ fn parse_txt_suffix(text: &str) -> Result<String, String> {
         .split_once(TYPE_PLACEHOLDER)
         .is_some_and(|(before, _)| before.ends_with(['-', '_', '.']));
     let longest = format!("x{}", text.replace(TYPE_PLACEHOLDER, "cname"));
-    match has_type && longest.split('.').all(|it| parse_label(it).is_ok()) {
-        true => Ok(text.to_owned()),
-        false => Err(format!(
+    if has_type && longest.split('.').all(|it| parse_label(it).is_ok()) {
+        Ok(text.to_owned())
+    } else {
+        Err(format!(
             "write the type placeholder after '-', '_' or '.', without a final dot, as in \
              -portolan-{TYPE_PLACEHOLDER}"
-        )),
+        ))
     }
 }
 
 /// Parses a value that must be safe both as a DNS label and in a URL.
 fn parse_label(text: &str) -> Result<String, String> {
     let is_plain = |octet: u8| matches!(octet, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
-    match (1..=63).contains(&text.len()) && text.bytes().all(is_plain) {
-        true => Ok(text.to_owned()),
-        false => Err(format!("invalid value: {text} (1 to 63 of a-z 0-9 _ -)")),
+    if (1..=63).contains(&text.len()) && text.bytes().all(is_plain) {
+        Ok(text.to_owned())
+    } else {
+        Err(format!("invalid value: {text} (1 to 63 of a-z 0-9 _ -)"))
     }
 }

@@ -34,9 +34,10 @@ impl DurationBounds {
     pub(super) fn check(self, what: &str, time: Duration) -> Result<Duration, String> {
         let Self(min, max) = self;
         let is_within = (Duration::from_secs(min)..=Duration::from_secs(max)).contains(&time);
-        match is_within {
-            true => Ok(time),
-            false => Err(format!("{what} must be between {min}s and {max}s")),
+        if is_within {
+            Ok(time)
+        } else {
+            Err(format!("{what} must be between {min}s and {max}s"))
         }
     }
 }

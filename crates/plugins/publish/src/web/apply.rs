@@ -184,9 +184,10 @@ impl HttpProvider {
             }
         }
         for step in steps {
-            match step.values.is_empty() {
-                true => memory.listed.remove(&step.key),
-                false => memory.listed.insert(step.key, Vec::new()),
+            if step.values.is_empty() {
+                memory.listed.remove(&step.key)
+            } else {
+                memory.listed.insert(step.key, Vec::new())
             };
         }
         Ok(outcome)
@@ -246,9 +247,10 @@ impl HttpProvider {
             run.lost += usize::from(undone != RecordChangeOutcome::Done);
             run.is_uncommitted &= undone != RecordChangeOutcome::Done;
         }
-        Ok(match self.is_overtaken(steps, records) {
-            true => RecordChangeOutcome::Outdated,
-            false => outcome,
+        Ok(if self.is_overtaken(steps, records) {
+            RecordChangeOutcome::Outdated
+        } else {
+            outcome
         })
     }
 

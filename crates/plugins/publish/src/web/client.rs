@@ -101,9 +101,10 @@ impl ProviderApiClient {
     pub(super) fn may_write(&mut self) -> Result<(), PublishError> {
         let left = self.paused_until.saturating_duration_since(Instant::now());
         self.has_yielded = !left.is_zero() && !self.has_yielded;
-        match self.has_yielded {
-            true => Err(PublishError::RateLimited(left)),
-            false => Ok(()),
+        if self.has_yielded {
+            Err(PublishError::RateLimited(left))
+        } else {
+            Ok(())
         }
     }
 
@@ -243,9 +244,10 @@ impl ProviderApiClient {
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.secret));
         }
         let request = request.body(body.map(Value::to_string).unwrap_or_default())?;
-        let proxy = match self.endpoint.is_encrypted {
-            true => HttpProxy::from_environment(&self.endpoint.server)?,
-            false => None,
+        let proxy = if self.endpoint.is_encrypted {
+            HttpProxy::from_environment(&self.endpoint.server)?
+        } else {
+            None
         };
         let end = self.tasks.detached();
         let client = HttpClient::new(address, &end).with_proxy(proxy);
@@ -306,9 +308,10 @@ impl ProviderApiClient {
 impl ProviderApiResponse {
     /// Returns the response if its status is a success, and an error otherwise.
     pub(super) fn success(self) -> Result<Self, PublishError> {
-        match self.status.is_success() {
-            true => Ok(self),
-            false => Err(PublishError::NoApi(self.message)),
+        if self.status.is_success() {
+            Ok(self)
+        } else {
+            Err(PublishError::NoApi(self.message))
         }
     }
 

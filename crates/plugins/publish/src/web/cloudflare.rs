@@ -101,21 +101,25 @@ impl CloudflareApi {
         apex: &Name,
     ) -> Result<Vec<(RrsetKey, ProviderRecord)>, PublishError> {
         let path = format!("{}?per_page=5000", self.path(client, apex).await?);
-        let open = |answer: ProviderApiResponse| match answer.has_code(&[7003]) {
-            true => Err(PublishError::UnknownZone(bare(apex))),
-            false => parse_page(answer),
+        let open = |answer: ProviderApiResponse| {
+            if answer.has_code(&[7003]) {
+                Err(PublishError::UnknownZone(bare(apex)))
+            } else {
+                parse_page(answer)
+            }
         };
         let listed = client.pages(&path, open, record).await.inspect_err(|_| {
             // A zone that was recreated has a new id.
             self.found.remove(apex);
         })?;
         // With the id of another zone, our names would be created below that zone.
-        match listed.iter().all(|((name, _), _)| name.is_within(apex)) {
-            true => Ok(listed),
-            false => Err(PublishError::UnknownZone(format!(
+        if listed.iter().all(|((name, _), _)| name.is_within(apex)) {
+            Ok(listed)
+        } else {
+            Err(PublishError::UnknownZone(format!(
                 "{} with this id",
                 bare(apex)
-            ))),
+            )))
         }
     }
 

@@ -186,9 +186,10 @@ pub(super) fn data(rtype: Rtype, records: &[ProviderRecord]) -> BTreeSet<Rdata> 
 
 /// Parses a name from a provider, which may be in Unicode.
 pub(super) fn name(text: &str) -> Option<Name> {
-    match text.is_ascii() {
-        true => text.parse().ok(),
-        false => Name::from_ascii_or_idn(text).ok(),
+    if text.is_ascii() {
+        text.parse().ok()
+    } else {
+        Name::from_ascii_or_idn(text).ok()
     }
 }
 

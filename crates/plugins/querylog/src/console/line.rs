@@ -59,8 +59,12 @@ impl QueryLogConsole {
                 line.device_filter = client.to_string();
                 line.device_key = durable_client(&client);
             }
-            let label = line.item.client_label.as_ref();
-            line.device_label = label.unwrap_or(&line.device_filter).clone();
+            line.device_label = line
+                .item
+                .client_label
+                .as_ref()
+                .unwrap_or(&line.device_filter)
+                .clone();
         }
         lines
     }
@@ -196,9 +200,10 @@ impl LookupLine {
             outcome => outcome == RecordedOutcome::Blocked,
         };
         // Offline time and services restrict one device or group, so a rule for all is too wide.
-        let (client, audience) = match self.is_offline() || self.service().is_some() {
-            true => (&*self.device_key, &*self.device_label),
-            false => (client, audience),
+        let (client, audience) = if self.is_offline() || self.service().is_some() {
+            (&*self.device_key, &*self.device_label)
+        } else {
+            (client, audience)
         };
         Some(OfferedRule {
             is_allow,

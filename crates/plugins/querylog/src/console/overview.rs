@@ -192,9 +192,12 @@ impl QueryLogConsole {
             .map(|hours| sample(&sum(hours)))
             .collect();
         let names = |heading, names: &[QueryCount], outcome| {
-            TopTable::of_counts(heading, names, |name| match has_entries {
-                true => link(&period.link(outcome), &[("name", name)]),
-                false => link("explain", &[("name", name)]),
+            TopTable::of_counts(heading, names, |name| {
+                if has_entries {
+                    link(&period.link(outcome), &[("name", name)])
+                } else {
+                    link("explain", &[("name", name)])
+                }
             })
         };
         let clients = devices.iter().map(|device| TopLine {

@@ -87,9 +87,13 @@ impl SegmentList {
                 let device = dominant.as_deref();
                 device.is_none_or(|device| device == RecordedClient::device(client))
             };
-            let mut segments = self.segments.iter_mut();
-            let Some(oldest) = segments.find(|segment| segment.has_client(is_evicted)) else {
-                return self.segments.clear();
+            let Some(oldest) = self
+                .segments
+                .iter_mut()
+                .find(|segment| segment.has_client(is_evicted))
+            else {
+                self.segments.clear();
+                return;
             };
             if oldest.size() > 4 * limits.segment_size {
                 // The segment was made under a much higher limit, so part of it may still fit.

@@ -75,7 +75,8 @@ impl RecordBuffers {
         let (before, after) = self.buffers.split_at(own);
         let mut unlocked = after.iter().chain(before).filter_map(|it| it.0.try_lock());
         let Some(mut bytes) = unlocked.find(|it| it.capacity() - it.len() >= MAX_RECORD_LEN) else {
-            return self.dropped.inc();
+            self.dropped.inc();
+            return;
         };
         let wake_len = WAKE_LEN.min(bytes.capacity() / 2);
         let was_short = bytes.len() < wake_len;

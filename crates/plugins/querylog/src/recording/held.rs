@@ -54,12 +54,13 @@ impl HeldRecords {
         now_us: u64,
     ) -> HeldRecordVerdict {
         // A forwarder may have reported a MAC address that the lookups have not caught up with.
-        let client = match recorded.mac.is_none() || recorded.mac == current.mac {
-            true => current,
-            false => ClientIdentity {
+        let client = if recorded.mac.is_none() || recorded.mac == current.mac {
+            current
+        } else {
+            ClientIdentity {
                 is_pending: true,
                 ..recorded.identity()
-            },
+            }
         };
         let exclusions = record
             .header

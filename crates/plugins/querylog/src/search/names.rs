@@ -46,9 +46,10 @@ impl NameMatcher {
             };
             return Self::new(&text, mode);
         }
-        let mode = match text.contains('\\') {
-            true => NameMatchMode::Escaped,
-            false => NameMatchMode::Plain,
+        let mode = if text.contains('\\') {
+            NameMatchMode::Escaped
+        } else {
+            NameMatchMode::Plain
         };
         Self::new(&text.to_ascii_lowercase(), mode)
     }

@@ -96,9 +96,10 @@ impl QueryHistoryService {
             None => (SEARCH_TOPIC, MissingMember::from),
             Some(_) => (RANGE_TOPIC, MissingMember::of_later_topic),
         };
-        let earlier = match search.skips_silent_members {
-            true => self.0.last_participation.lock().clone(),
-            false => Participation::default(),
+        let earlier = if search.skips_silent_members {
+            self.0.last_participation.lock().clone()
+        } else {
+            Participation::default()
         };
         let only = earlier.responsive_ids;
         let (local, others) = tokio::join!(
@@ -198,9 +199,10 @@ impl QueryHistoryService {
         let bounds = ScanBounds {
             ids,
             since_ms: now_ms().saturating_sub(age_ms).max(oldest_ms),
-            from_ms: match search.filter.has_whole_hours {
-                true => (now_ms() / HOUR_MS + 1).saturating_sub(age_ms.div_ceil(HOUR_MS)) * HOUR_MS,
-                false => 0,
+            from_ms: if search.filter.has_whole_hours {
+                (now_ms() / HOUR_MS + 1).saturating_sub(age_ms.div_ceil(HOUR_MS)) * HOUR_MS
+            } else {
+                0
             },
             // Entries from a clock that was ahead are not recent.
             until_ms: match search.filter.until {

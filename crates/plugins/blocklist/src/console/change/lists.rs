@@ -111,12 +111,13 @@ impl ChangeRequest {
         let exists = self
             .store(move |draft| draft.switch_list(&switched, is_disabled))
             .await?;
-        match exists && is_disabled {
-            true => Ok(ChangeReport::changed(
+        if exists && is_disabled {
+            Ok(ChangeReport::changed(
                 format!("The list {name} is disabled.{}", self.describe_loss(&name)),
                 None,
-            )),
-            false => self.report_list(&name, "enabled", None).await,
+            ))
+        } else {
+            self.report_list(&name, "enabled", None).await
         }
     }
 
@@ -125,9 +126,10 @@ impl ChangeRequest {
         MarkParameters { name, always }: MarkParameters,
     ) -> ChangeResult<ChangeReport> {
         self.refuse_configured(&name)?;
-        let text = match always.0 {
-            true => format!("A pause does not lift the list {name}."),
-            false => format!("A pause lifts the list {name}."),
+        let text = if always.0 {
+            format!("A pause does not lift the list {name}.")
+        } else {
+            format!("A pause lifts the list {name}.")
         };
         let marked = name.clone();
         self.store(move |draft| draft.mark_list(&marked, always.0))
@@ -169,12 +171,13 @@ impl ChangeRequest {
         let lists = self.service.refresh();
         let (others, failures) =
             refresh_members(&self.console.members.requests, self.member_timeout).await;
-        let elsewhere = match others.is_empty() {
-            true => String::new(),
-            false => format!(
+        let elsewhere = if others.is_empty() {
+            String::new()
+        } else {
+            format!(
                 " here, and the lists of {}",
                 join_abridged(&others, MAX_NAMED_MEMBERS)
-            ),
+            )
         };
         Ok(ChangeReport {
             changed: lists > 0 || !others.is_empty(),

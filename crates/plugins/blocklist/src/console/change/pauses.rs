@@ -50,9 +50,12 @@ impl ChangeRequest {
         let audiences = [typed.clone(), durable.clone()];
         let ends_all = typed == Audience::All && !is_on(options.keep_others);
         let changed = self
-            .store(move |draft| match ends_all {
-                true => Ok(draft.end_all_pauses()),
-                false => Ok(draft.end_pauses(&audiences)),
+            .store(move |draft| {
+                if ends_all {
+                    Ok(draft.end_all_pauses())
+                } else {
+                    Ok(draft.end_pauses(&audiences))
+                }
             })
             .await?;
         let text = match (changed, ends_all) {

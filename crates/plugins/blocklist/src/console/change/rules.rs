@@ -231,9 +231,10 @@ fn describe_all(rules: &[Rule]) -> String {
 
 /// Returns names in the form in which people type them.
 fn as_typed(names: &NamePattern) -> String {
-    match names.expression() == Some(&Expression::everything()) {
-        true => "*".to_owned(),
-        false => names.to_string(),
+    if names.expression() == Some(&Expression::everything()) {
+        "*".to_owned()
+    } else {
+        names.to_string()
     }
 }
 

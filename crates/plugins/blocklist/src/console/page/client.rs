@@ -117,9 +117,11 @@ pub(in crate::console) fn group_label(index: &HouseholdIndex, client: &ClientIde
                 .audience
                 .includes(Some(client), &group.settings.name, true)
     });
-    match index.state_of(client, now).is_offline {
-        true => format!("{}, offline", group.settings.name),
-        false if is_paused => format!("{}, blocking paused", group.settings.name),
-        false => group.settings.name.to_string(),
+    if index.state_of(client, now).is_offline {
+        format!("{}, offline", group.settings.name)
+    } else if is_paused {
+        format!("{}, blocking paused", group.settings.name)
+    } else {
+        group.settings.name.to_string()
     }
 }

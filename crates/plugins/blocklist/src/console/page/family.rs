@@ -94,9 +94,10 @@ impl OfflineSubject {
     }
 
     pub(super) fn link(&self) -> String {
-        match self.is_group {
-            true => link("group", &[("name", &self.key)]),
-            false => link("client", &[("client", &self.key)]),
+        if self.is_group {
+            link("group", &[("name", &self.key)])
+        } else {
+            link("client", &[("client", &self.key)])
         }
     }
 

@@ -88,9 +88,10 @@ pub(super) fn obstacle(
         })
         .collect();
     let is_for_all = causes.iter().all(|(_, cause)| cause.is_some());
-    let (scope, cause) = match is_for_all {
-        true => (String::new(), causes.first()?.1.as_ref()?),
-        false => affected(&causes, &rule.audience, index)?,
+    let (scope, cause) = if is_for_all {
+        (String::new(), causes.first()?.1.as_ref()?)
+    } else {
+        affected(&causes, &rule.audience, index)?
     };
     Some(match cause {
         Cause::Path(warning) if is_for_all => Obstacle::Unreached(warning.clone()),
@@ -103,9 +104,10 @@ pub(super) fn obstacle(
                 Handle::current().block_on(describe_block(&request.service, query, view.redact))?;
             let name = display_name(name);
             let warning = Warning::new(format!("{name} stays blocked{scope}. {reason}"));
-            match is_for_all && is_own_name {
-                true => Obstacle::AnswerBlocked(warning),
-                false => Obstacle::Partial(warning),
+            if is_for_all && is_own_name {
+                Obstacle::AnswerBlocked(warning)
+            } else {
+                Obstacle::Partial(warning)
             }
         }
     })
@@ -130,9 +132,10 @@ fn affected<'a>(
         .filter_map(|(device, cause)| {
             let group = device.group(index);
             let cause = cause.as_ref()?;
-            match audience.pattern().is_none() && !spared.contains(&group) {
-                true => Some((Audience::Group(group), cause)),
-                false => matches!(cause, Cause::Answer(_)).then(|| (audience_of(device), cause)),
+            if audience.pattern().is_none() && !spared.contains(&group) {
+                Some((Audience::Group(group), cause))
+            } else {
+                matches!(cause, Cause::Answer(_)).then(|| (audience_of(device), cause))
             }
         })
         .collect();
