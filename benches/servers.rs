@@ -194,9 +194,10 @@ impl MeasuredServer {
 impl ServerCommand {
     /// Creates a command for `program`, and chooses its loopback ports.
     fn new(name: &str, program: &Path, placement: ServerPlacement) -> Self {
-        let ip: IpAddr = match placement.v6 {
-            true => Ipv6Addr::LOCALHOST.into(),
-            false => Ipv4Addr::LOCALHOST.into(),
+        let ip: IpAddr = if placement.v6 {
+            Ipv6Addr::LOCALHOST.into()
+        } else {
+            Ipv4Addr::LOCALHOST.into()
         };
         let (shell, arguments) = placement.core.command_line("sh");
         Self {

@@ -193,8 +193,11 @@ impl TestServer {
 
     /// Counts the output lines that contain `text`.
     pub(crate) fn count(&self, text: &str) -> usize {
-        let lines = self.process.lines();
-        lines.iter().filter(|line| line.contains(text)).count()
+        self.process
+            .lines()
+            .iter()
+            .filter(|line| line.contains(text))
+            .count()
     }
 
     /// Waits until `count` lines contain `text`.

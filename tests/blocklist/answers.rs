@@ -52,9 +52,12 @@ fn a_stale_answer_gets_past_no_block_and_no_local_name() -> anyhow::Result<()> {
     for mode in ["immediate", "verify"] {
         let is_broken = Arc::new(AtomicBool::new(false));
         let state = Arc::clone(&is_broken);
-        let upstream = ScriptedUpstream::start(move |query| match state.load(Ordering::Relaxed) {
-            false => respond(query),
-            true => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
+        let upstream = ScriptedUpstream::start(move |query| {
+            if state.load(Ordering::Relaxed) {
+                ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send()
+            } else {
+                respond(query)
+            }
         })?;
         let addr = upstream.addr();
         let corefile = |lines| {

@@ -182,9 +182,10 @@ impl MigratedServer {
             .iter()
             .map(|record| record.data.to_string())
             .collect();
-        Ok(match values.is_empty() {
-            true => format!("{:?}", response.metadata.response_code),
-            false => values.join(" "),
+        Ok(if values.is_empty() {
+            format!("{:?}", response.metadata.response_code)
+        } else {
+            values.join(" ")
         })
     }
 

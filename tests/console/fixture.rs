@@ -285,14 +285,13 @@ impl ConsoleFixture {
         let start = |corefile: &str| {
             TestServer::start_with(corefile, |launch, _| launch.file("hosts", hosts))
         };
-        let other = match plan.has_other {
-            true => {
-                let engine = EngineFixture::start()?;
-                engine.run("wiki", "wiki.example.org");
-                engine.run("git", "git.example.org");
-                Some((start(&corefile(1, &engine))?, engine))
-            }
-            false => None,
+        let other = if plan.has_other {
+            let engine = EngineFixture::start()?;
+            engine.run("wiki", "wiki.example.org");
+            engine.run("git", "git.example.org");
+            Some((start(&corefile(1, &engine))?, engine))
+        } else {
+            None
         };
         let server = start(&corefile(0, &engine))?;
         let fixture = Self {

@@ -99,9 +99,12 @@ fn timing_fault_heavy_packet_loss() -> anyhow::Result<()> {
         let (server, knots) = set_up()?;
         let mut lottery = PacketLottery::new(6);
         // 15% each way is 28% per round trip.
-        let decide = move |packet: &CapturedPacket| match lottery.hits(packet, 15) {
-            true => PacketAction::Drop,
-            false => PacketAction::Pass,
+        let decide = move |packet: &CapturedPacket| {
+            if lottery.hits(packet, 15) {
+                PacketAction::Drop
+            } else {
+                PacketAction::Pass
+            }
         };
         let ports = knots.each_ref().map(|knot| knot.addr().port());
         let impairment = PacketImpairment::start(&namespace, &ports, decide)?;

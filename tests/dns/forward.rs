@@ -270,9 +270,12 @@ fn block_for_a_special_use_zone_forwards_to_its_upstream() -> anyhow::Result<()>
 
 #[test]
 fn truncated_answer_is_relayed_or_retried_over_tcp() -> anyhow::Result<()> {
-    let upstream = ScriptedUpstream::start(|query| match query.tcp {
-        true => ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send(),
-        false => ReplyBuilder::to(query).truncated().send(),
+    let upstream = ScriptedUpstream::start(|query| {
+        if query.tcp {
+            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+        } else {
+            ReplyBuilder::to(query).truncated().send()
+        }
     })?;
     let addr = upstream.addr();
     for (options, truncated) in [

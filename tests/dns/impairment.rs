@@ -165,9 +165,12 @@ fn timing_fault_one_packet_in_twenty_is_damaged() -> anyhow::Result<()> {
     for (what, settings) in [("UDP", ""), ("TCP", "  force_tcp\n")] {
         let mut lottery = PacketLottery::new(3);
         // The kernel detects the damage by the checksum.
-        let decide = move |packet: &CapturedPacket| match lottery.hits(packet, 5) {
-            true => PacketAction::Replace(damaged(packet, &mut lottery.rng, usize::MAX)),
-            false => PacketAction::Pass,
+        let decide = move |packet: &CapturedPacket| {
+            if lottery.hits(packet, 5) {
+                PacketAction::Replace(damaged(packet, &mut lottery.rng, usize::MAX))
+            } else {
+                PacketAction::Pass
+            }
         };
         let report = run_impaired(&plan(SECONDS), settings, decide)?;
         ensure_unaffected(&format!("5 % damaged, {what}"), &report, PROMPT)?;
@@ -245,8 +248,9 @@ fn without_checksum(mut octets: Vec<u8>) -> Vec<u8> {
 /// Returns the offset of the data after the IP header and the UDP or TCP header.
 fn payload_start(packet: &CapturedPacket) -> usize {
     let header = usize::from(packet.octets[0] & 0x0f) * 4;
-    match packet.is_tcp {
-        true => header + usize::from(packet.octets[header + 12] >> 4) * 4,
-        false => header + 8,
+    if packet.is_tcp {
+        header + usize::from(packet.octets[header + 12] >> 4) * 4
+    } else {
+        header + 8
     }
 }

@@ -75,9 +75,10 @@ fn with_server(
 
 /// Returns the loopback address of the server, in the address family of a client.
 fn server_for(site: &TestServer, client: &str) -> SocketAddr {
-    match client.contains(':') {
-        true => (Ipv6Addr::LOCALHOST, site.ports.dns).into(),
-        false => site.ports.server(),
+    if client.contains(':') {
+        (Ipv6Addr::LOCALHOST, site.ports.dns).into()
+    } else {
+        site.ports.server()
     }
 }
 

@@ -161,9 +161,10 @@ impl House {
         let public = lan.enter(|| {
             ScriptedUpstream::start_at(address, |query| {
                 let reply = ReplyBuilder::to(query);
-                match query.qname.to_string().ends_with(".org.") {
-                    true => reply.a([203, 0, 113, 80], 300).send(),
-                    false => reply.rcode(Rcode::NXDOMAIN).soa(1_800, 1_800).send(),
+                if query.qname.to_string().ends_with(".org.") {
+                    reply.a([203, 0, 113, 80], 300).send()
+                } else {
+                    reply.rcode(Rcode::NXDOMAIN).soa(1_800, 1_800).send()
                 }
             })
         })?;

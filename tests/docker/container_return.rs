@@ -28,16 +28,16 @@ const PUBLIC: [u8; 4] = [203, 0, 113, 5];
 fn timing_a_container_that_returns_is_back_within_the_negative_ttl() -> anyhow::Result<()> {
     // The public zone denies the first name, and has another address for the second.
     let names = ["denied.ilude.com", "public.ilude.com"];
-    let public =
-        ScriptedUpstream::start(
-            |query| match query.qname.to_string().starts_with("public") {
-                true => ReplyBuilder::to(query).a(PUBLIC, 1_800).send(),
-                false => ReplyBuilder::to(query)
-                    .rcode(Rcode::NXDOMAIN)
-                    .soa(1_800, 1_800)
-                    .send(),
-            },
-        )?;
+    let public = ScriptedUpstream::start(|query| {
+        if query.qname.to_string().starts_with("public") {
+            ReplyBuilder::to(query).a(PUBLIC, 1_800).send()
+        } else {
+            ReplyBuilder::to(query)
+                .rcode(Rcode::NXDOMAIN)
+                .soa(1_800, 1_800)
+                .send()
+        }
+    })?;
     let engine = FakeEngine::in_temp_dir()?;
     engine.control().put(container("c1", &names.join(",")));
     let server = start_server(&format!(

@@ -136,9 +136,10 @@ fn check(scenario: &ComposeScenario) -> anyhow::Result<()> {
     let mut former = BTreeSet::new();
     let mut await_all = || -> anyhow::Result<BTreeSet<IpAddr>> {
         for (name, service) in &names {
-            let expected = match scenario.has_own_addresses {
-                true => own_address(&project, service)?,
-                false => HOST_IP.to_string(),
+            let expected = if scenario.has_own_addresses {
+                own_address(&project, service)?
+            } else {
+                HOST_IP.to_string()
             };
             server.await_addresses(name, &[&expected])?;
             former.insert(expected.parse()?);

@@ -52,9 +52,10 @@ fn no_answer_is_wrong_across_an_engine_restart_an_upgrade_and_a_crash() -> anyho
         let server = SocketAddr::from((Ipv4Addr::LOCALHOST, 54));
         let plan = LoadPlan::new(APP, 100, UNTIL_STOPPED);
         LoadGenerator::start(server, &plan, move |_, answer| {
-            match answer.addresses == [expected] {
-                true => Ok(()),
-                false => Err(format!("{answer:?}")),
+            if answer.addresses == [expected] {
+                Ok(())
+            } else {
+                Err(format!("{answer:?}"))
             }
         })
     })?;

@@ -154,9 +154,10 @@ impl Site {
             key: has_bit(2)
                 .then(|| DnssecKeyFiles::new("-a 13 -f KSK -P -1y -A -1y example.org"))
                 .transpose()?,
-            secondaries: match has_bit(3) {
-                true => "*".to_owned(),
-                false => secondary.to_string(),
+            secondaries: if has_bit(3) {
+                "*".to_owned()
+            } else {
+                secondary.to_string()
             },
         };
         let count = if uses_etcd && seed % 3 != 2 { 2 } else { 1 };
@@ -231,9 +232,10 @@ impl Site {
         for _ in 0..self.rng.random_range(1..20) {
             let name = format!("n{}", self.rng.random_range(0..8));
             let address = format!("192.0.2.{}", self.rng.random_range(1..4));
-            let update = match self.rng.random_bool(0.3) {
-                true => Update::new(ZONE).delete_rrset(&name, "A"),
-                false => Update::new(ZONE).add(&name, 60, "A", &address),
+            let update = if self.rng.random_bool(0.3) {
+                Update::new(ZONE).delete_rrset(&name, "A")
+            } else {
+                Update::new(ZONE).add(&name, 60, "A", &address)
             };
             // A busy machine can make etcd miss the deadline of an update.
             eventually(|| update.apply(self.hosts[at].tcp()))?;

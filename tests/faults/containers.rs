@@ -44,9 +44,10 @@ impl Store for ContainerNames {
 
     fn ensure_served(host: &Host) -> anyhow::Result<()> {
         // Under a clock that is far ahead, the records look old. They are kept, but not served.
-        match problems(&host.server)?.contains(&"clock_ahead".to_owned()) {
-            true => ensure!(stored_text(host)?.contains(WIKI)),
-            false => ensure!(host.address(WIKI)? == Some(HOST_IP)),
+        if problems(&host.server)?.contains(&"clock_ahead".to_owned()) {
+            ensure!(stored_text(host)?.contains(WIKI));
+        } else {
+            ensure!(host.address(WIKI)? == Some(HOST_IP));
         }
         Ok(())
     }

@@ -66,9 +66,12 @@ fn a_holiday_does_not_use_up_the_time_for_which_a_shrunken_list_is_refused() -> 
 
 #[test]
 fn a_standby_does_not_condemn_an_upstream_that_ignores_the_root() -> anyhow::Result<()> {
-    let upstream = ScriptedUpstream::start(|query| match query.qname.to_name().is_root() {
-        true => UpstreamAction::Drop,
-        false => ReplyBuilder::to(query).send(),
+    let upstream = ScriptedUpstream::start(|query| {
+        if query.qname.to_name().is_root() {
+            UpstreamAction::Drop
+        } else {
+            ReplyBuilder::to(query).send()
+        }
     })?;
     let state = TempDir::new()?;
     let server = start(&state, &upstream, "")?;

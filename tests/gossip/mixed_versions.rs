@@ -81,11 +81,14 @@ fn a_stopped_member_of_a_release_is_held_and_only_a_recent_release_holds_others(
         await_held(cluster.node(0), "node2")?;
         cluster.await_propagation(&[0, 2], &name, &address, Duration::ZERO)?;
 
-        let await_release = |cluster: &TestCluster| match release.has_holds {
-            true => await_ttl(cluster.node(1), &TestCluster::own_name(2), 5),
-            false => cluster
-                .settle(&[1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)
-                .map(drop),
+        let await_release = |cluster: &TestCluster| {
+            if release.has_holds {
+                await_ttl(cluster.node(1), &TestCluster::own_name(2), 5)
+            } else {
+                cluster
+                    .settle(&[1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)
+                    .map(drop)
+            }
         };
         // The release joins during the hold of a current member.
         cluster.node_mut(2).stop()?;

@@ -83,9 +83,10 @@ impl IxfrSecondary {
     /// Transfers the zone's changes from `member`. Fails if a change does not apply to the current
     /// records.
     fn refresh(&mut self, member: SocketAddr) -> anyhow::Result<()> {
-        let question = match self.records.is_empty() {
-            true => "axfr".to_owned(),
-            false => format!("ixfr={}", self.serial),
+        let question = if self.records.is_empty() {
+            "axfr".to_owned()
+        } else {
+            format!("ixfr={}", self.serial)
         };
         let text = dig(member, &["cluster.test", &question, "+noall", "+answer"])?;
         let records: Vec<Vec<String>> = text
@@ -96,9 +97,10 @@ impl IxfrSecondary {
         let [soa, body @ .., _] = records.as_slice() else {
             return Ok(());
         };
-        match body.first().is_some_and(|record| record[3] == "SOA") {
-            true => self.incremental += 1,
-            false => self.records.clear(),
+        if body.first().is_some_and(|record| record[3] == "SOA") {
+            self.incremental += 1;
+        } else {
+            self.records.clear();
         }
         let mut adds = true;
         for record in body {

@@ -266,8 +266,12 @@ fn instances_with_different_ownership_records_get_different_owners() -> anyhow::
         &format!("owner-id={long}2"),
     ] {
         let imported = import(&format!("{WEBHOOK} --txt-{flag}"), "")?;
-        let mut lines = imported.stdout.lines();
-        owners.extend(lines.find_map(|it| Some(it.trim().strip_prefix("owner ")?.to_owned())));
+        owners.extend(
+            imported
+                .stdout
+                .lines()
+                .find_map(|it| Some(it.trim().strip_prefix("owner ")?.to_owned())),
+        );
     }
     ensure!(owners.len() == 7, "{owners:?}");
     Ok(())

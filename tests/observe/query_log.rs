@@ -159,8 +159,9 @@ fn a_name_cannot_forge_a_line() -> anyhow::Result<()> {
         message.splice(12..14, [&[length], &label[..]].concat());
         let (port, _) = send(site.ports.server(), &message)?;
         let lines = eventually(|| {
-            let lines = site.process.lines();
-            let found: Vec<String> = lines
+            let found: Vec<String> = site
+                .process
+                .lines()
                 .iter()
                 .filter(|line| line.contains("forged"))
                 .cloned()

@@ -21,9 +21,10 @@ fn changes_to_the_files_of_the_system_take_effect() -> anyhow::Result<()> {
         let _first = name_server([127, 0, 0, 2], [192, 0, 2, 1])?;
         let zone = "corp.test".parse()?;
         let _second = ScriptedUpstream::start_at(([127, 0, 0, 3], 53).into(), move |query| {
-            match query.qname.is_within(&zone) {
-                true => answer(query, [192, 0, 2, 2]),
-                false => ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send(),
+            if query.qname.is_within(&zone) {
+                answer(query, [192, 0, 2, 2])
+            } else {
+                ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send()
             }
         })?;
         let site = start(
@@ -49,9 +50,12 @@ fn a_link_local_name_server_is_reached_over_udp_and_tcp() -> anyhow::Result<()> 
                  link set eth0.10 up\naddress add fe80::53/64 dev eth0.10 nodad";
     isolated(setup, || {
         let address = SocketAddrV6::new("fe80::53".parse()?, 53, 0, if_nametoindex("eth0.10")?);
-        let server = ScriptedUpstream::start_at(address.into(), |query| match query.tcp {
-            true => answer(query, [192, 0, 2, 1]),
-            false => ReplyBuilder::to(query).truncated().send(),
+        let server = ScriptedUpstream::start_at(address.into(), |query| {
+            if query.tcp {
+                answer(query, [192, 0, 2, 1])
+            } else {
+                ReplyBuilder::to(query).truncated().send()
+            }
         })?;
         let command = command().file("etc/resolv.conf", "nameserver fe80::53%eth0.10");
         let site = start(command, POOL)?;

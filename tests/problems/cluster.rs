@@ -26,9 +26,10 @@ struct TestMember {
 impl TestMember {
     /// Starts the member `host{number}` at 127.0.0.`number`. A semicolon ends a line.
     fn start(number: u8, port: u16, properties: &str) -> anyhow::Result<Self> {
-        let name = match properties.contains("node_name") {
-            true => String::new(),
-            false => format!("node_name host{number}"),
+        let name = if properties.contains("node_name") {
+            String::new()
+        } else {
+            format!("node_name host{number}")
         };
         let address = format!("host_ip 192.0.2.{number}; cluster_bind_addr 127.0.0.{number}");
         let fixed = format!("cluster_enabled true; cluster_port {port}; {address}; {name}");

@@ -97,11 +97,13 @@ fn an_upstream_that_denies_every_name_is_a_problem_but_many_denials_are_not() ->
 
 #[test]
 fn many_names_in_one_dead_domain_are_no_failure_of_this_server() -> anyhow::Result<()> {
-    let upstream =
-        ScriptedUpstream::start(|query| match query.qname.to_string().contains("defunct") {
-            true => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
-            false => answer(query),
-        })?;
+    let upstream = ScriptedUpstream::start(|query| {
+        if query.qname.to_string().contains("defunct") {
+            ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send()
+        } else {
+            answer(query)
+        }
+    })?;
     let site = start(&format!("forward . {}\ncache", upstream.addr()))?;
     site.ports.await_address("www.example.org", ANSWER)?;
     for number in 0..40 {
@@ -136,11 +138,13 @@ fn a_router_that_refuses_unknown_reverse_names_is_not_failing() -> anyhow::Resul
 #[test]
 fn one_dead_domain_is_an_info_that_names_it_and_the_device_only_to_the_owner() -> anyhow::Result<()>
 {
-    let upstream =
-        ScriptedUpstream::start(|query| match query.qname.to_string().contains("defunct") {
-            true => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
-            false => answer(query),
-        })?;
+    let upstream = ScriptedUpstream::start(|query| {
+        if query.qname.to_string().contains("defunct") {
+            ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send()
+        } else {
+            answer(query)
+        }
+    })?;
     let site = start(&format!(
         "clients {{\nname gadget 127.0.0.1\n}}\nforward . {}\ncache",
         upstream.addr()
@@ -172,9 +176,10 @@ fn one_dead_domain_is_an_info_that_names_it_and_the_device_only_to_the_owner() -
 fn an_upstream_that_rejects_many_names_but_resolves_new_ones_is_healthy() -> anyhow::Result<()> {
     for rcode in [Rcode::REFUSED, Rcode::SERVFAIL] {
         let upstream = ScriptedUpstream::start(move |query| {
-            match query.qname.to_string().starts_with("ads.") {
-                true => ReplyBuilder::to(query).rcode(rcode).send(),
-                false => answer(query),
+            if query.qname.to_string().starts_with("ads.") {
+                ReplyBuilder::to(query).rcode(rcode).send()
+            } else {
+                answer(query)
             }
         })?;
         let site = start(&format!("forward . {}", upstream.addr()))?;
@@ -207,9 +212,10 @@ fn one_failing_domain_does_not_mark_an_upstream_down_but_many_do() -> anyhow::Re
     let upstream = ScriptedUpstream::start(|query| {
         let name = query.qname.to_string();
         let is_uncached = name.contains("broken") || name.ends_with("example.com.");
-        match is_uncached {
-            true => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
-            false => answer(query),
+        if is_uncached {
+            ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send()
+        } else {
+            answer(query)
         }
     })?;
     let site = start(&format!("forward . {}", upstream.addr()))?;
@@ -574,9 +580,12 @@ fn ensure_down(site: &TestServer, count: usize) -> anyhow::Result<()> {
 fn breakable(rcode: Rcode) -> anyhow::Result<(ScriptedUpstream, Arc<AtomicBool>)> {
     let is_broken = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&is_broken);
-    let upstream = ScriptedUpstream::start(move |query| match flag.load(Ordering::Relaxed) {
-        true => ReplyBuilder::to(query).rcode(rcode).send(),
-        false => answer(query),
+    let upstream = ScriptedUpstream::start(move |query| {
+        if flag.load(Ordering::Relaxed) {
+            ReplyBuilder::to(query).rcode(rcode).send()
+        } else {
+            answer(query)
+        }
     })?;
     Ok((upstream, is_broken))
 }

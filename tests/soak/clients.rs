@@ -229,8 +229,9 @@ fn summary(response: &Message) -> String {
         .map(ToString::to_string)
         .collect();
     found.sort();
-    match found.is_empty() {
-        true => format!("{:?}", rcode(response)),
-        false => found.join(" "),
+    if found.is_empty() {
+        format!("{:?}", rcode(response))
+    } else {
+        found.join(" ")
     }
 }

@@ -10,8 +10,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let status = Command::new("cc")
         .args(["-shared", "-fPIC", "-o", &library, "kernel_clock.c", "-ldl"])
         .status()?;
-    match status.success() {
-        true => Ok(()),
-        false => Err("cannot compile kernel_clock.c".into()),
+    if status.success() {
+        Ok(())
+    } else {
+        Err("cannot compile kernel_clock.c".into())
     }
 }

@@ -71,9 +71,10 @@ fn pi_hole(random: &mut StdRng) -> anyhow::Result<Vec<u8>> {
 fn adguard_home(random: &mut StdRng) -> Vec<u8> {
     let rules: Value = (0..8)
         .map(|_| {
-            let pattern = match random.random() {
-                true => format!("||{}^", pick(random, &SITES)),
-                false => format!("/{}/", pick(random, &EXPRESSIONS)),
+            let pattern = if random.random() {
+                format!("||{}^", pick(random, &SITES))
+            } else {
+                format!("/{}/", pick(random, &EXPRESSIONS))
             };
             let start = pick(random, &["", "@@"]);
             let end = pick(random, &["", "$important", "$client=127.0.0.7"]);

@@ -125,9 +125,10 @@ impl RoutingCaseGenerator<'_> {
         for _ in 0..self.random.below(3) {
             let zone = self.zone();
             let upstream = self.upstreams[self.forwards];
-            let except = match self.random.chance(20) {
-                true => format!(" {{\nexcept {}\n}}", self.random.pick(&ZONES[2..])),
-                false => String::new(),
+            let except = if self.random.chance(20) {
+                format!(" {{\nexcept {}\n}}", self.random.pick(&ZONES[2..]))
+            } else {
+                String::new()
             };
             self.directive(format!("198.51.{}.", self.forwards));
             self.write(&format!("forward {zone} {upstream}{except}"));
@@ -139,13 +140,14 @@ impl RoutingCaseGenerator<'_> {
     fn rewrite_and_template(&mut self) {
         if self.random.chance(20) {
             self.case.has_rewrites = true;
-            let rule = match self.random.chance(50) {
-                true => format!(
+            let rule = if self.random.chance(50) {
+                format!(
                     "exact {} {}",
                     self.random.pick(&NAMES),
                     self.random.pick(&NAMES)
-                ),
-                false => "suffix .example.net. .example.org. answer auto".to_owned(),
+                )
+            } else {
+                "suffix .example.net. .example.org. answer auto".to_owned()
             };
             self.write(&format!("rewrite name {rule}"));
         }
@@ -226,9 +228,10 @@ impl RoutingCaseGenerator<'_> {
     }
 
     fn name(&mut self) -> &'static str {
-        match self.case.has_wildcards && self.random.chance(40) {
-            true => self.random.pick(&WILDCARDS),
-            false => self.random.pick(&NAMES),
+        if self.case.has_wildcards && self.random.chance(40) {
+            self.random.pick(&WILDCARDS)
+        } else {
+            self.random.pick(&NAMES)
         }
     }
 

@@ -48,9 +48,10 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
         .collect::<anyhow::Result<Vec<_>>>()?;
     for is_there in [true, false] {
         let begin = clock();
-        match is_there {
-            true => engine.control().run(container("c1", "app.example.org")),
-            false => engine.control().destroy("c1"),
+        if is_there {
+            engine.control().run(container("c1", "app.example.org"));
+        } else {
+            engine.control().destroy("c1");
         }
         let wanted = if is_there { "192.168.16.61\n" } else { "" };
         for (kind, peer) in &secondaries {

@@ -180,9 +180,10 @@ impl ServerFleet {
     fn corefile(&self, server: usize) -> String {
         let directory = self.directory.path().display();
         let [primary, secondaries @ ..] = self.addresses.map(|at| at.to_string());
-        let to = match self.is_listed && server == PRIMARY {
-            true => secondaries.join(" "),
-            false => "127.0.0.0/8".to_owned(),
+        let to = if self.is_listed && server == PRIMARY {
+            secondaries.join(" ")
+        } else {
+            "127.0.0.0/8".to_owned()
         };
         let source = match server {
             PRIMARY => format!(

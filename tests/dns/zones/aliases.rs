@@ -72,9 +72,10 @@ fn without_rd_the_aliases_of_a_zone_are_not_followed_upstream() -> anyhow::Resul
             "{corefile}"
         );
         assert_eq!(ask("gone.moved.lan.test")?.answers.len(), 2, "{corefile}");
-        let expected = match has_fallthrough {
-            true => "NoError aa, CNAME, , ",
-            false => "NXDomain aa, CNAME, SOA, ",
+        let expected = if has_fallthrough {
+            "NoError aa, CNAME, , "
+        } else {
+            "NXDomain aa, CNAME, SOA, "
         };
         assert_eq!(summarize(&ask("in.lan.test")?), expected, "{corefile}");
     }

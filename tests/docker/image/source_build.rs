@@ -216,9 +216,12 @@ impl SourceBuild {
         self.edit("Cargo.toml", |text| text.replacen(&old, new, 1))?;
         self.edit("Cargo.lock", |text| {
             text.split_inclusive("\n\n")
-                .map(|package| match package.contains("\nname = \"portolan") {
-                    true => package.replace(&old, new),
-                    false => package.to_owned(),
+                .map(|package| {
+                    if package.contains("\nname = \"portolan") {
+                        package.replace(&old, new)
+                    } else {
+                        package.to_owned()
+                    }
                 })
                 .collect()
         })?;

@@ -292,9 +292,10 @@ impl Home {
     /// Replaces the addresses of the tablet with one that the members have never seen.
     fn new_lease(&mut self) -> anyhow::Result<()> {
         let number = self.next_number();
-        let (address, rest) = match self.random.chance(30) {
-            true => (ipv6_address(number), "64 dev eth0 nodad"),
-            false => (format!("10.99.0.{number}"), "24 dev eth0"),
+        let (address, rest) = if self.random.chance(30) {
+            (ipv6_address(number), "64 dev eth0 nodad")
+        } else {
+            (format!("10.99.0.{number}"), "24 dev eth0")
         };
         self.history.push(format!("  {address}"));
         let commands = format!("addr flush dev eth0 scope global\naddr add {address}/{rest}");
@@ -365,9 +366,10 @@ impl Home {
 
     fn resolves(&self, member: usize, name: &str) -> anyhow::Result<bool> {
         let host = self.site.cluster.node(member).host();
-        let address: IpAddr = match self.tablet_address.contains(':') {
-            true => ipv6_address(member + 1).parse()?,
-            false => host.ip.into(),
+        let address: IpAddr = if self.tablet_address.contains(':') {
+            ipv6_address(member + 1).parse()?
+        } else {
+            host.ip.into()
         };
         let server = SocketAddr::new(address, host.dns.port());
         let query = Query::new(name, RecordType::A);

@@ -34,12 +34,13 @@ const ALL_WEEK: &str = "--group kids --during 00:00-13:00 --during 12:00-01:00 -
 #[ignore = "needs the released versions: just old-member"]
 fn a_member_of_a_release_passes_on_rules_with_a_time_and_never_takes_them_for_lasting_ones()
 -> anyhow::Result<()> {
-    with_each_release(
-        |release| match release.has_settings && !release.has_timed_rules {
-            true => share_timed_rules(release),
-            false => Ok(()),
-        },
-    )
+    with_each_release(|release| {
+        if release.has_settings && !release.has_timed_rules {
+            share_timed_rules(release)
+        } else {
+            Ok(())
+        }
+    })
 }
 
 fn share_timed_rules(release: &Release) -> anyhow::Result<()> {

@@ -290,8 +290,9 @@ fn data_directory() -> std::io::Result<TempDir> {
     const MIN_FREE_MEBIBYTES: u128 = 2_048;
     let free = nix::sys::statvfs::statvfs("/dev/shm")
         .map(|space| u128::from(space.blocks_available()) * u128::from(space.fragment_size()));
-    match free.is_ok_and(|bytes| bytes >> 20 >= MIN_FREE_MEBIBYTES) {
-        true => TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()),
-        false => TempDir::new(),
+    if free.is_ok_and(|bytes| bytes >> 20 >= MIN_FREE_MEBIBYTES) {
+        TempDir::new_in("/dev/shm").or_else(|_| TempDir::new())
+    } else {
+        TempDir::new()
     }
 }

@@ -114,8 +114,10 @@ impl TestNode {
     /// Fails if the server is not running or logs no result.
     pub fn reload(&self) -> anyhow::Result<bool> {
         let count = |text: &str| {
-            let lines = self.lines();
-            lines.iter().filter(|line| line.contains(text)).count()
+            self.lines()
+                .iter()
+                .filter(|line| line.contains(text))
+                .count()
         };
         let taken = count(RELOAD_SUCCEEDED);
         let refused = count(RELOAD_FAILED);
