@@ -68,7 +68,7 @@ use portolan_server::view::ViewDirective;
 use portolan_server::{
     bind, cancel, https, multisocket, proxyproto, quic, rrl, timeouts, tls, tsig, view,
 };
-use portolan_target::PoolDefinition;
+use portolan_targets::PoolDefinition;
 use portolan_wan::directive as wan_address;
 use portolan_wan::directive::WanAddressConfig;
 use prometheus::PrometheusSettings;

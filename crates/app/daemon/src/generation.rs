@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use portolan_config::ValidatedConfig;
 use portolan_runtime::Tasks;
-use portolan_target::WanDiscoverySettings;
+use portolan_targets::WanDiscoverySettings;
 use portolan_telemetry::errors::QueryErrorLogger;
 use tokio::time::{Instant, timeout_at};
 

@@ -1,7 +1,7 @@
 //! Activates the pools of a configuration and their cluster voting.
 
 use portolan_runtime::Tasks;
-use portolan_target::{HealthBallot, PeerHealthVotes};
+use portolan_targets::{HealthBallot, PeerHealthVotes};
 
 use crate::clusters::RunningClusterMember;
 use crate::source::{RecordSourceServices, RunningRecordSource};

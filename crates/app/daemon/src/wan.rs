@@ -6,7 +6,7 @@ use portolan_inspection::ActiveConfigSnapshot;
 use portolan_proto::{Name, Rtype, address_from_rdata};
 use portolan_table::writer::{TableBuilderHandle, TableObserver};
 use portolan_table::{RecordTable, TableSnapshot};
-use portolan_target::{PublicAddressRecord, PublicAddresses, RecordSyncState};
+use portolan_targets::{PublicAddressRecord, PublicAddresses, RecordSyncState};
 use portolan_wan::WanMonitor;
 use tokio::sync::Notify;
 

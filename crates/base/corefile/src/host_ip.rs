@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use portolan_target::AddressTarget;
+use portolan_targets::AddressTarget;
 use portolan_text::words;
 
 use crate::diagnostic::ConfigError;

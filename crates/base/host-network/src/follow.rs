@@ -7,7 +7,7 @@ use std::time::Duration;
 use portolan_corefile::host_ip::HostAddresses;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_runtime::Tasks;
-use portolan_target::PublicAddresses;
+use portolan_targets::PublicAddresses;
 use tokio::sync::watch;
 use tokio::time::{Instant, interval_at};
 

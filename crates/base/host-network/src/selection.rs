@@ -50,13 +50,13 @@ pub fn is_default_route_veth() -> bool {
 }
 
 /// Returns all current addresses of this host.
-pub fn host_addresses() -> Vec<portolan_target::InterfaceAddress> {
+pub fn host_addresses() -> Vec<portolan_targets::InterfaceAddress> {
     let HostAddressSnapshot {
         addresses, routed, ..
     } = HostAddressSnapshot::read();
     let addresses = addresses
         .into_iter()
-        .map(|it| portolan_target::InterfaceAddress {
+        .map(|it| portolan_targets::InterfaceAddress {
             address: it.address,
             interface: it.interface,
             is_stable: it.is_stable,

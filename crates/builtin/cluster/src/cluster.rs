@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use portolan_replication::MemberStatus;
 use portolan_table::{PublisherElection, RecordChangeBatch};
-use portolan_target::{HealthBallot, PeerHealthVotes};
+use portolan_targets::{HealthBallot, PeerHealthVotes};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;

@@ -8,7 +8,7 @@ use parking_lot::{Mutex, MutexGuard};
 use portolan_problems::ProblemReporter;
 use portolan_replication::MemberStatus;
 use portolan_table::PublisherElection;
-use portolan_target::{HealthBallot, PeerHealthVotes};
+use portolan_targets::{HealthBallot, PeerHealthVotes};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use crate::attachment::TableAttachmentState;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use portolan_health::HealthProber;
 use portolan_table::{DesiredRecordStore, TableLayerId};
-use portolan_target::PublicAddresses;
+use portolan_targets::PublicAddresses;
 use tokio::sync::watch;
 
 use crate::directive::DockerSettings;

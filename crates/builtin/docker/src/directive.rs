@@ -21,7 +21,7 @@ use portolan_corefile::values::{networks, read_ttl};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::{fallthrough, setting};
 use portolan_proto::Name;
-use portolan_target::AddressTarget;
+use portolan_targets::AddressTarget;
 use portolan_text::{LabelSelector, NamePattern};
 
 pub use self::occurrences::by_engine;

@@ -16,7 +16,7 @@ use portolan_corefile::token::{RawDirective, RawProperty, Token};
 use portolan_corefile::values::read_ttl;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
-use portolan_target::AddressTarget;
+use portolan_targets::AddressTarget;
 use portolan_text::{LabelSelector, LabelSelectorError};
 
 use crate::kind::ResourceKind;
@@ -445,7 +445,7 @@ fn read_targets(
     gateway.targets = Vec::new();
     gateway.alias = None;
     for token in tokens {
-        match (token.text.parse(), portolan_target::alias(&token.text)) {
+        match (token.text.parse(), portolan_targets::alias(&token.text)) {
             (Ok(target), _) => gateway.targets.push(target),
             (_, Some(alias)) if tokens.len() == 1 => gateway.alias = Some(alias),
             (Err(remedy), _) => {

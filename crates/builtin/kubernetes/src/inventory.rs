@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
 use portolan_table::DesiredRecord;
-use portolan_target::PublicAddresses;
+use portolan_targets::PublicAddresses;
 use tokio::time::Instant;
 
 pub(crate) use self::entry::TrackedKubeObject;

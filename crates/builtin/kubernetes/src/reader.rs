@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use portolan_proto::{Name, Rtype};
 use portolan_table::{DesiredRecord, MAX_VALUES, PublishPrecedence, RecordPriority};
-use portolan_target::PublicAddresses;
+use portolan_targets::PublicAddresses;
 
 use self::targets::ResolvedDnsTargets;
 use crate::directive::K8sGateway;

@@ -36,7 +36,7 @@ pub(crate) fn rdata(rtype: Rtype, text: &str) -> Option<Vec<u8>> {
     match words.next()? {
         // RFC 7505, RFC 2782: the target "." means that the service is not available.
         "." if numbers > 0 => rdata.push(0),
-        name => rdata.extend_from_slice(portolan_target::alias(name)?.as_wire()),
+        name => rdata.extend_from_slice(portolan_targets::alias(name)?.as_wire()),
     }
     words.next().is_none().then_some(rdata)
 }

@@ -12,7 +12,7 @@ use portolan_runtime::Tasks;
 use portolan_table::{
     DesiredRecordStore, LoadState, RecordChangeBatch, SourceRecordsUpdate, TableLayerId,
 };
-use portolan_target::PublicAddresses;
+use portolan_targets::PublicAddresses;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tracing::info;

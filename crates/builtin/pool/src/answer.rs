@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use portolan_target::{AllTargetsDownPolicy, PoolDefinition, PublicAddresses, SHORT_TTL};
+use portolan_targets::{AllTargetsDownPolicy, PoolDefinition, PublicAddresses, SHORT_TTL};
 use tokio::time::Instant;
 
 use crate::status::{PoolTargetStatus, TargetHealthState};
@@ -105,7 +105,7 @@ fn first_tier(
 
 #[cfg(test)]
 mod tests {
-    use portolan_target::{AddressTarget, HealthVoteTally};
+    use portolan_targets::{AddressTarget, HealthVoteTally};
 
     use super::*;
 

@@ -15,7 +15,7 @@ use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::values::{read_number, read_ttl};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
-use portolan_target::{
+use portolan_targets::{
     AddressTarget, AllTargetsDownPolicy, HealthCheck, MAX_POOL_TARGETS, PoolDefinition, PoolTarget,
     TargetAddressSource,
 };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 use portolan_table::{SourceKind, SourceLoad};
-use portolan_target::PoolDefinition;
+use portolan_targets::PoolDefinition;
 use tokio::sync::watch;
 
 use crate::hosts::HostLookups;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use portolan_client::{HostAddresses, look_up};
 use portolan_runtime::Backoff;
-use portolan_target::{MAX_HOST_ADDRESSES, PoolDefinition};
+use portolan_targets::{MAX_HOST_ADDRESSES, PoolDefinition};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};

@@ -11,7 +11,7 @@ use portolan_problems::ProblemReporter;
 use portolan_table::{
     DesiredRecordStore, RecordChangeBatch, RecordSource, SourceRecordsUpdate, TableLayerId,
 };
-use portolan_target::{HealthBallot, PeerHealthVotes, PoolDefinition, PublicAddresses};
+use portolan_targets::{HealthBallot, PeerHealthVotes, PoolDefinition, PublicAddresses};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -272,7 +272,7 @@ mod tests {
     #[test]
     fn a_pool_does_not_inherit_from_a_pool_of_the_same_name_in_another_block() {
         let pool = |last, ttl| {
-            let target = portolan_target::PoolTarget {
+            let target = portolan_targets::PoolTarget {
                 source: format!("192.0.2.{last}").parse().unwrap(),
                 tier: 0,
                 weight: 1,

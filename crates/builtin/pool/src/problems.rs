@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::net::IpAddr;
 
 use portolan_problems::{Problem, ProblemKind};
-use portolan_target::{MAX_HOST_ADDRESSES, MAX_POOL_TARGETS};
+use portolan_targets::{MAX_HOST_ADDRESSES, MAX_POOL_TARGETS};
 
 use crate::status::{HostLookupStatus, PoolStatus, TargetHealthState};
 

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_target::{
+use portolan_targets::{
     AddressTarget, MAX_POOL_TARGETS, PoolDefinition, PoolTarget, TargetAddressSource,
 };
 

@@ -7,7 +7,7 @@ use arc_swap::ArcSwap;
 use portolan_health::{HealthProbe, HealthProber};
 use portolan_problems::ProblemReporter;
 use portolan_table::{DesiredRecord, LoadState, PublishPrecedence, RecordPriority, RecordRow};
-use portolan_target::{
+use portolan_targets::{
     AddressTarget, HealthVoteTally, PeerHealthVotes, PoolDefinition, PoolTarget, PublicAddresses,
     TargetAddressSource,
 };

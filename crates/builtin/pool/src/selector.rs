@@ -12,7 +12,7 @@ use portolan_proto::{
     DecodedReply, Message, Name, Rcode, Rdata, ReplyRecord, Rtype, Section, address_from_rdata,
 };
 use portolan_server::{DnsRequest, ResponseFilter};
-use portolan_target::{PoolDefinition, SHORT_TTL};
+use portolan_targets::{PoolDefinition, SHORT_TTL};
 use portolan_zone::ZoneAnswer;
 
 use crate::resolved::SharedPool;

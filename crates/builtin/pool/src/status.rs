@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_target::HealthVoteTally;
+use portolan_targets::HealthVoteTally;
 
 /// A snapshot of a pool's answer and of the health of its targets.
 #[derive(Clone, Debug)]

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv6Addr};
 
 use portolan_proto::{is_global, is_shared};
-use portolan_target::{InterfaceAddress, PublicAddresses, WanDiscoverySettings};
+use portolan_targets::{InterfaceAddress, PublicAddresses, WanDiscoverySettings};
 
 /// Validates the public address that a lookup server reported for this host. Returns the address to
 /// use (for IPv6, a stable one with any configured host suffix), or the reason for rejecting it.

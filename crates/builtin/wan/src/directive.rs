@@ -13,7 +13,7 @@ use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::{read_address, read_number};
 use portolan_corefile::words::ArgumentCursor;
-use portolan_target::{WanDiscoveryProtocol, WanDiscoveryServer, WanDiscoverySettings};
+use portolan_targets::{WanDiscoveryProtocol, WanDiscoveryServer, WanDiscoverySettings};
 
 /// The syntax of the `wan-address` directive.
 pub const FORM: DirectiveSyntax = DirectiveSyntax::new("wan-address")

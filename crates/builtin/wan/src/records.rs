@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_target::{PublicAddressRecord, PublicAddresses, RecordSyncState};
+use portolan_targets::{PublicAddressRecord, PublicAddresses, RecordSyncState};
 use tokio::time::Instant;
 
 use crate::metrics::{WanMetrics, timestamp};

@@ -7,7 +7,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use portolan_client::{GetRequest, HostPort, TlsVerification, look_up};
 use portolan_proto::is_global;
-use portolan_target::{
+use portolan_targets::{
     InterfaceAddress, WanDiscoveryProtocol, WanDiscoveryServer, WanDiscoverySettings,
 };
 use serde_json::Value;

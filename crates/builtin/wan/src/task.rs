@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use portolan_runtime::clock::wall_time;
 use portolan_runtime::{Backoff, Tasks};
-use portolan_target::{
+use portolan_targets::{
     InterfaceAddress, PublicAddressRecord, PublicAddresses, WanDiscoverySettings,
 };
 use prometheus::Registry;

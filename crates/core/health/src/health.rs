@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use portolan_target::HealthCheckTiming;
+use portolan_targets::HealthCheckTiming;
 
 /// The health state of one address, derived from its probe results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use portolan_target::{HealthCheck, HealthCheckTiming};
+use portolan_targets::{HealthCheck, HealthCheckTiming};
 
 use crate::health::AddressHealth;
 

@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use portolan_runtime::Tasks;
-use portolan_target::{HealthCheck, HealthCheckTiming};
+use portolan_targets::{HealthCheck, HealthCheckTiming};
 use prometheus::Registry;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};

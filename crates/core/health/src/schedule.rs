@@ -104,7 +104,7 @@ impl ProbeSchedule {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use portolan_target::{HealthCheck, HealthCheckTiming};
+    use portolan_targets::{HealthCheck, HealthCheckTiming};
 
     use super::*;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use portolan_client::{GetRequest, TlsVerification, connect_udp};
 use portolan_proto::{Flags, Message, Name, Rcode, ResponseWriter, Rtype};
-use portolan_target::{HealthCheck, HttpHealthCheck};
+use portolan_targets::{HealthCheck, HttpHealthCheck};
 use socket2::SockRef;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;

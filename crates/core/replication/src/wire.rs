@@ -20,7 +20,7 @@ use portolan_proto::{Name, Rdata};
 use portolan_table::{
     DesiredRecordsBySource, PublishJobOffers, RecordPriority, RecordRow, SourceOrigin,
 };
-use portolan_target::HealthBallot;
+use portolan_targets::HealthBallot;
 
 use crate::features::ProtocolFeatures;
 use crate::member::{MemberId, ShortMemberId};

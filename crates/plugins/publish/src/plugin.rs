@@ -8,7 +8,7 @@ use portolan_console::ConsolePlugin;
 use portolan_daemon::{Plugin, PluginBlock, PluginServices, RunningRecordSource};
 use portolan_runtime::Tasks;
 use portolan_table::SourceLoad;
-use portolan_target::AddressTarget;
+use portolan_targets::AddressTarget;
 
 use crate::validate::publishers;
 use crate::{DesiredRecordCollector, PlannedPublisher, PublisherConfig, PublisherManager};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use portolan_client::HostPort;
 use portolan_proto::{Name, Rtype};
-use portolan_target::AddressTarget;
+use portolan_targets::AddressTarget;
 
 use crate::ownership::OwnershipNameScheme;
 use crate::plan::{

@@ -2,7 +2,7 @@
 
 use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::position::Located;
-use portolan_target::MAX_HOST_ADDRESSES;
+use portolan_targets::MAX_HOST_ADDRESSES;
 
 use crate::directive::ServerBlock;
 

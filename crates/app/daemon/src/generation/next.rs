@@ -12,7 +12,7 @@ use portolan_runtime::Tasks;
 use portolan_runtime::readiness::ReadinessMode;
 use portolan_server::{ListenAddr, ListenerRouting, ServerBlockId};
 use portolan_table::TableLayerId;
-use portolan_target::WanDiscoverySettings;
+use portolan_targets::WanDiscoverySettings;
 use portolan_telemetry::errors::QueryErrorLogger;
 use tokio_util::sync::CancellationToken;
 

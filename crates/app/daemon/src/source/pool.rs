@@ -10,7 +10,7 @@ use portolan_pool::PoolRecordSink;
 use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
 use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth, all_named};
-use portolan_target::{PoolDefinition, SHORT_TTL};
+use portolan_targets::{PoolDefinition, SHORT_TTL};
 
 use super::context::RecordSourceContext;
 use super::directive::{

@@ -160,7 +160,7 @@ impl ContainerRecords {
     pub(crate) fn is_wan(&self, config: &DockerConfig) -> bool {
         match self.target.as_deref() {
             Some(ContainerDnsTarget::Public(targets)) => {
-                targets.contains(&portolan_target::AddressTarget::Wan)
+                targets.contains(&portolan_targets::AddressTarget::Wan)
             }
             Some(ContainerDnsTarget::Host) | None => config.settings.host_is_wan(),
             Some(_) => false,

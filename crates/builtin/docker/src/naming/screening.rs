@@ -95,8 +95,8 @@ fn destination(target: Option<&ContainerDnsTarget>, config: &DockerConfig) -> Dn
         address.is_loopback() || config.host_ips.borrow().contains(&address)
     };
     // An image cannot choose the address that `wan` resolves to.
-    let is_host_or_wan = |target: &portolan_target::AddressTarget| match target {
-        portolan_target::AddressTarget::Fixed(address) => is_host(address),
+    let is_host_or_wan = |target: &portolan_targets::AddressTarget| match target {
+        portolan_targets::AddressTarget::Fixed(address) => is_host(address),
         _ => true,
     };
     match target {

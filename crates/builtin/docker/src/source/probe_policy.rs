@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use portolan_target::PublicAddresses;
+use portolan_targets::PublicAddresses;
 
 /// The inputs that decide which addresses a container's health check may probe.
 #[derive(Default)]

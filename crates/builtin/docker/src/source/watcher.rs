@@ -15,7 +15,7 @@ use portolan_proto::Name;
 use portolan_runtime::clock::{now, sleep_until};
 use portolan_runtime::{Backoff, Tasks};
 use portolan_table::{LoadState, SourceRecordsUpdate, TableLayerId};
-use portolan_target::PublicAddresses;
+use portolan_targets::PublicAddresses;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::config::DockerConfig;

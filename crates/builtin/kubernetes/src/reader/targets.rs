@@ -1,7 +1,7 @@
 //! Determines the targets of an object's names.
 
 use portolan_proto::{Name, Rdata};
-use portolan_target::{AddressTarget, alias};
+use portolan_targets::{AddressTarget, alias};
 
 use super::ObjectRecordBuilder;
 use super::names::items;

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use portolan_target::{HealthBallot, PeerHealthVotes};
+use portolan_targets::{HealthBallot, PeerHealthVotes};
 
 use super::member::SendBudget;
 use super::{OutgoingMessage, ReplicationActions, ReplicationState};

@@ -9,7 +9,7 @@ use portolan_table::{
     DesiredRecord, DesiredRecordsBySource, MAX_PROPERTIES, MAX_PROPERTY_LENGTH, ProviderProperties,
     PublishPrecedence, RecordPriority, RecordRow, RecordSource, RemoteSourceDescription,
 };
-use portolan_target::{HealthBallot, MAX_VOTES};
+use portolan_targets::{HealthBallot, MAX_VOTES};
 
 use super::write::rtype;
 use super::{

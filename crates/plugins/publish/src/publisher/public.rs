@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use portolan_proto::{Name, Rdata};
 use portolan_table::DesiredRecord;
-use portolan_target::{AddressTarget, PublicAddressRecord, PublicAddresses, RecordSyncState};
+use portolan_targets::{AddressTarget, PublicAddressRecord, PublicAddresses, RecordSyncState};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

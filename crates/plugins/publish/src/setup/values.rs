@@ -8,7 +8,7 @@ use portolan_corefile::address::split_host_port;
 use portolan_corefile::foreign_syntax::hostname;
 use portolan_expression::parse_range;
 use portolan_proto::{Name, Rtype};
-use portolan_target::AddressTarget;
+use portolan_targets::AddressTarget;
 
 use crate::ownership::{ForeignPublisher, OwnershipNameAffixes, RecordAdoptionRule};
 use crate::plan::{AddressRange, DomainFilter, RrsetDeletionLimit, SubstituteTarget, SyncPolicy};

@@ -7,7 +7,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use portolan_authority::dnssec::{DnssecKey, LoadedDnssecKey};
 use portolan_config::ValidatedConfig;
 use portolan_proto::Name;
-use portolan_target::{AddressTarget, TargetAddressSource};
+use portolan_targets::{AddressTarget, TargetAddressSource};
 use serde_json::Value;
 
 use crate::terminal::print_error;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_proto::Name;
-use portolan_target::{HealthCheck, HealthCheckTiming};
+use portolan_targets::{HealthCheck, HealthCheckTiming};
 use portolan_text::unquoted;
 
 /// Label with a health check, such as `http:8080/healthz interval=5s`.

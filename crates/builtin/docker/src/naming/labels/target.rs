@@ -15,7 +15,7 @@ pub(crate) enum ContainerDnsTarget {
     /// Addresses of either family.
     Addresses(Vec<IpAddr>),
     /// This host's public (WAN) address, possibly together with fixed addresses.
-    Public(Vec<portolan_target::AddressTarget>),
+    Public(Vec<portolan_targets::AddressTarget>),
     /// Another name, served as a CNAME.
     Alias(Name),
     /// This host.
@@ -69,7 +69,7 @@ pub(super) fn read_target(
             targets.extend(
                 addresses
                     .into_iter()
-                    .map(portolan_target::AddressTarget::Fixed),
+                    .map(portolan_targets::AddressTarget::Fixed),
             );
             return Some(ContainerDnsTarget::Public(targets));
         }

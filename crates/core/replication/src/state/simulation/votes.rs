@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_target::{HealthBallot, PeerHealthVotes};
+use portolan_targets::{HealthBallot, PeerHealthVotes};
 
 use super::world::ClusterSimulation;
 use crate::features::ProtocolFeatures;
