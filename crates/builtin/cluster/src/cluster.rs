@@ -334,6 +334,7 @@ mod tests {
         let families = ClusterMetrics::new(&Registry::new()).unwrap();
         let services = MemberServices {
             settings: SharedSettings::new(StateDirectory::new(None)),
+            required_level: |_| 0,
             requests: MemberRequests::default(),
         };
         ClusterHandle::start(config, families, services)

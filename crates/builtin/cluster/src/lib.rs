@@ -47,7 +47,7 @@ pub use advertise::AdvertiseError;
 pub use attachment::{TableAttachment, TableLayerFeed};
 pub use cluster::ClusterHandle;
 pub use config::{ClusterAddress, ClusterConfig, ClusterSecret, ClusterSettings, SeedAddress};
-pub use messaging::MemberServices;
+pub use messaging::{MemberServices, RequiredLevelFn};
 pub use metrics::ClusterMetrics;
 pub use portolan_replication::{
     HOLD_LIMIT, MemberState, MemberStatus, ReplicationRules, ZoneVersion,

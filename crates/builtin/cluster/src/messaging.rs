@@ -12,7 +12,7 @@ use bytes::Bytes;
 use portolan_problems::ProblemReporter;
 use portolan_replication::MemberId;
 use portolan_runtime::clock::now;
-use portolan_state::{MemberRequests, MemberTransport, SharedSettings};
+use portolan_state::{ActiveSetting, MemberRequests, MemberTransport, SharedSettings};
 
 use self::frame::{DirectMessage, DirectMessageContent};
 use self::requests::MemberRequestRouter;
@@ -33,15 +33,21 @@ mod tests;
 pub struct MemberServices {
     /// The settings, which are shared while they accept changes.
     pub settings: SharedSettings,
+    /// Tells which settings a member of an earlier release would ignore.
+    pub required_level: RequiredLevelFn,
     /// The requests to and from other members.
     pub requests: MemberRequests,
 }
+
+/// A function that returns the lowest level at which a member applies all of a setting.
+pub type RequiredLevelFn = fn(&ActiveSetting<'_>) -> u8;
 
 /// The sender and receiver of a member's direct messages. None of its methods waits, and dropping
 /// it ends the sharing of settings.
 pub(crate) struct MemberMessaging {
     roster: Arc<ArcSwap<MemberRoster>>,
     settings: SharedSettings,
+    required_level: RequiredLevelFn,
     /// The tasks that share the settings, or `None` while they are not shared.
     exchange: Option<SettingsExchange>,
     router: Arc<MemberRequestRouter>,
@@ -60,6 +66,7 @@ impl MemberMessaging {
         Self {
             roster,
             settings: services.settings.clone(),
+            required_level: services.required_level,
             exchange: None,
             router,
             reporter: ProblemReporter::new(),
@@ -93,7 +100,11 @@ impl MemberMessaging {
         if is_shared {
             self.exchange
                 .get_or_insert_with(|| {
-                    SettingsExchange::start(self.settings.clone(), Arc::clone(&self.roster))
+                    SettingsExchange::start(
+                        self.settings.clone(),
+                        self.required_level,
+                        Arc::clone(&self.roster),
+                    )
                 })
                 .follow_roster();
         } else {

@@ -121,6 +121,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
         let families = &self.services.cluster_families;
         let shared = portolan_cluster::MemberServices {
             settings: self.services.settings.clone(),
+            required_level: portolan_household::required_level,
             requests: self.services.member_requests.clone(),
         };
         clusters::add_member(block, &before.clusters, clusters, families, shared).await?;

@@ -14,11 +14,12 @@ use bytes::Bytes;
 use portolan_problems::ProblemReporter;
 use portolan_replication::MemberId;
 use portolan_runtime::clock::now;
-use portolan_state::{SettingRecord, SettingsChecksums, SettingsSnapshot, SharedSettings};
+use portolan_state::{SettingRecord, SettingsChecksums, SharedSettings};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::RequiredLevelFn;
 use super::frame::{ChecksumAnnouncement, DirectMessageContent, SETTINGS_LEVEL};
 use super::roster::MemberRoster;
 use crate::problems;
@@ -28,6 +29,7 @@ use crate::problems::PLUGIN;
 /// delays no other.
 pub(super) struct SettingsExchange {
     settings: SharedSettings,
+    required_level: RequiredLevelFn,
     roster: Arc<ArcSwap<MemberRoster>>,
     senders: BTreeMap<MemberId, SettingsSenderHandle>,
     batches: mpsc::Sender<ReceivedSettingsBatch>,
@@ -46,6 +48,7 @@ struct SettingsSenderHandle {
 struct SettingsSender {
     member: MemberId,
     settings: SharedSettings,
+    required_level: RequiredLevelFn,
     roster: Arc<ArcSwap<MemberRoster>>,
     /// The number of the member's announcements that have differed in a row, and the time of the
     /// first one.
@@ -82,7 +85,11 @@ const MAX_BATCH_BYTES: usize = 256 << 10;
 const MAX_QUEUED_BATCHES: usize = 32;
 
 impl SettingsExchange {
-    pub(super) fn start(settings: SharedSettings, roster: Arc<ArcSwap<MemberRoster>>) -> Self {
+    pub(super) fn start(
+        settings: SharedSettings,
+        required_level: RequiredLevelFn,
+        roster: Arc<ArcSwap<MemberRoster>>,
+    ) -> Self {
         let (batches, received) = mpsc::channel(MAX_QUEUED_BATCHES);
         let (is_in_sync, comparisons) = watch::channel(false);
         settings.set_incomplete(true);
@@ -93,6 +100,7 @@ impl SettingsExchange {
             ],
             is_in_sync,
             settings,
+            required_level,
             roster,
             senders: BTreeMap::new(),
             batches,
@@ -111,6 +119,7 @@ impl SettingsExchange {
                 let sender = SettingsSender {
                     member: id.clone(),
                     settings: self.settings.clone(),
+                    required_level: self.required_level,
                     roster: Arc::clone(&self.roster),
                     difference: None,
                     reporter: ProblemReporter::new(),
@@ -218,8 +227,7 @@ impl SettingsSender {
 
     /// Raises a problem while there are settings that the member stores, but does not apply.
     fn report_level(&self, theirs: &ChecksumAnnouncement) {
-        let lacks =
-            theirs.level < SETTINGS_LEVEL && exceeds_level(&self.settings.snapshot(), theirs.level);
+        let lacks = theirs.level < SETTINGS_LEVEL && self.has_setting_above(theirs.level);
         let problem =
             lacks.then(|| problems::member_lacks_settings(self.member.name(), theirs.level));
         self.reporter
@@ -252,13 +260,14 @@ impl SettingsSender {
         let roster = self.roster.load_full();
         roster.send(&self.member, content, body).await.is_ok()
     }
-}
 
-/// Returns whether there is a setting that a member of a level ignores, in whole or in part.
-fn exceeds_level(settings: &SettingsSnapshot, level: u8) -> bool {
-    settings
-        .active(now())
-        .any(|setting| portolan_household::required_level(&setting) > level)
+    /// Returns whether there is a setting that a member of a level ignores, in whole or in part.
+    fn has_setting_above(&self, level: u8) -> bool {
+        self.settings
+            .snapshot()
+            .active(now())
+            .any(|setting| (self.required_level)(&setting) > level)
+    }
 }
 
 /// Marks the settings as complete once they equal those of another member, or no member has

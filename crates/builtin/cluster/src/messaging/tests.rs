@@ -47,6 +47,7 @@ impl TestMember {
         let gossip = Arc::new(gossip.await.unwrap());
         let services = MemberServices {
             settings: SharedSettings::new(StateDirectory::new(None)),
+            required_level: |_| 0,
             requests: MemberRequests::default(),
         };
         services.settings.open().await;
