@@ -327,6 +327,13 @@ impl ServerBlock {
         self.k8s_gateway.iter().filter(|it| !it.publish_only)
     }
 
+    /// Returns the `traefik-externals` directive, unless the environment disables it.
+    pub fn enabled_traefik(&self) -> Option<&Located<TraefikExternals>> {
+        self.traefik_externals
+            .as_ref()
+            .filter(|traefik| traefik.enabled)
+    }
+
     /// Iterates over the zones that the answering `k8s_gateway` directives create, which excludes
     /// the root.
     pub(crate) fn gateway_zones(&self) -> impl Iterator<Item = &Name> {

@@ -66,6 +66,7 @@ mod parser;
 mod precedence;
 mod proxy;
 mod reachability;
+mod sources;
 mod toml;
 mod validate;
 

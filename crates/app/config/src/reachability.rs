@@ -13,15 +13,16 @@ mod reach;
 mod shadow;
 
 use std::collections::BTreeSet;
-use std::slice;
 
-use portolan_corefile::position::SourcePosition;
+use portolan_corefile::position::{Located, SourcePosition};
+use portolan_corefile::source::SourceDescription;
 use portolan_corefile::zone::list;
+use portolan_files::traefik::directive as traefik;
 use portolan_proto::Name;
 
 use self::reach::StageReachabilityModel;
 pub(crate) use self::shadow::find_shadowed;
-use crate::directive::plugin::{DirectiveEffects, DirectivePlace};
+use crate::directive::plugin::DirectivePlace;
 use crate::directive::{DirectiveOccurrence, DirectiveRole, ServerBlock};
 
 /// A description of one stage (a directive that answers a query or passes it on), including whether
@@ -60,7 +61,7 @@ impl ServerBlock {
     /// Returns whether any directive of the block answers queries. If none does, queries are
     /// refused.
     pub fn answers(&self) -> bool {
-        let has_names = !StageReachabilityModel::new(self, &[]).locals.is_empty();
+        let has_names = !self.sources().is_empty();
         let answers = |found: &DirectiveOccurrence<'_>| {
             matches!(found.role, DirectiveRole::First | DirectiveRole::Last)
         };
@@ -69,7 +70,7 @@ impl ServerBlock {
 
     /// Returns the names of the block's directives that CoreDNS would count as handlers.
     pub fn handlers(&self) -> BTreeSet<&'static str> {
-        let is_off = |name| name == "traefik-externals" && !has_traefik(self);
+        let is_off = |name| name == traefik::FORM.name() && self.enabled_traefik().is_none();
         self.occurrences()
             .into_iter()
             .filter(|found| found.role != DirectiveRole::Setting)
@@ -81,8 +82,8 @@ impl ServerBlock {
     /// Describes the server block's stages (the directives that answer queries), in the order in
     /// which they run.
     pub fn stages(&self) -> Vec<StageReachability> {
-        let root = Name::root();
-        let route = StageReachabilityModel::new(self, slice::from_ref(&root));
+        let sources = self.sources();
+        let route = StageReachabilityModel::new(self, &sources);
         let occurrences = self.occurrences();
         let with = |role| occurrences.iter().filter(move |found| found.role == role);
         let mut stages = Vec::new();
@@ -109,14 +110,19 @@ impl ServerBlock {
     /// Appends to `stages` the descriptions of the directives that answer from local data, then of
     /// the filters of forwarded queries, `cache` and `forward`.
     fn push_fixed(&self, route: &StageReachabilityModel<'_>, stages: &mut Vec<StageReachability>) {
-        stages.extend(route.locals.iter().map(|local| route.check_local(local)));
+        stages.extend(
+            route
+                .sources
+                .iter()
+                .map(|source| route.check_source(source)),
+        );
         if let Some(traefik) = &self.traefik_externals
             && !traefik.enabled
         {
             let note = "disabled by TRAEFIK_EXTERNALS_ENABLED".to_owned();
             stages.push(StageReachability {
                 reached: false,
-                ..reached("traefik-externals", &traefik.position, note)
+                ..reached(traefik::FORM.name(), &traefik.position, note)
             });
         }
         for filter in self.plugins.at(DirectivePlace::BeforeCache) {
@@ -158,43 +164,11 @@ impl ServerBlock {
 
     /// Returns every zone named in the server block's keys or in the directives that answer its
     /// queries.
-    fn mentioned_zones(&self) -> impl Iterator<Item = &Name> {
-        let hosts = self.hosts.iter().flat_map(|hosts| {
-            hosts
-                .zones
-                .iter()
-                .chain(hosts.fallthrough.iter().flat_map(|fall| &fall.zones))
-        });
-        let docker = self
-            .docker_cluster
-            .iter()
-            .flat_map(|it| it.docker.fallthrough.iter().flat_map(|fall| &fall.zones));
-        let traefik = self
-            .traefik_externals
-            .iter()
-            .flat_map(|traefik| traefik.fallthrough.iter().flat_map(|fall| &fall.zones));
-        let file = self.file.iter().flat_map(|file| {
-            let fallthrough = file.fallthrough.iter().flat_map(|fall| &fall.zones);
-            file.zones.iter().chain(fallthrough)
-        });
-        let secondary = self.secondary.iter().flat_map(|secondary| {
-            let fallthrough = secondary.fallthrough.iter().flat_map(|fall| &fall.zones);
-            secondary.zones.iter().chain(fallthrough)
-        });
-        let gateways = self.answering_gateways().flat_map(|gateway| {
-            let fallthrough = gateway.fallthrough.iter().flat_map(|fall| &fall.zones);
-            gateway.zones.iter().chain(fallthrough)
-        });
-        let plugins = self.plugins.iter().flat_map(|directive| {
-            let DirectiveEffects {
-                zones, fallthrough, ..
-            } = directive.effects;
-            zones
-                .iter()
-                .chain(fallthrough.into_iter().flat_map(|fall| &fall.zones))
-        });
-        let auto = self.auto.iter().flat_map(|auto| &auto.zones);
-        let zone = self.zone.iter().flat_map(|zone| &zone.zones);
+    fn mentioned_zones<'a>(
+        &'a self,
+        sources: &'a [Located<SourceDescription>],
+    ) -> impl Iterator<Item = &'a Name> {
+        let sources = sources.iter().flat_map(|source| source.written_zones());
         let cache = self.cache.iter().flat_map(|cache| &cache.zones);
         let forward = self
             .forward
@@ -207,15 +181,7 @@ impl ServerBlock {
             .flat_map(|template| &template.zones);
         self.zones()
             .chain(templates)
-            .chain(hosts)
-            .chain(file)
-            .chain(gateways)
-            .chain(secondary)
-            .chain(auto)
-            .chain(zone)
-            .chain(plugins)
-            .chain(docker)
-            .chain(traefik)
+            .chain(sources)
             .chain(cache)
             .chain(forward)
     }
@@ -230,10 +196,4 @@ fn reached(name: &'static str, position: &SourcePosition, note: String) -> Stage
         reached: true,
         remedy: None,
     }
-}
-
-/// Returns whether the block has an enabled `traefik-externals` directive.
-fn has_traefik(block: &ServerBlock) -> bool {
-    let traefik = block.traefik_externals.as_ref();
-    traefik.is_some_and(|traefik| traefik.enabled)
 }

@@ -1,7 +1,7 @@
 //! The properties `fallthrough [ZONES…]` and `fallthrough_unsupported`, which several directives
 //! share.
 
-use portolan_proto::Name;
+use portolan_proto::{Name, Qname};
 
 use crate::diagnostic::ConfigError;
 use crate::scope::DirectiveParseContext;
@@ -16,9 +16,22 @@ pub struct Fallthrough {
 }
 
 impl Fallthrough {
+    /// Returns the property with which every unknown name falls through.
+    pub fn everywhere() -> Self {
+        Self {
+            zones: vec![Name::root()],
+        }
+    }
+
     /// Returns whether an unknown `name` is passed to the next stage.
     pub fn covers(&self, name: &Name) -> bool {
         self.zones.iter().any(|zone| name.is_within(zone))
+    }
+
+    /// Returns whether an unknown query name is passed to the next stage.
+    #[inline]
+    pub fn covers_qname(&self, qname: &Qname) -> bool {
+        self.zones.iter().any(|zone| qname.is_within(zone))
     }
 
     /// Parses the zones. No arguments means every name.
@@ -40,10 +53,7 @@ impl Fallthrough {
         let more = Self::read(words)?;
         match fallthrough {
             Some(earlier) if earlier.zones.first().is_some_and(Name::is_root) => {}
-            _ if more.zones.iter().any(Name::is_root) => {
-                let zones = vec![Name::root()];
-                *fallthrough = Some(Self { zones });
-            }
+            _ if more.zones.iter().any(Name::is_root) => *fallthrough = Some(Self::everywhere()),
             Some(earlier) => earlier.zones.extend(more.zones),
             None => *fallthrough = Some(more),
         }

@@ -30,6 +30,7 @@ pub mod secret_file;
 pub mod secrets;
 pub mod setting;
 pub mod size;
+pub mod source;
 pub mod suggestion;
 pub mod token;
 pub mod unknown_action;

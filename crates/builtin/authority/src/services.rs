@@ -6,6 +6,7 @@ use std::time::Duration;
 use portolan_cluster::ZoneVersionExchange;
 use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::Located;
+use portolan_corefile::source::NameSourceKind;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_kubernetes::directive::K8sGateway;
 use portolan_proto::Name;
@@ -301,7 +302,7 @@ impl ZoneServices {
     fn implied_names(&self, layers: &[LocalRecordLayer]) -> ImpliedNames {
         let gateways = layers
             .iter()
-            .filter(|layer| layer.plugin == portolan_kubernetes::PLUGIN);
+            .filter(|layer| layer.source.kind == NameSourceKind::Kubernetes);
         ImpliedNames {
             table: self.table(),
             layers: gateways.map(|gateway| gateway.layer).collect(),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::position::Located;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_forward::ForwardConfig;
 use portolan_household::Household;
@@ -27,17 +28,23 @@ pub struct RecordPreview {
 const NEGATIVE_TTL: u32 = 10;
 
 impl CustomRecordsSettings {
+    /// Describes the names for which the directive is responsible.
+    pub fn describe(&self) -> SourceDescription {
+        SourceDescription {
+            name: PLUGIN,
+            kind: NameSourceKind::CustomRecords,
+            zones: vec![Name::root()],
+            fallthrough: Some(Fallthrough::everywhere()),
+        }
+    }
+
     /// Returns the layer of a block with these `forward` directives. The caller adds its networks.
     pub fn layer(&self, id: TableLayerId, forward: &[Located<ForwardConfig>]) -> LocalRecordLayer {
-        let zones = vec![Name::root()];
         LocalRecordLayer {
             layer: id,
-            plugin: PLUGIN,
-            zones: zones.clone(),
-            fallthrough: Some(Fallthrough { zones }),
+            source: self.describe(),
             fallthrough_unsupported: self.fallthrough_unsupported,
             unknown: UnknownNameAction::NxDomain,
-            is_hosts: false,
             is_derived: false,
             custom: Some(CustomRecordScope::new(
                 forward.iter().map(|directive| &directive.value),

@@ -11,6 +11,7 @@ use portolan_corefile::form::{
 };
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::suggestion::suggestion;
 use portolan_corefile::token::{RawDirective, RawProperty, Token};
 use portolan_corefile::values::read_ttl;
@@ -138,6 +139,16 @@ const KINDS: [ResourceKind; 10] = [
 const SERVICE_TYPES: [&str; 4] = ["ClusterIP", "NodePort", "LoadBalancer", "ExternalName"];
 
 impl K8sGateway {
+    /// Describes the names for which the directive is responsible.
+    pub fn describe(&self) -> SourceDescription {
+        SourceDescription {
+            name: PLUGIN,
+            kind: NameSourceKind::Kubernetes,
+            zones: self.zones.clone(),
+            fallthrough: self.fallthrough.clone(),
+        }
+    }
+
     /// Returns the name servers of one of the directive's zones, the primary first.
     pub fn servers_of(&self, zone: &Name) -> Vec<Name> {
         let servers = std::iter::once(&self.apex).chain(&self.secondary);

@@ -12,6 +12,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::{Name, Rdata};
 use portolan_server::{
@@ -116,12 +117,14 @@ fn responder(size: u32) -> QueryBatchResponder {
     let families = ServerMetrics::register(&Registry::new()).expect("the registry is empty");
     let layer = LocalRecordLayer {
         layer: LAYER,
-        plugin: "hosts",
-        zones: vec![Name::root()],
-        fallthrough: None,
+        source: SourceDescription {
+            name: "hosts",
+            zones: vec![Name::root()],
+            fallthrough: None,
+            kind: NameSourceKind::Containers,
+        },
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
-        is_hosts: false,
         is_derived: false,
         custom: None,
         negative_ttl: 5,

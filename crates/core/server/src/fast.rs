@@ -289,7 +289,7 @@ impl<'a> FastPathContext<'a> {
             }
         };
         Self::count_lookup(block, query.qtype, &found);
-        TableLookupResult::Response(layer.plugin, rcode)
+        TableLookupResult::Response(layer.source.name, rcode)
     }
 
     /// Offers a query to the block's zones. Returns `None` if none of them contains its name.

@@ -7,7 +7,7 @@ pub(crate) mod ttl_limit;
 
 use std::net::IpAddr;
 
-use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::source::SourceDescription;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::{Name, Qname, Rcode, Rrset, RrsetRef, Rtype};
 use portolan_table::{LayerLookupResult, MAX_CHAIN, NameEntries, TableLayerId, TableSnapshot};
@@ -20,21 +20,13 @@ use crate::{ClientNetworks, CustomRecordScope};
 pub struct LocalRecordLayer {
     /// The ID of the layer in the record table.
     pub layer: TableLayerId,
-    /// The name of the directive that fills this record table layer, for metrics and logs.
-    pub plugin: &'static str,
-    /// The zones whose names are looked up in this record table layer.
-    pub zones: Vec<Name>,
-    /// The unknown names that fall through to the next query handler; `None` without a
-    /// `fallthrough` property.
-    pub fallthrough: Option<Fallthrough>,
+    /// The directive that fills this layer, and the names for which it is responsible.
+    pub source: SourceDescription,
     /// Whether queries for a known name also fall through if their type is not A, AAAA, PTR, HTTPS
     /// or SVCB.
     pub fallthrough_unsupported: bool,
     /// The response to an unknown name that does not fall through.
     pub unknown: UnknownNameAction,
-    /// Whether this is the layer of the `hosts` directive. As in CoreDNS, it handles PTR queries
-    /// regardless of `zones`, and unknown PTR names fall through regardless of `fallthrough`.
-    pub is_hosts: bool,
     /// Whether the names in this record table layer are generated automatically from the objects
     /// that they name. Such a layer is looked up last, and its names take precedence over wildcards
     /// of other layers (RFC 4592 §2.2.1).
@@ -95,23 +87,13 @@ impl LocalLookupResult<'_> {
     /// was not found.
     pub(crate) fn plugin(&self) -> Option<&'static str> {
         match self {
-            Self::Known { layer, .. } => Some(layer.plugin),
+            Self::Known { layer, .. } => Some(layer.source.name),
             Self::Unknown { .. } | Self::Next => None,
         }
     }
 }
 
-/// Returns whether a `fallthrough` property, if there is one, passes an unknown `qname` on.
-pub(crate) fn is_covered(fallthrough: Option<&Fallthrough>, qname: &Qname) -> bool {
-    fallthrough.is_some_and(|it| it.zones.iter().any(|zone| qname.is_within(zone)))
-}
-
 impl LocalRecordLayer {
-    /// Returns whether this record table layer is consulted for the question.
-    pub(crate) fn serves(&self, qname: &Qname, qtype: Rtype) -> bool {
-        self.zones.iter().any(|zone| qname.is_within(zone)) || self.is_hosts && qtype == Rtype::PTR
-    }
-
     /// Looks a name up in this layer, given its `entries` in the table. `name` is in lower-case wire form.
     #[inline]
     pub(crate) fn find<'a>(
@@ -196,11 +178,6 @@ impl LocalRecordLayer {
         }
     }
 
-    /// Returns whether an unknown name falls through to the next stage.
-    fn falls_through(&self, qname: &Qname, qtype: Rtype) -> bool {
-        is_covered(self.fallthrough.as_ref(), qname) || self.is_hosts && qtype == Rtype::PTR
-    }
-
     /// Returns whether `found` is the result for a name of this layer with a type that it leaves to
     /// the next stage.
     fn forwards_other_type(
@@ -217,7 +194,7 @@ impl LocalRecordLayer {
     pub fn missing_type_falls_through(&self, qname: &Qname, qtype: Rtype) -> bool {
         self.fallthrough_unsupported
             && !describes_addresses(qtype)
-            && is_covered(self.fallthrough.as_ref(), qname)
+            && self.source.has_fallthrough_for(qname)
             && self
                 .custom
                 .as_ref()
@@ -238,7 +215,10 @@ pub(crate) fn look_up<'a>(
     let mut entries = None;
     let mut decider: Option<&LocalRecordLayer> = None;
     let mut exists = false;
-    for layer in layers.iter().filter(|layer| layer.serves(qname, qtype)) {
+    for layer in layers
+        .iter()
+        .filter(|layer| layer.source.serves(qname, qtype))
+    {
         let entries = *entries.get_or_insert_with(&find);
         if layer.yields(layers, entries) {
             continue;
@@ -276,7 +256,7 @@ pub(crate) fn look_up<'a>(
             LayerLookupResult::EmptyNonTerminal => exists = true,
             LayerLookupResult::Unknown => {}
         }
-        if decider.is_none() && !layer.falls_through(qname, qtype) {
+        if decider.is_none() && !layer.source.falls_through(qname, qtype) {
             decider = Some(layer);
         }
     }
@@ -315,7 +295,7 @@ pub(crate) fn layer_with_other_types<'a>(
     let name = qname.as_wire();
     layers
         .iter()
-        .filter(|layer| layer.fallthrough_unsupported && layer.serves(qname, qtype))
+        .filter(|layer| layer.fallthrough_unsupported && layer.source.serves(qname, qtype))
         .find(|layer| {
             let found = layer.find(snapshot, snapshot.find(name), name, qtype);
             layer.forwards_other_type(&found, qname, qtype)
@@ -334,10 +314,14 @@ pub(crate) fn unhandled_fallthrough<'a>(
     qname: &Qname,
     qtype: Rtype,
 ) -> Option<(&'a LocalRecordLayer, bool)> {
-    let consulted = || layers.iter().filter(|layer| layer.serves(qname, qtype));
+    let consulted = || {
+        layers
+            .iter()
+            .filter(|layer| layer.source.serves(qname, qtype))
+    };
     let layer = consulted().find(|layer| {
         let is_implicit =
-            layer.falls_through(qname, qtype) && !is_covered(layer.fallthrough.as_ref(), qname);
+            layer.source.falls_through(qname, qtype) && !layer.source.has_fallthrough_for(qname);
         is_implicit && layer.unknown != UnknownNameAction::ServFail
     })?;
     let exists = consulted().any(|layer| {
@@ -364,7 +348,7 @@ fn service_host_layer<'a>(
         return None;
     }
     layers.iter().find(|layer| {
-        layer.serves(qname, qtype)
+        layer.source.serves(qname, qtype)
             && !is_unknown(&layer.find(snapshot, snapshot.find(name), name, qtype))
     })
 }
@@ -393,7 +377,7 @@ pub(crate) fn chase<'a>(
         let entries = snapshot.find(target.as_wire());
         let found = layers
             .iter()
-            .filter(|layer| layer.serves(&target, qtype) && !layer.yields(layers, entries))
+            .filter(|layer| layer.source.serves(&target, qtype) && !layer.yields(layers, entries))
             .find_map(|layer| {
                 let found = layer.find(snapshot, entries, target.as_wire(), qtype);
                 let is_passed_on = layer.forwards_other_type(&found, &target, qtype);

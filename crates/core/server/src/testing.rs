@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_problems::RepeatedFailures;
 use portolan_proto::{Class, DecodedReply, Message, Name, Query, Rcode, Rdata, Rtype, Section};
@@ -95,12 +96,14 @@ pub(crate) fn table(rows: &[(u16, &str, Rdata)]) -> Arc<RecordTable> {
 pub(crate) fn layer(id: u16) -> LocalRecordLayer {
     LocalRecordLayer {
         layer: TableLayerId(id),
-        plugin: "hosts",
-        zones: vec![Name::root()],
-        fallthrough: None,
+        source: SourceDescription {
+            name: "hosts",
+            zones: vec![Name::root()],
+            fallthrough: None,
+            kind: NameSourceKind::Containers,
+        },
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
-        is_hosts: false,
         is_derived: false,
         custom: None,
         negative_ttl: 30,

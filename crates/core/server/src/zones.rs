@@ -20,7 +20,6 @@ use prometheus::IntCounter;
 use self::implied::{ImpliedNames, has_no_records};
 use self::simple::{AuthorityRrset, GUARANTEED_SPACE, may_have_name_servers};
 use crate::clock::signature_time;
-use crate::local::is_covered;
 use crate::{
     ClientNetworks, DnsRequest, PartialResponse, PartialResponseKind, QueryStage, QueryStageResult,
     ResponseFilter, ServedZones, SigningJob, SigningQueue, SimpleStageQuery, SimpleStageResult,
@@ -118,7 +117,8 @@ impl ZoneQueryStage {
         self.fallthrough
             .iter()
             .find(|(zone, _)| zone == apex)
-            .is_some_and(|(_, fallthrough)| is_covered(fallthrough.as_ref(), qname))
+            .and_then(|(_, fallthrough)| fallthrough.as_ref())
+            .is_some_and(|fallthrough| fallthrough.covers_qname(qname))
     }
 
     /// Sets the filter that chooses which addresses of a health-checked `pool` are answered.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_corefile::key::ServerBlockScheme;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_forward::{
     CacheConfig, CacheMetricLabels, ForwardConfig, ForwardContext, ForwardStanza, Resolver,
@@ -186,12 +187,14 @@ async fn resolver(upstream: &FakeUpstream) -> Resolver {
 fn routing(families: &ServerMetrics, resolver: &Resolver, port: u16) -> ListenerRouting {
     let layer = LocalRecordLayer {
         layer: LAYER,
-        plugin: "hosts",
-        zones: vec!["test".parse().expect("a name")],
-        fallthrough: None,
+        source: SourceDescription {
+            name: "hosts",
+            zones: vec!["test".parse().expect("a name")],
+            fallthrough: None,
+            kind: NameSourceKind::Containers,
+        },
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
-        is_hosts: false,
         is_derived: false,
         custom: None,
         negative_ttl: 5,

@@ -22,9 +22,6 @@ use crate::metrics;
 use crate::source::EtcdSource;
 use crate::stage::EtcdStage;
 
-/// The directives of the record table whose names take precedence over those in etcd.
-const EARLIER_DIRECTIVES: [&str; 4] = ["hosts", "custom-records", "pool", "k8s_gateway"];
-
 /// The process-wide list of copies. A copy lives as long as a configuration uses it.
 pub struct EtcdService {
     /// The copies, by their path and connection.
@@ -155,7 +152,7 @@ impl RunningEtcd {
         let (earlier, later) = layers
             .iter()
             .cloned()
-            .partition(|it| EARLIER_DIRECTIVES.contains(&it.plugin));
+            .partition(|layer| layer.source.kind.precedes_zones());
         Some(Arc::new(EtcdStage {
             directive: self.directive.value.clone(),
             source: Arc::clone(&self.source),

@@ -134,9 +134,7 @@ impl EtcdStage {
     /// Returns whether one of `layers` answers a query.
     fn is_in(&self, layers: &[LocalRecordLayer], qname: &Qname, qtype: Rtype) -> bool {
         layers.iter().any(|layer| {
-            let is_searched = layer.zones.iter().any(|zone| qname.is_within(zone))
-                || layer.is_hosts && qtype == Rtype::PTR;
-            is_searched
+            layer.source.serves(qname, qtype)
                 && match self
                     .table
                     .load()

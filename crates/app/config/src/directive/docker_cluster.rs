@@ -6,9 +6,11 @@ pub use portolan_cluster::{ClusterAddress, ClusterSecret};
 use portolan_corefile::form::{DirectiveSyntax, PropertySyntax};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::token::RawDirective;
 pub use portolan_docker::directive::DockerEndpoint;
 use portolan_docker::directive::{DockerSettings, DockerSettingsParser, by_engine};
+use portolan_proto::Name;
 
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("docker-cluster").properties(&[
     PropertySyntax::words("docker_socket URL..."),
@@ -62,6 +64,16 @@ pub struct DockerClusterSettings {
 }
 
 impl DockerClusterSettings {
+    /// Describes the names for which the directive is responsible.
+    pub fn describe(&self) -> SourceDescription {
+        SourceDescription {
+            name: FORM.name(),
+            kind: NameSourceKind::Containers,
+            zones: vec![Name::root()],
+            fallthrough: self.docker.fallthrough.clone(),
+        }
+    }
+
     /// Returns the settings of each set of engines.
     pub fn engine_sets(&self) -> impl Iterator<Item = &DockerSettings> + Clone {
         std::iter::once(&self.docker).chain(&self.other_engines)

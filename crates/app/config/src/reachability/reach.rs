@@ -11,14 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_basic::rewrite::{NameMatch, NameRewrite, RewriteAction};
 use portolan_basic::template::Template;
-use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::position::{Located, SourcePosition};
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::zone::{ancestors, list};
 use portolan_forward::ForwardConfig;
-use portolan_proto::{Class, Name};
+use portolan_proto::{Class, Name, Qname, Rtype};
 
-use super::{StageReachability, has_traefik, reached};
-use crate::directive::plugin::{DirectivePlace, PluginDirective};
+use super::{StageReachability, reached};
 use crate::directive::{DirectiveOccurrence, ServerBlock};
 
 /// The number of zones and directives above which a server block is too large to check reachability
@@ -29,7 +28,7 @@ const MAX_SAMPLED: usize = 500;
 pub(super) struct StageReachabilityModel<'a> {
     block: &'a ServerBlock,
     /// The stages that answer from local data, in order.
-    pub(super) locals: Vec<LocalDataStage<'a>>,
+    pub(super) sources: &'a [Located<SourceDescription>],
     /// The sample query names used to test which directives are reachable. Queries for each of them
     /// can arrive at the server block.
     samples: BTreeSet<Name>,
@@ -38,36 +37,11 @@ pub(super) struct StageReachabilityModel<'a> {
     large: Option<BTreeMap<&'a Name, usize>>,
 }
 
-/// A stage that answers from local data, such as `hosts` or `file`.
-pub(super) struct LocalDataStage<'a> {
-    name: &'static str,
-    position: &'a SourcePosition,
-    /// The zones that the stage is responsible for.
-    zones: &'a [Name],
-    /// The zones in which unknown names fall through.
-    fallthrough: Option<&'a Fallthrough>,
-    /// The kinds of query that pass on to the next directive even without `fallthrough`.
-    passes: ImplicitFallthrough,
-}
-
-/// The queries that continue past a local stage regardless of its `fallthrough` setting.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum ImplicitFallthrough {
-    Nothing,
-    /// PTR queries for unknown addresses.
-    Reverse,
-    /// Queries that follow a CNAME or a delegation out of a zone.
-    Chase,
-    /// Queries for names outside the zones that are currently loaded.
-    OutsideLoadedZones,
-}
-
 impl<'a> StageReachabilityModel<'a> {
-    /// Builds the model of a server block from its directives that answer from local data and from
-    /// sample query names. `everywhere` holds just the root zone.
-    pub(super) fn new(block: &'a ServerBlock, everywhere: &'a [Name]) -> Self {
-        let locals = local_stages(block, everywhere);
-        let size = block.mentioned_zones().count() + block.basic.rewrite.len() + locals.len();
+    /// Builds the model of a server block and its [sources](ServerBlock::sources).
+    pub(super) fn new(block: &'a ServerBlock, sources: &'a [Located<SourceDescription>]) -> Self {
+        let size =
+            block.mentioned_zones(sources).count() + block.basic.rewrite.len() + sources.len();
         if size > MAX_SAMPLED {
             // Iterate in reverse, because the last of equal keys wins.
             let keepers = block
@@ -80,7 +54,7 @@ impl<'a> StageReachabilityModel<'a> {
             first.extend(keepers.flat_map(|(index, it)| it.zones().map(move |zone| (zone, index))));
             return Self {
                 block,
-                locals,
+                sources,
                 samples: BTreeSet::from([Name::root()]),
                 large: Some(first),
             };
@@ -88,8 +62,11 @@ impl<'a> StageReachabilityModel<'a> {
         let is_routed = |name: &&Name| {
             block.zones().any(|zone| name.is_within(zone)) && !block.shadowed.contains_key(*name)
         };
-        let mut samples: BTreeSet<Name> =
-            block.mentioned_zones().filter(is_routed).cloned().collect();
+        let mut samples: BTreeSet<Name> = block
+            .mentioned_zones(sources)
+            .filter(is_routed)
+            .cloned()
+            .collect();
         // A rewritten query stays in its block, whatever its new name is.
         for target in block
             .basic
@@ -98,32 +75,36 @@ impl<'a> StageReachabilityModel<'a> {
             .filter_map(|it| rewrite_target(&it.action))
         {
             let below = block
-                .mentioned_zones()
+                .mentioned_zones(sources)
                 .filter(|name| name.is_within(&target));
             samples.extend(below.cloned());
             samples.insert(target);
         }
         Self {
             block,
-            locals,
+            sources,
             samples,
             large: None,
         }
     }
 
-    /// Determines whether queries can reach a local stage.
-    pub(super) fn check_local(&self, local: &LocalDataStage<'_>) -> StageReachability {
-        let stage = reached(local.name, local.position, local.describe(&self.samples));
+    /// Determines whether queries can reach a source.
+    pub(super) fn check_source(&self, source: &Located<SourceDescription>) -> StageReachability {
+        let stage = reached(
+            source.name,
+            &source.position,
+            source_note(source, &self.samples),
+        );
         // Sources also feed zones, publishers, other members and CNAME targets, so they can be
         // useful even if no query for their names arrives. Only zone directives are checked.
-        if !local.is_zone() || self.large.is_some() {
+        if !source.kind.only_serves_listed_zones() || self.large.is_some() {
             return stage;
         }
         // The transfer of a zone is answered before any template.
-        if !self.block.transfer.is_empty() && self.samples.iter().any(|name| local.covers(name)) {
+        if !self.block.transfer.is_empty() && self.samples.iter().any(|name| covers(source, name)) {
             return stage;
         }
-        self.check_arrival(stage, &|name| local.covers(name))
+        self.check_arrival(stage, &|name| covers(source, name))
     }
 
     /// Determines whether queries can reach a directive that runs after those with local data and
@@ -158,14 +139,9 @@ impl<'a> StageReachabilityModel<'a> {
              there",
             blocker.name, blocker.position
         );
-        let is_held_only_by = |passes| {
-            taken
-                .iter()
-                .any(|name| self.blockers(name).all(|it| it.passes == passes))
-        };
         let is_in_zone = |name: &&Name| {
             self.blockers(name)
-                .any(|it| it.passes == ImplicitFallthrough::Chase)
+                .any(|source| source.kind.answers_as_zone())
         };
         let chase_only = || {
             reached(
@@ -179,7 +155,7 @@ impl<'a> StageReachabilityModel<'a> {
         }
         let remedy =
             self.fallthrough_remedy(name, taken.iter().find(|it| !is_in_zone(it)).copied());
-        if is_held_only_by(ImplicitFallthrough::Reverse) {
+        if taken.iter().any(|name| self.passes_as_reverse(name)) {
             let is_intended = taken.iter().all(|name| is_reverse(name));
             return StageReachability {
                 remedy: (!is_intended).then_some(remedy),
@@ -190,7 +166,11 @@ impl<'a> StageReachabilityModel<'a> {
                 )
             };
         }
-        if is_held_only_by(ImplicitFallthrough::Chase) {
+        let is_held_only_by_zones = |name: &&Name| {
+            self.blockers(name)
+                .all(|source| source.kind.answers_as_zone())
+        };
+        if taken.iter().any(is_held_only_by_zones) {
             return chase_only();
         }
         never_reached(stage, held, remedy)
@@ -274,14 +254,19 @@ impl<'a> StageReachabilityModel<'a> {
         &self,
         forward: &ForwardConfig,
         is_left: &dyn Fn(&Name) -> bool,
-    ) -> Option<&LocalDataStage<'a>> {
+    ) -> Option<&'a Located<SourceDescription>> {
         let mut names = self.samples.iter().filter(|name| is_left(name));
         let is_stopped =
             self.large.is_none() && names.all(|name| self.blockers(name).next().is_some());
-        self.blockers(&forward.from).find(|local| {
-            let may_delegate =
-                matches!(local.name, "file" | "secondary") && !local.zones.contains(&forward.from);
-            is_stopped && local.passes == ImplicitFallthrough::Chase && !may_delegate
+        if !is_stopped {
+            return None;
+        }
+        self.blockers(&forward.from).find(|source| {
+            let may_delegate = matches!(
+                source.kind,
+                NameSourceKind::ZoneFile | NameSourceKind::Secondary
+            ) && !source.zones.contains(&forward.from);
+            source.kind.answers_as_zone() && !may_delegate
         })
     }
 
@@ -361,17 +346,29 @@ impl<'a> StageReachabilityModel<'a> {
 
     /// Returns the directives with local data that end a query for `name`, instead of falling
     /// through, if they have no record for it.
-    fn blockers(&self, name: &Name) -> impl Iterator<Item = &LocalDataStage<'a>> {
+    fn blockers(&self, name: &Name) -> impl Iterator<Item = &'a Located<SourceDescription>> {
         // Of nested zones only the closest answers.
         let closest = self
-            .locals
+            .sources
             .iter()
-            .filter(|local| local.is_zone())
-            .filter_map(|local| local.depth(name))
+            .filter(|source| source.kind.only_serves_listed_zones())
+            .filter_map(|source| closest_zone_depth(source, name))
             .max();
-        self.locals.iter().filter(move |local| {
-            !local.passes(name) && (!local.is_zone() || local.depth(name) == closest)
-        })
+        let qname = Qname::from(name);
+        self.sources
+            .iter()
+            .filter(move |source| source.holds_back(&qname, Rtype::A))
+            .filter(move |source| {
+                !source.kind.only_serves_listed_zones()
+                    || closest_zone_depth(source, name) == closest
+            })
+    }
+
+    /// Returns whether all sources that end a query for `name` let it pass if its type is PTR.
+    fn passes_as_reverse(&self, name: &Name) -> bool {
+        let qname = Qname::from(name);
+        self.blockers(name)
+            .all(|source| !source.holds_back(&qname, Rtype::PTR))
     }
 
     fn fallthrough_remedy(&self, directive: &str, name: Option<&Name>) -> String {
@@ -387,167 +384,43 @@ impl<'a> StageReachabilityModel<'a> {
     }
 }
 
-impl LocalDataStage<'_> {
-    /// Returns whether this stage is responsible for a name.
-    fn covers(&self, name: &Name) -> bool {
-        self.depth(name).is_some()
-    }
+/// Returns whether a name lies within one of the zones of a source.
+fn covers(source: &SourceDescription, name: &Name) -> bool {
+    closest_zone_depth(source, name).is_some()
+}
 
-    /// Returns the label count of the stage's closest zone that contains `name`, or `None` if there
-    /// is none.
-    fn depth(&self, name: &Name) -> Option<usize> {
-        self.zones
-            .iter()
-            .filter(|zone| name.is_within(zone))
-            .map(Name::label_count)
-            .max()
-    }
+/// Returns the label count of the source's closest zone that contains `name`, or `None` if there is
+/// none.
+fn closest_zone_depth(source: &SourceDescription, name: &Name) -> Option<usize> {
+    source
+        .zones
+        .iter()
+        .filter(|zone| name.is_within(zone))
+        .map(Name::label_count)
+        .max()
+}
 
-    /// Returns whether the stage does nothing but serve the zones that the configuration lists.
-    fn is_zone(&self) -> bool {
-        matches!(self.name, "file" | "secondary" | "zone")
-    }
-
-    /// Returns whether a query for `name` continues past this stage if the name is unknown.
-    fn passes(&self, name: &Name) -> bool {
-        self.passes == ImplicitFallthrough::OutsideLoadedZones
-            || !self.covers(name)
-            || self.fallthrough.is_some_and(|fall| fall.covers(name))
-    }
-
-    /// Describes what the stage does with unknown names, given the sample names that reach it.
-    fn describe(&self, samples: &BTreeSet<Name>) -> String {
-        match self.fallthrough {
-            None if self.name == "custom-records" => {
-                "answers with the records of 'portolan record'; other names fall through".to_owned()
-            }
-            None if self.name == "pool" => {
-                "answers with the healthy targets of its pools".to_owned()
-            }
-            None if self.passes == ImplicitFallthrough::OutsideLoadedZones => {
-                "answers for the zones in its directory; other names fall through".to_owned()
-            }
-            Some(fall) if fall.zones == [Name::root()] => "unknown names fall through".to_owned(),
-            Some(fall) => format!("unknown names within {} fall through", list(&fall.zones)),
-            None if samples.iter().all(|name| self.covers(name)) => {
-                "no fallthrough: queries that no source or zone of this block answers stop here"
-                    .to_owned()
-            }
-            None => format!(
-                "no fallthrough within {}: queries that no source or zone of this block answers \
-                 stop here; other names fall through",
-                list(self.zones)
-            ),
+/// Describes what a source does with unknown names, given the sample names that reach it.
+fn source_note(source: &SourceDescription, samples: &BTreeSet<Name>) -> String {
+    match (source.kind, &source.fallthrough) {
+        (NameSourceKind::CustomRecords, _) => {
+            "answers with the records of 'portolan record'; other names fall through".to_owned()
         }
-    }
-}
-
-fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<LocalDataStage<'a>> {
-    let mut locals = Vec::new();
-    if let Some(hosts) = &block.hosts {
-        locals.push(LocalDataStage {
-            name: "hosts",
-            position: &hosts.position,
-            zones: &hosts.zones,
-            fallthrough: hosts.fallthrough.as_ref(),
-            passes: ImplicitFallthrough::Reverse,
-        });
-    }
-    locals.extend(block.custom_records.iter().map(|records| LocalDataStage {
-        name: "custom-records",
-        position: &records.position,
-        zones: &[],
-        fallthrough: None,
-        passes: ImplicitFallthrough::Nothing,
-    }));
-    locals.extend(block.pool.first().map(|pool| LocalDataStage {
-        name: "pool",
-        position: &pool.position,
-        zones: &[],
-        fallthrough: None,
-        passes: ImplicitFallthrough::Nothing,
-    }));
-    locals.extend(block.answering_gateways().map(|gateway| LocalDataStage {
-        name: "k8s_gateway",
-        position: &gateway.position,
-        zones: &gateway.zones,
-        fallthrough: gateway.fallthrough.as_ref(),
-        passes: ImplicitFallthrough::Chase,
-    }));
-    locals.extend(block.file.iter().map(|file| LocalDataStage {
-        name: "file",
-        position: &file.position,
-        zones: &file.zones,
-        fallthrough: file.fallthrough.as_ref(),
-        passes: ImplicitFallthrough::Chase,
-    }));
-    locals.extend(block.secondary.iter().map(|secondary| LocalDataStage {
-        name: "secondary",
-        position: &secondary.position,
-        zones: &secondary.zones,
-        fallthrough: secondary.fallthrough.as_ref(),
-        passes: ImplicitFallthrough::Chase,
-    }));
-    locals.extend(block.auto.iter().map(|auto| LocalDataStage {
-        name: "auto",
-        position: &auto.position,
-        zones: &auto.zones,
-        fallthrough: None,
-        passes: ImplicitFallthrough::OutsideLoadedZones,
-    }));
-    locals.extend(block.zone.iter().map(|zone| LocalDataStage {
-        name: "zone",
-        position: &zone.position,
-        zones: &zone.zones,
-        fallthrough: None,
-        passes: ImplicitFallthrough::Chase,
-    }));
-    locals.extend(
-        block
-            .plugins
-            .at(DirectivePlace::AfterZones)
-            .map(plugin_stage),
-    );
-    if let Some(directive) = &block.docker_cluster {
-        locals.push(LocalDataStage {
-            name: "docker-cluster",
-            position: &directive.position,
-            zones: everywhere,
-            fallthrough: directive.docker.fallthrough.as_ref(),
-            passes: ImplicitFallthrough::Nothing,
-        });
-    }
-    if let Some(traefik) = &block.traefik_externals
-        && has_traefik(block)
-    {
-        locals.push(LocalDataStage {
-            name: "traefik-externals",
-            position: &traefik.position,
-            zones: everywhere,
-            fallthrough: traefik.fallthrough.as_ref(),
-            passes: ImplicitFallthrough::Nothing,
-        });
-    }
-    for directive in block.plugins.at(DirectivePlace::AfterLocalNames) {
-        let mut stage = plugin_stage(directive);
-        // If an earlier stage provides the zones, its `fallthrough` applies.
-        let provider = locals.iter().find(|earlier| {
-            matches!(earlier.name, "file" | "k8s_gateway")
-                && stage.zones.iter().all(|zone| earlier.zones.contains(zone))
-        });
-        stage.fallthrough = provider.map_or(stage.fallthrough, |it| it.fallthrough);
-        locals.push(stage);
-    }
-    locals
-}
-
-fn plugin_stage(directive: PluginDirective<'_>) -> LocalDataStage<'_> {
-    LocalDataStage {
-        name: directive.name,
-        position: directive.position,
-        zones: directive.effects.zones,
-        fallthrough: directive.effects.fallthrough,
-        passes: ImplicitFallthrough::Chase,
+        (NameSourceKind::Pools, _) => "answers with the healthy targets of its pools".to_owned(),
+        (NameSourceKind::ZoneDirectory, _) => {
+            "answers for the zones in its directory; other names fall through".to_owned()
+        }
+        (_, Some(fall)) if fall.zones == [Name::root()] => "unknown names fall through".to_owned(),
+        (_, Some(fall)) => format!("unknown names within {} fall through", list(&fall.zones)),
+        (_, None) if samples.iter().all(|name| covers(source, name)) => {
+            "no fallthrough: queries that no source or zone of this block answers stop here"
+                .to_owned()
+        }
+        (_, None) => format!(
+            "no fallthrough within {}: queries that no source or zone of this block answers \
+             stop here; other names fall through",
+            list(&source.zones)
+        ),
     }
 }
 

@@ -21,7 +21,8 @@ pub(crate) fn find_shadowed(blocks: &mut [Located<ServerBlock>]) {
                 own.entry(zone).or_default().insert((key.scheme, key.port));
             }
         }
-        let names: BTreeSet<&Name> = block.mentioned_zones().collect();
+        let sources = block.sources();
+        let names: BTreeSet<&Name> = block.mentioned_zones(&sources).collect();
         let names = names.into_iter().filter_map(|name| {
             let position = routes.winner(index, block, &own, name)?;
             Some((name.clone(), Located::new((), position)))

@@ -122,12 +122,9 @@ impl RecordSourceConfig for DockerSourceConfig {
         let directive = &self.directive.docker;
         LocalRecordLayer {
             layer,
-            plugin: PLUGIN,
-            zones: vec![Name::root()],
-            fallthrough: directive.fallthrough.clone(),
+            source: self.directive.describe(),
             fallthrough_unsupported: directive.fallthrough_unsupported,
             unknown: directive.unknown_action,
-            is_hosts: false,
             is_derived: false,
             custom: None,
             negative_ttl: directive.negative_ttl,

@@ -67,12 +67,9 @@ impl RecordSourceConfig for HostsSourceConfig {
         let directive = &self.directive.value;
         LocalRecordLayer {
             layer,
-            plugin: self.plugin(),
-            zones: directive.zones.clone(),
-            fallthrough: directive.fallthrough.clone(),
+            source: self.directive.describe(),
             fallthrough_unsupported: directive.fallthrough_unsupported,
             unknown: directive.unknown_action,
-            is_hosts: true,
             is_derived: false,
             custom: None,
             negative_ttl: directive.negative_ttl,

@@ -79,12 +79,9 @@ impl RecordSourceConfig for K8sGatewaySourceConfig {
     fn local_layer(&self, layer: TableLayerId, _: &NetworkMonitor) -> LocalRecordLayer {
         LocalRecordLayer {
             layer,
-            plugin: PLUGIN,
-            zones: self.directive.zones.clone(),
-            fallthrough: self.directive.fallthrough.clone(),
+            source: self.directive.describe(),
             fallthrough_unsupported: false,
             unknown: UnknownNameAction::NxDomain,
-            is_hosts: false,
             is_derived: false,
             custom: None,
             negative_ttl: self.directive.negative_ttl,

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use portolan_config::{ServerBlock, SourcePosition};
-use portolan_corefile::fallthrough::Fallthrough;
+use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_corefile::source::SourceDescription;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_inspection::RecordSourceInspector;
 use portolan_pool::PoolRecordSink;
-use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
 use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth, all_named};
 use portolan_targets::{PoolDefinition, SHORT_TTL};
@@ -26,41 +25,29 @@ pub(super) struct PoolDirective;
 /// The configuration of the record source that serves a server block's `pool` directives.
 struct PoolSourceConfig {
     pools: Vec<Arc<PoolDefinition>>,
-    /// The position of the first `pool` directive.
-    position: SourcePosition,
-    /// The zones of the block.
-    zones: Vec<Name>,
+    description: Located<SourceDescription>,
     /// The names of the `publish` directives that write all of the server block's records to
     /// external DNS servers.
     all_names: Vec<String>,
-    /// Whether no later directive in the server block could answer for names that the pools do not
-    /// have.
-    is_last: bool,
 }
 
 impl SingleSourceDirective for PoolDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
         Some(Box::new(PoolSourceConfig {
-            position: block.pool.first()?.position.clone(),
+            description: block.describe_pools()?,
             pools: block.pool.iter().map(|it| Arc::clone(&it.value)).collect(),
-            zones: block.zones().cloned().collect(),
             all_names: collecting_publishers(block),
-            is_last: block
-                .stages()
-                .iter()
-                .rfind(|it| it.name != "cache")
-                .is_some_and(|it| it.name == "pool"),
         }))
     }
 }
 
 impl RecordSourceConfig for PoolSourceConfig {
     fn plugin(&self) -> &'static str {
-        "pool"
+        self.description.name
     }
 
     fn position(&self) -> &SourcePosition {
-        &self.position
+        &self.description.position
     }
 
     fn identity(&self) -> RecordSourceIdentity {
@@ -70,18 +57,9 @@ impl RecordSourceConfig for PoolSourceConfig {
     fn local_layer(&self, layer: TableLayerId, _: &NetworkMonitor) -> LocalRecordLayer {
         LocalRecordLayer {
             layer,
-            plugin: self.plugin(),
-            zones: self.zones.clone(),
-            fallthrough: if self.is_last {
-                None
-            } else {
-                Some(Fallthrough {
-                    zones: vec![Name::root()],
-                })
-            },
+            source: self.description.value.clone(),
             fallthrough_unsupported: false,
             unknown: UnknownNameAction::NxDomain,
-            is_hosts: false,
             is_derived: false,
             custom: None,
             negative_ttl: SHORT_TTL,

@@ -57,9 +57,8 @@ impl TraefikExternalsDirective {
 
 impl SingleSourceDirective for TraefikExternalsDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
-        let directive = block.traefik_externals.as_ref();
         Some(Box::new(TraefikSourceConfig {
-            directive: directive.filter(|directive| directive.enabled)?.clone(),
+            directive: block.enabled_traefik()?.clone(),
             all_names: collecting_publishers(block),
             families: self.families.clone(),
         }))
@@ -82,12 +81,9 @@ impl RecordSourceConfig for TraefikSourceConfig {
     fn local_layer(&self, layer: TableLayerId, _: &NetworkMonitor) -> LocalRecordLayer {
         LocalRecordLayer {
             layer,
-            plugin: PLUGIN,
-            zones: vec![Name::root()],
-            fallthrough: self.directive.fallthrough.clone(),
+            source: self.directive.describe(),
             fallthrough_unsupported: false,
             unknown: UnknownNameAction::Drop,
-            is_hosts: false,
             is_derived: false,
             custom: None,
             negative_ttl: NEGATIVE_TTL,

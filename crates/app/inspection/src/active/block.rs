@@ -81,7 +81,7 @@ impl ActiveServerBlock {
         let stages = block.stages();
         let rewrites = NameRewrites::from_block(block);
         let pools = block.pool.iter().flat_map(|pool| &pool.names);
-        let layer_zones = layers.iter().flat_map(|layer| &layer.zones);
+        let layer_zones = layers.iter().flat_map(|layer| &layer.source.zones);
         let names = block.zones().chain(pools).chain(layer_zones).cloned();
         let first = block.keys.first();
         let zone = first.and_then(|key| key.value.zones.first());

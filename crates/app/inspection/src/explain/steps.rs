@@ -210,7 +210,7 @@ fn layers(block: &ActiveServerBlock, name: &str) -> impl Iterator<Item = TableLa
     block
         .layers
         .iter()
-        .filter(move |local| local.plugin == name)
+        .filter(move |local| local.source.name == name)
         .map(|local| local.layer)
 }
 

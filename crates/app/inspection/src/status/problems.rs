@@ -81,7 +81,7 @@ pub(crate) fn affecting(
     if let Some(block) = block
         && is_public(qname, cause, collected)
     {
-        reached.retain(|step| block.layers.iter().all(|layer| layer.plugin != *step));
+        reached.retain(|step| block.layers.iter().all(|layer| layer.source.name != *step));
     }
     let mut related: Vec<_> = portolan_problems::active()
         .into_iter()

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use portolan_corefile::source::NameSourceKind;
 use portolan_kubernetes::{KubernetesHandle, ZoneRecords};
-use portolan_proto::{Name, Rrset, Rtype};
+use portolan_proto::{Name, Qname, Rrset, Rtype};
 use portolan_server::{LocalRecordLayer, ZoneFeed, ZoneFeedKind};
 use portolan_table::{RecordTable, TableSnapshot};
 use portolan_zone::OverlayRrsets;
@@ -45,7 +46,10 @@ impl LocalNameTracker {
                 .map(|it| (Arc::clone(it), Arc::default()))
                 .collect(),
             table,
-            zones: layers.iter().flat_map(|layer| &layer.zones).collect(),
+            zones: layers
+                .iter()
+                .flat_map(|layer| &layer.source.zones)
+                .collect(),
             layers,
             aliases,
             snapshot: None,
@@ -132,7 +136,12 @@ impl LocalNameTracker {
     /// has any now.
     pub(crate) fn overlap(&self, apex: &Name) -> bool {
         let is_reverse = apex.labels().last() == Some(&b"arpa"[..]);
-        self.zones.overlaps(apex) || is_reverse && self.layers.iter().any(|layer| layer.is_hosts)
+        self.zones.overlaps(apex)
+            || is_reverse
+                && self
+                    .layers
+                    .iter()
+                    .any(|layer| layer.source.kind == NameSourceKind::Hosts)
     }
 
     /// Returns the RRsets that each feed and each record table layer provides for a name of the
@@ -159,27 +168,21 @@ impl LocalNameTracker {
             .filter_map(|(alias, zone)| rebase(name, alias, zone));
         for name in std::iter::once(name.clone()).chain(others) {
             let entries = now.find(name.as_wire());
+            let qname = Qname::from(&name);
             for layer in self
                 .layers
                 .iter()
                 .filter(|layer| !layer.yields(&self.layers, entries))
             {
-                let is_served = layer.zones.iter().any(|zone| name.is_within(zone));
                 let sets: Vec<Rrset> = entries
                     .rrsets(layer.layer)
-                    .filter(|set| {
-                        // CoreDNS answers reverse queries for `hosts` names regardless of the
-                        // directive's zones.
-                        is_served || layer.is_hosts && set.rtype() == Rtype::PTR
-                    })
+                    .filter(|set| layer.source.serves(&qname, set.rtype()))
                     .map(|set| set.to_rrset())
                     .collect();
                 if sets.is_empty() {
                     continue;
                 }
-                if layer.is_hosts
-                    || matches!(layer.plugin, "custom-records" | "pool" | "k8s_gateway")
-                {
+                if layer.source.kind.precedes_zones() {
                     claims.before.push(sets);
                 } else {
                     claims.after.push(sets);

@@ -11,6 +11,7 @@ use portolan_corefile::form::{
 use portolan_corefile::pattern;
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
@@ -54,6 +55,16 @@ pub struct ZoneDirectory {
 }
 
 impl ZoneDirectory {
+    /// Describes the names for which the directive is responsible.
+    pub fn describe(&self) -> SourceDescription {
+        SourceDescription {
+            name: FORM.name(),
+            kind: NameSourceKind::ZoneDirectory,
+            zones: self.zones.clone(),
+            fallthrough: None,
+        }
+    }
+
     /// Returns the rule that derives zone names from the file names in the directory.
     pub(super) fn naming(&self) -> ZoneFileMapping {
         // The pattern was already validated when the configuration was loaded.

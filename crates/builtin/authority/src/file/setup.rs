@@ -10,6 +10,7 @@ use portolan_corefile::form::{
 };
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
@@ -36,6 +37,18 @@ pub struct ZoneFile {
     pub reload: Option<Duration>,
     /// The nonexistent names that fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
+}
+
+impl ZoneFile {
+    /// Describes the names for which the directive is responsible.
+    pub fn describe(&self) -> SourceDescription {
+        SourceDescription {
+            name: FORM.name(),
+            kind: NameSourceKind::ZoneFile,
+            zones: self.zones.clone(),
+            fallthrough: self.fallthrough.clone(),
+        }
+    }
 }
 
 /// Parses the `file` directives of a server block.

@@ -10,6 +10,7 @@ use portolan_corefile::form::{
 };
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
@@ -46,6 +47,18 @@ pub struct PrimaryServerSettings {
     pub server: SocketAddr,
     /// The name of the TSIG key that signs requests and responses, if any.
     pub key: Option<Located<Name>>,
+}
+
+impl SecondaryZones {
+    /// Describes the names for which the directive is responsible.
+    pub fn describe(&self) -> SourceDescription {
+        SourceDescription {
+            name: FORM.name(),
+            kind: NameSourceKind::Secondary,
+            zones: self.zones.clone(),
+            fallthrough: self.fallthrough.clone(),
+        }
+    }
 }
 
 /// Parses the `secondary` directives of a server block.

@@ -8,6 +8,7 @@ use portolan_corefile::form::{
 };
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::{ArgumentCursor, parse_integer};
 use portolan_proto::Name;
@@ -79,6 +80,16 @@ pub struct SoaTimerSettings {
 }
 
 impl SynthesizedZone {
+    /// Describes the names for which the directive is responsible.
+    pub fn describe(&self) -> SourceDescription {
+        SourceDescription {
+            name: FORM.name(),
+            kind: NameSourceKind::SynthesizedZone,
+            zones: self.zones.clone(),
+            fallthrough: None,
+        }
+    }
+
     /// Returns whether `zone` is one of this directive's zones or aliases.
     fn defines_zone(&self, zone: &Name) -> bool {
         self.zones.contains(zone) || self.aliases.contains(zone)

@@ -14,6 +14,7 @@ use portolan_corefile::form::{
 };
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::suggestion::suggestion;
 use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::unknown_action::{UnknownNameAction, VALID_ACTIONS};
@@ -75,6 +76,18 @@ pub struct HostsFileConfig {
     /// If set, a client gets only the addresses in its own network when a name has several. The
     /// list defines the networks; an empty list uses the host's. Default `None`.
     pub localise_queries: Option<Vec<IpNet>>,
+}
+
+impl HostsFileConfig {
+    /// Describes the names for which the directive is responsible.
+    pub fn describe(&self) -> SourceDescription {
+        SourceDescription {
+            name: FORM.name(),
+            kind: NameSourceKind::Hosts,
+            zones: self.zones.clone(),
+            fallthrough: self.fallthrough.clone(),
+        }
+    }
 }
 
 impl Default for HostsFileConfig {

@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, LazyLock};
 
 use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::source::SourceDescription;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_problems::RepeatedFailures;
 use portolan_proto::{Class, Message, Query, Rdata};
@@ -206,10 +207,13 @@ impl PathFixture {
         ];
         let zones = actions.map(|(zone, unknown)| {
             let first = LocalRecordLayer {
-                zones: vec![name(zone)],
-                fallthrough: Some(Fallthrough {
-                    zones: vec![name("second.test"), name("wild.test")],
-                }),
+                source: SourceDescription {
+                    zones: vec![name(zone)],
+                    fallthrough: Some(Fallthrough {
+                        zones: vec![name("second.test"), name("wild.test")],
+                    }),
+                    ..layer(0).source
+                },
                 fallthrough_unsupported: true,
                 unknown,
                 ..layer(0)

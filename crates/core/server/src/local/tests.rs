@@ -1,5 +1,7 @@
 use std::sync::Arc;
 
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_proto::Rdata;
 use portolan_table::TableLayerId;
 
@@ -46,9 +48,12 @@ fn describe_lookup(
 /// Returns a layer that lets unknown names within `zone` fall through.
 fn fallthrough_layer(id: u16, zone: &str) -> LocalRecordLayer {
     LocalRecordLayer {
-        fallthrough: Some(Fallthrough {
-            zones: vec![name(zone)],
-        }),
+        source: SourceDescription {
+            fallthrough: Some(Fallthrough {
+                zones: vec![name(zone)],
+            }),
+            ..layer(id).source
+        },
         ..layer(id)
     }
 }
@@ -169,7 +174,10 @@ fn an_unknown_name_is_decided_by_the_first_layer_without_fallthrough() {
 fn a_layer_is_consulted_only_for_names_in_its_zones() {
     let rows = [(0, "x.test", a(1)), (0, "x.example", a(2))];
     let layers = [LocalRecordLayer {
-        zones: vec![name("example")],
+        source: SourceDescription {
+            zones: vec![name("example")],
+            ..layer(0).source
+        },
         ..layer(0)
     }];
     assert_eq!(
@@ -225,7 +233,10 @@ fn a_deeper_name_leaves_no_gap_in_a_wildcard() {
 fn unknown_ptr_names_fall_through_the_hosts_layer() {
     let rows = [(0, "1.2.0.192.in-addr.arpa", Rdata::Ptr(name("x.test")))];
     let hosts = [LocalRecordLayer {
-        is_hosts: true,
+        source: SourceDescription {
+            kind: NameSourceKind::Hosts,
+            ..layer(0).source
+        },
         ..layer(0)
     }];
     let known = "1.2.0.192.in-addr.arpa";
@@ -257,8 +268,11 @@ fn hosts_answer_for_addresses_outside_their_zones() {
         (0, reverse, Rdata::Ptr(name("nas.home.test"))),
     ];
     let hosts = [LocalRecordLayer {
-        zones: vec![name("home.test")],
-        is_hosts: true,
+        source: SourceDescription {
+            zones: vec![name("home.test")],
+            kind: NameSourceKind::Hosts,
+            ..layer(0).source
+        },
         ..layer(0)
     }];
     assert_eq!(
@@ -317,7 +331,10 @@ fn a_wildcard_with_type_fallthrough_still_answers_service_queries() {
         ..fallthrough_layer(0, ".")
     };
     let hosts = LocalRecordLayer {
-        is_hosts: true,
+        source: SourceDescription {
+            kind: NameSourceKind::Hosts,
+            ..layer.source.clone()
+        },
         ..layer.clone()
     };
     let no_data = "0: 0 cnames, nodata";

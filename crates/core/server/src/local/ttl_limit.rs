@@ -3,6 +3,7 @@
 //! The cache of this server keeps the upstream's TTL, because local names are looked up before
 //! it. Only the caches of clients and routers need the limit.
 
+use portolan_corefile::source::NameSourceKind;
 use portolan_proto::{HEADER_LEN, Message, Qname, Rcode, Rtype, Section};
 use portolan_table::TableSnapshot;
 
@@ -45,7 +46,11 @@ pub(crate) fn ttl_limit(
     is_starting: bool,
 ) -> u32 {
     let name = qname.as_wire();
-    let serving = || layers.iter().filter(|layer| layer.serves(qname, qtype));
+    let serving = || {
+        layers
+            .iter()
+            .filter(|layer| layer.source.serves(qname, qtype))
+    };
     let is_local = || serving().any(|layer| snapshot.find(name).has(layer.layer));
     let has_returned = |wildcard_parent: &[u8]| {
         serving().any(|layer| {
@@ -68,19 +73,22 @@ pub(crate) fn ttl_limit(
         };
         limit = limit.min(configured.unwrap_or(default));
     }
-    let minds_siblings = is_forwarded_denial && layers.iter().any(|layer| !layer.is_hosts);
+    let minds_siblings = is_forwarded_denial
+        && layers
+            .iter()
+            .any(|layer| layer.source.kind != NameSourceKind::Hosts);
     for layer in layers {
         let Some(history) = snapshot.history(layer.layer) else {
             continue;
         };
         let is_missing = history.was_local(name, has_returned) && !is_local();
         let may_appear = is_missing || (minds_siblings && history.is_next_to_local(name));
-        if may_appear && layer.serves(qname, qtype) {
+        if may_appear && layer.source.serves(qname, qtype) {
             limit = limit.min(layer.negative_ttl);
         }
         if history.is_incomplete()
             && matches!(kind, AnswerKind::Forwarded { .. })
-            && layer.serves(qname, qtype)
+            && layer.source.serves(qname, qtype)
         {
             limit = limit.min(DEFAULT_TTL);
         }

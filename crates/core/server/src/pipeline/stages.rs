@@ -242,7 +242,7 @@ impl<'a> QueryStageRunner<'a> {
                 .block
                 .local()
                 .iter()
-                .any(|layer| layer.serves(qname, *qtype))
+                .any(|layer| layer.source.serves(qname, *qtype))
         {
             let pending = self.pending("");
             return Some(Pending(

@@ -1,4 +1,5 @@
 use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::source::SourceDescription;
 use portolan_expression::Expression;
 use portolan_proto::{Class, ExtendedDnsError, Name, Rdata, ReplyRecord, Rtype, Section};
 use proptest::prelude::*;
@@ -124,9 +125,12 @@ impl QueryStage for SingleRecordStage {
 /// Returns a layer that lets all unknown names fall through.
 fn open_layer() -> LocalRecordLayer {
     LocalRecordLayer {
-        fallthrough: Some(Fallthrough {
-            zones: vec![Name::root()],
-        }),
+        source: SourceDescription {
+            fallthrough: Some(Fallthrough {
+                zones: vec![Name::root()],
+            }),
+            ..layer(0).source
+        },
         ..layer(0)
     }
 }

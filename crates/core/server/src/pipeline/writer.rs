@@ -92,6 +92,7 @@ impl NegativeSoaParams {
     pub(crate) fn for_name(absent: &Qname, layer: &LocalRecordLayer, serial: u32) -> Self {
         let length = absent.as_wire().len();
         let apex_length = layer
+            .source
             .zones
             .iter()
             .filter(|zone| !zone.is_root() && absent.is_within(zone))

@@ -60,8 +60,8 @@ impl LocalLookupTrace {
             let found = layer.find(snapshot, find(), name.as_wire(), qtype);
             LayerLookupTrace {
                 layer: layer.layer,
-                plugin: layer.plugin,
-                serves: layer.serves(&qname, qtype),
+                plugin: layer.source.name,
+                serves: layer.source.serves(&qname, qtype),
                 has_name: !matches!(
                     found,
                     LayerLookupResult::Unknown | LayerLookupResult::EmptyNonTerminal

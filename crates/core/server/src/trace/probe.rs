@@ -48,7 +48,7 @@ impl RuntimeServerBlock {
     pub fn searches(&self, layer: TableLayerId, name: &Name, qtype: Rtype) -> bool {
         self.local()
             .iter()
-            .any(|it| it.layer == layer && it.serves(&name.into(), qtype))
+            .any(|it| it.layer == layer && it.source.serves(&name.into(), qtype))
     }
 
     /// Returns the record table layer that answers for a name, or `None` if none has it. The RRset
@@ -74,7 +74,7 @@ impl RuntimeServerBlock {
         self.local()
             .iter()
             .find(|it| it.layer == layer)
-            .map(|it| it.plugin)
+            .map(|it| it.source.name)
     }
 }
 

@@ -1,5 +1,6 @@
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::key::ServerBlockScheme;
+use portolan_corefile::source::SourceDescription;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use proptest::prelude::*;
 
@@ -20,9 +21,12 @@ fn fixture() -> (Arc<RecordTable>, ListenerRouting) {
         (1, "a.x", a(4)),
     ]);
     let first = LocalRecordLayer {
-        fallthrough: Some(Fallthrough {
-            zones: vec![name("y")],
-        }),
+        source: SourceDescription {
+            fallthrough: Some(Fallthrough {
+                zones: vec![name("y")],
+            }),
+            ..layer(0).source
+        },
         ..layer(0)
     };
     let second = LocalRecordLayer {

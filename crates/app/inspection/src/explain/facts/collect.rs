@@ -3,9 +3,8 @@
 
 use std::sync::Arc;
 
-use portolan_corefile::fallthrough::Fallthrough;
 use portolan_docker::{ContainerMatchReason, ContainerNameMatch};
-use portolan_proto::{Name, Rtype};
+use portolan_proto::{Qname, Rtype};
 use portolan_server::{QueryTrace, QueryTraceRequest, QueryTraceResult, TracedLookupResult};
 use portolan_table::{
     RecordServingStatus, RecordSource, TableLayerId, TableRecordListing, TableStats,
@@ -219,9 +218,7 @@ impl QueryFactCollector<'_> {
             known,
             allow_line: self.allow_line(stanza),
             forward_failure: preview.and_then(|_| trace.error.clone()),
-            hidden_types: self
-                .block
-                .and_then(|it| split::hidden_types(self.layout, it, trace)),
+            hidden_types: self.block.and_then(|it| split::hidden_types(it, trace)),
             bypassed: split::bypassed(&self.view.server, self.trace_request, trace),
             is_special: trace.is_special,
             cached: trace.cached.as_ref().map(|entry| CacheEntryFacts {
@@ -258,24 +255,13 @@ impl QueryFactCollector<'_> {
     /// Returns the directives that would also end the query for lack of `fallthrough`, besides the
     /// one that did.
     fn further_deciders(&self) -> Vec<&'static str> {
-        let covers = |zones: &[Name]| {
-            zones
-                .iter()
-                .any(|zone| self.trace.effective_name.is_within(zone))
-        };
+        let qname = Qname::from(&self.trace.effective_name);
         let mut plugins = Vec::new();
         for layer in self.block.iter().flat_map(|block| &block.layers) {
-            let falls_through =
-                matches!(&layer.fallthrough, Some(Fallthrough { zones }) if covers(zones));
-            let is_reverse_in_hosts = layer.is_hosts && self.trace.effective_type == Rtype::PTR;
-            let is_pool = matches!(
-                self.layout.inspector(layer.layer),
-                Some(RecordSourceInspector::Pools(_))
-            );
-            let passes = falls_through || is_reverse_in_hosts || is_pool;
-            let is_listed = layer.plugin == self.trace.plugin || plugins.contains(&layer.plugin);
-            if covers(&layer.zones) && !passes && !is_listed {
-                plugins.push(layer.plugin);
+            let source = &layer.source;
+            let is_listed = source.name == self.trace.plugin || plugins.contains(&source.name);
+            if source.holds_back(&qname, self.trace.effective_type) && !is_listed {
+                plugins.push(source.name);
             }
         }
         plugins

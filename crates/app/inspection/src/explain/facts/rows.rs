@@ -1,5 +1,6 @@
 //! Looks up the table's rows for a query, with their owners.
 
+use portolan_corefile::source::NameSourceKind;
 use portolan_proto::Name;
 use portolan_server::QueryTrace;
 use portolan_table::{RecordServingStatus, TableLayerId};
@@ -80,7 +81,7 @@ pub(crate) async fn name_blocking_wildcard(
         block
             .layers
             .iter()
-            .any(|it| it.layer == *id && !it.is_hosts)
+            .any(|it| it.layer == *id && it.source.kind != NameSourceKind::Hosts)
     };
     let layers_with = async |name: Name| -> Vec<TableLayerId> {
         let rows = view.builder.explain(name).await.unwrap_or_default();

@@ -2,22 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::source::NameSourceKind;
 use portolan_namespace::is_in_public_domain;
-use portolan_proto::{Name, Rcode, Rtype};
+use portolan_proto::{Name, Qname, Rcode, Rtype};
 use portolan_server::{AnswerRecord, QueryTrace, QueryTraceRequest, Server};
 use portolan_table::MAX_CHAIN;
 
 use super::{BypassedLocalName, HiddenRecordTypes};
-use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
-use crate::active::inspector::RecordSourceInspector;
 use crate::text::display_name;
 
 /// Returns details of the directive that keeps queries for other types of a local name, such as MX,
 /// from being forwarded. Returns `None` if none does, or if the name cannot have public records.
 pub(crate) fn hidden_types(
-    layout: &ActiveConfigSnapshot,
     block: &ActiveServerBlock,
     trace: &QueryTrace,
 ) -> Option<HiddenRecordTypes> {
@@ -27,7 +24,7 @@ pub(crate) fn hidden_types(
         .find(|it| Some(it.layer) == trace.local.decider)?;
     let is_forwarded_elsewhere = block.resolver.is_some() && trace.stanza.is_none();
     // Every type follows an alias, and a zone has records of all types itself.
-    if layer.plugin != trace.plugin
+    if layer.source.name != trace.plugin
         || is_forwarded_elsewhere
         || !is_in_public_domain(trace.effective_name.labels())
         || !trace.local.aliases.is_empty()
@@ -35,19 +32,20 @@ pub(crate) fn hidden_types(
     {
         return None;
     }
-    let is_docker = matches!(
-        layout.inspector(layer.layer),
-        Some(RecordSourceInspector::Engines(_))
+    let has_properties = matches!(
+        layer.source.kind,
+        NameSourceKind::Hosts | NameSourceKind::CustomRecords | NameSourceKind::Containers
     );
-    if !layer.is_hosts && !is_docker && layer.custom.is_none() {
+    if !has_properties {
         return Some(HiddenRecordTypes {
             missing: Vec::new(),
         });
     }
-    let falls_through = matches!(&layer.fallthrough, Some(Fallthrough { zones })
-        if zones.iter().any(|zone| trace.effective_name.is_within(zone)));
     let mut missing = Vec::new();
-    if !falls_through {
+    if !layer
+        .source
+        .has_fallthrough_for(&Qname::from(&trace.effective_name))
+    {
         missing.push("fallthrough");
     }
     if !layer.fallthrough_unsupported {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::{Class, Flags, Message, Name, Rdata, Rtype, Section};
 
@@ -120,9 +121,12 @@ fn a_name_that_no_stage_answers_fails_and_is_logged() {
     let shared = shared(table(&[]));
     let errors = Arc::new(RecordingErrorLog::default());
     let passing = LocalRecordLayer {
-        fallthrough: Some(Fallthrough {
-            zones: vec![Name::root()],
-        }),
+        source: SourceDescription {
+            fallthrough: Some(Fallthrough {
+                zones: vec![Name::root()],
+            }),
+            ..layer(0).source
+        },
         ..layer(0)
     };
     let hooks = ServerBlockTelemetry {
@@ -203,17 +207,20 @@ fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
     ] {
         let errors = Arc::new(RecordingErrorLog::default());
         let hosts = LocalRecordLayer {
-            // `hosts` handles PTR queries regardless of its zones.
-            zones: vec![name("test")],
-            unknown: action,
-            is_hosts: true,
-            fallthrough: if has_fallthrough {
-                Some(Fallthrough {
-                    zones: vec![Name::root()],
-                })
-            } else {
-                None
+            source: SourceDescription {
+                // `hosts` handles PTR queries regardless of its zones.
+                zones: vec![name("test")],
+                kind: NameSourceKind::Hosts,
+                fallthrough: if has_fallthrough {
+                    Some(Fallthrough {
+                        zones: vec![Name::root()],
+                    })
+                } else {
+                    None
+                },
+                ..layer(0).source
             },
+            unknown: action,
             ..layer(0)
         };
         let hooks = ServerBlockTelemetry {
@@ -365,7 +372,13 @@ fn a_type_that_a_known_name_lacks_is_nodata_with_a_soa() {
         (vec![Name::root()], "x.test."),
         (vec![name("test")], "test."),
     ] {
-        let routing = routing(block(vec![LocalRecordLayer { zones, ..layer(0) }]));
+        let routing = routing(block(vec![LocalRecordLayer {
+            source: SourceDescription {
+                zones,
+                ..layer(0).source
+            },
+            ..layer(0)
+        }]));
         for qtype in [Rtype::AAAA, Rtype::TXT, Rtype::SOA, Rtype(65280)] {
             let response = run_query(&shared, &routing, "x.test", qtype).unwrap();
             assert_eq!(response.rcode(), Rcode::NOERROR);
@@ -493,7 +506,13 @@ fn the_soa_after_a_cname_belongs_to_its_target() {
             "b.example.",
         ),
     ] {
-        let routing = routing(block(vec![LocalRecordLayer { zones, ..layer(0) }]));
+        let routing = routing(block(vec![LocalRecordLayer {
+            source: SourceDescription {
+                zones,
+                ..layer(0).source
+            },
+            ..layer(0)
+        }]));
         let response = run_query(&shared, &routing, "www.test", Rtype::AAAA).unwrap();
         assert_eq!(soa(&response), (apex.to_owned(), 30, Some(30)));
         assert_eq!(response.records().count(), 2);

@@ -49,7 +49,7 @@ impl QueryStageRunner<'_> {
                     && !self.stays_in_table(&chain, &end)
                 {
                     let partial = self.alias_response(target.to_name(), alias.ttl().min(limit));
-                    return Some(self.redirect_and_chase(layer.plugin, partial, out));
+                    return Some(self.redirect_and_chase(layer.source.name, partial, out));
                 }
                 let outcome = self.answer_known(layer, &chain, &end, out);
                 cap_ttls(out, limit);
@@ -86,7 +86,7 @@ impl QueryStageRunner<'_> {
         };
         let Query { qname, qtype, .. } = self.query;
         let mut layers = self.block.local().iter();
-        !is_known && layers.any(|layer| layer.serves(qname, *qtype))
+        !is_known && layers.any(|layer| layer.source.serves(qname, *qtype))
     }
 
     /// Returns whether a query for each target of `chain` would get its answer from this block's record
@@ -141,9 +141,9 @@ impl QueryStageRunner<'_> {
             CnameChainEnd::Any => writer::any(out, query, params),
             // The caller follows such a chain, unless its target is malformed.
             CnameChainEnd::External => writer::positive(out, query, params, chain, None, 0),
-            CnameChainEnd::Loop => return self.fail_cname_loop(layer.plugin, out),
+            CnameChainEnd::Loop => return self.fail_cname_loop(layer.source.name, out),
         }
-        QueryOutcome::answered(layer.plugin, Rcode::NOERROR)
+        QueryOutcome::answered(layer.source.name, Rcode::NOERROR)
     }
 
     /// Answers a query for a name that is not in the record table and does not fall through to the
@@ -159,21 +159,21 @@ impl QueryStageRunner<'_> {
             (None, UnknownNameAction::Drop) => {
                 return QueryOutcome {
                     rcode: None,
-                    ..QueryOutcome::answered(layer.plugin, Rcode::NOERROR)
+                    ..QueryOutcome::answered(layer.source.name, Rcode::NOERROR)
                 };
             }
             (None, UnknownNameAction::ServFail) => {
-                let outcome = self.empty(out, layer.plugin, Rcode::SERVFAIL);
+                let outcome = self.empty(out, layer.source.name, Rcode::SERVFAIL);
                 return outcome.with_error(
                     "the name is unknown, and there is no next directive to handle it",
                 );
             }
-            (None, _) => return self.empty(out, layer.plugin, Rcode::REFUSED),
+            (None, _) => return self.empty(out, layer.source.name, Rcode::REFUSED),
         };
         let negative =
             NegativeSoaParams::for_name(&self.query.qname, layer, self.snapshot.serial());
         writer::negative(out, self.query, &self.params, rcode, &[], negative);
         cap_ttls(out, self.ttl_limit([], AnswerKind::Denial));
-        QueryOutcome::answered(layer.plugin, rcode)
+        QueryOutcome::answered(layer.source.name, rcode)
     }
 }

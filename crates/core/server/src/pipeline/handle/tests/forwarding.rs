@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use portolan_corefile::source::SourceDescription;
 use portolan_forward::{
     CacheConfig, CacheMetricLabels, ForwardConfig, ForwardContext, ForwardStanza, Resolver,
     ResponseCache, UpstreamConfig,
@@ -282,9 +283,12 @@ async fn a_client_without_recursion_gets_only_local_names() {
         (0, "x.test", a(1)),
     ]));
     let passing = LocalRecordLayer {
-        fallthrough: Some(Fallthrough {
-            zones: vec![Name::root()],
-        }),
+        source: SourceDescription {
+            fallthrough: Some(Fallthrough {
+                zones: vec![Name::root()],
+            }),
+            ..layer(0).source
+        },
         ..layer(0)
     };
     let resolver = resolver(&upstream, &["10.0.0.0/8"], true).await;

@@ -1,5 +1,6 @@
 //! Tests of queries for names in served zones.
 
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_zone::{InputFile, Zone, ZoneMap, ZoneUnavailable};
 
@@ -64,7 +65,14 @@ fn summarize(message: &Message) -> String {
 
 fn layer_of(id: u16, is_hosts: bool, unknown: UnknownNameAction) -> LocalRecordLayer {
     LocalRecordLayer {
-        is_hosts,
+        source: SourceDescription {
+            kind: if is_hosts {
+                NameSourceKind::Hosts
+            } else {
+                NameSourceKind::Containers
+            },
+            ..layer(id).source
+        },
         unknown,
         ..layer(id)
     }
