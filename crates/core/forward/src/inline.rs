@@ -36,7 +36,7 @@ use crate::resolver::{InlineUpstreamQuery, UnfinishedQuery, UpstreamDatagramKind
 use crate::upstream::Upstream;
 use crate::upstream::exchange::UDP_PAYLOAD;
 use crate::upstream::udp::StartedUdpExchange;
-use crate::upstream::udp::idle::IdleSockets;
+use crate::upstream::udp::idle::{ChosenSocket, IdleSockets};
 use crate::{ForwardAnswer, Question, Resolver};
 
 /// Forwards queries over UDP for one worker thread, without tasks. `T` is the caller's state for
@@ -197,7 +197,7 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         // Prefetches the next socket into the CPU cache.
         let next = state
             .idle
-            .next()
+            .peek_next()
             .and_then(|idle| self.sockets.get(idle.key));
         black_box(next.map(|socket| socket.number));
         Ok(())
@@ -284,8 +284,8 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         }
         let chosen = state.idle.choose(now);
         let reused = match chosen {
-            Some(Ok(idle)) => self.check_idle_socket(idle),
-            Some(Err(idle)) => {
+            Some(ChosenSocket::Reusable(idle)) => self.check_idle_socket(idle),
+            Some(ChosenSocket::Invalid(idle)) => {
                 close(&mut self.sockets, idle);
                 None
             }

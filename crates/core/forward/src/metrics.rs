@@ -264,7 +264,7 @@ impl UpstreamMetrics {
     }
 
     /// Counts an exchange over UDP.
-    pub(crate) fn datagrams(&self, reused: bool) {
+    pub(crate) fn count_udp_exchange(&self, reused: bool) {
         let [hits, misses] = &self.datagrams;
         if reused {
             hits.inc();
@@ -274,7 +274,7 @@ impl UpstreamMetrics {
     }
 
     /// Counts an exchange over a connection.
-    pub(crate) fn connected(&self, reused: bool) {
+    pub(crate) fn count_connection_exchange(&self, reused: bool) {
         if reused {
             self.connection_hits.inc();
         } else {
@@ -360,8 +360,8 @@ mod tests {
         let families = ForwardMetrics::register(&registry).unwrap();
         let upstream = families.upstream("192.0.2.53:53".parse().unwrap(), "tcp", false);
         upstream.sent();
-        upstream.datagrams(true);
-        upstream.connected(true);
+        upstream.count_udp_exchange(true);
+        upstream.count_connection_exchange(true);
         upstream.probe_failed();
         upstream.answered(Rcode::NOERROR, Duration::from_millis(1));
         families.cache("dns://:54", ".", "").requests.inc();

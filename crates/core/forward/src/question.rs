@@ -152,7 +152,7 @@ impl Question {
         out: &mut Vec<u8>,
         id: u16,
         edns: Option<u16>,
-        hop: UpstreamProtocol,
+        protocol: UpstreamProtocol,
     ) {
         // RFC 6840 §5.7: setting AD requests AD in the response, which the cache keeps for clients
         // that want it.
@@ -167,19 +167,19 @@ impl Question {
         let edns = edns.map(|payload| (payload, self.dnssec_ok));
         ResponseWriter::query(out, id, bits, self.octets(), edns);
         if edns.is_some() {
-            append_options(out, |out| self.write_options(out, hop));
+            append_options(out, |out| self.write_options(out, protocol));
         }
     }
 
     /// Appends the EDNS options to the query in `out`.
-    fn write_options(&self, out: &mut Vec<u8>, hop: UpstreamProtocol) {
+    fn write_options(&self, out: &mut Vec<u8>, protocol: UpstreamProtocol) {
         if let Some(options) = &self.options {
             out.extend_from_slice(options);
         }
-        if hop.requests_keepalive() {
+        if protocol.requests_keepalive() {
             write_option(out, OPTION_TCP_KEEPALIVE, &[]);
         }
-        if hop.pads() {
+        if protocol.pads() {
             let length = out.len() + 4;
             let padding = length.next_multiple_of(PADDING_BLOCK) - length;
             write_option(out, OPTION_PADDING, &[0; PADDING_BLOCK][..padding]);
@@ -193,8 +193,8 @@ impl Question {
     }
 
     /// Classifies a datagram with respect to the query with the message id `id`.
-    pub(crate) fn read(&self, datagram: &[u8], id: u16) -> UdpResponseMatch {
-        read(self.octets(), datagram, id)
+    pub(crate) fn match_response(&self, datagram: &[u8], id: u16) -> UdpResponseMatch {
+        match_response(self.octets(), datagram, id)
     }
 
     /// Returns a copy with the letter case of the name randomized (draft-vixie-dnsext-dns0x20).
@@ -202,8 +202,8 @@ impl Question {
         let mut question = self.clone();
         let mut random_bits = [0_u8; MAX_NAME.div_ceil(8)];
         rand::fill(&mut random_bits);
-        let name = question.length.saturating_sub(4);
-        for (index, octet) in question.octets.iter_mut().take(name).enumerate() {
+        let name_length = question.length.saturating_sub(4);
+        for (index, octet) in question.octets.iter_mut().take(name_length).enumerate() {
             let upper = random_bits.get(index / 8).copied().unwrap_or_default() >> (index % 8) & 1;
             // Label lengths are at most 63, so none is mistaken for a letter.
             if octet.is_ascii_alphabetic() {
@@ -255,6 +255,16 @@ impl Default for Question {
 }
 
 impl UpstreamProtocol {
+    /// Returns the name that Go and CoreDNS use for it in errors and metrics.
+    pub(crate) fn network_name(self) -> &'static str {
+        match self {
+            Self::Udp => "udp",
+            Self::Tcp => "tcp",
+            Self::Tls => "tcp-tls",
+            Self::Https => "https",
+        }
+    }
+
     /// Returns whether the query carries the TCP keepalive option. RFC 7828 §3.2.1 forbids it over
     /// UDP, and HTTP has its own mechanism.
     fn requests_keepalive(self) -> bool {
@@ -268,7 +278,7 @@ impl UpstreamProtocol {
 }
 
 /// Classifies a datagram with respect to the query with this `question` section and message `id`.
-pub(crate) fn read(question: &[u8], datagram: &[u8], id: u16) -> UdpResponseMatch {
+pub(crate) fn match_response(question: &[u8], datagram: &[u8], id: u16) -> UdpResponseMatch {
     if is_answered_by(question, datagram, id) {
         Message::parse(datagram.to_vec()).map_or(UdpResponseMatch::Stray, UdpResponseMatch::Answer)
     } else if is_header_error(datagram, id) {

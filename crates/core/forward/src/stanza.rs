@@ -551,7 +551,7 @@ fn candidates(
         condition: upstream.condition(),
         round_trip: upstream
             .transports
-            .round_trip(upstream.transports.transport(question))
+            .round_trip(upstream.transports.transport_for(question))
             .map(|known| known.smoothed),
     };
     upstreams.iter().map(candidate).collect()

@@ -26,7 +26,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::stanza::quality::QueryCounts;
-use crate::upstream::error::{ExchangeError, UpstreamExchangeStep};
+use crate::upstream::error::ExchangeError;
 use crate::upstream::exchange::{ExchangeDeadline, UDP_PAYLOAD, is_usable_rcode};
 use crate::upstream::health::{AttemptRole, SentQuery, UpstreamCondition, UpstreamHealth};
 use crate::upstream::settings::UpstreamSettings;
@@ -83,7 +83,7 @@ impl Upstream {
             .iter()
             .find(|old| old.target() == upstream.target())
         {
-            upstream.update(|health, now| health.inherit(&old.health.lock(), now));
+            upstream.update_health(|health, now| health.inherit(&old.health.lock(), now));
         }
         upstream
     }
@@ -129,7 +129,7 @@ impl Upstream {
         resumed: Option<Box<StartedUdpExchange>>,
         deadline: ExchangeDeadline,
     ) -> Result<Message, ExchangeError> {
-        let at = match &resumed {
+        let sent_at = match &resumed {
             Some(resumed) => resumed.started,
             None => {
                 self.transports.metrics().sent();
@@ -140,15 +140,16 @@ impl Upstream {
             .transports
             .exchange(question, options, resumed, deadline)
             .await;
+
         let query = SentQuery {
             qname: &question.qname,
-            at,
+            at: sent_at,
             role,
         };
         match &result {
             Ok(message) => self.on_response(query, options.transport, message),
             Err(error) => {
-                let is_fallback = options.transport != self.transports.transport(question);
+                let is_fallback = options.transport != self.transports.transport_for(question);
                 self.on_error(query, error, is_fallback);
             }
         }
@@ -158,10 +159,10 @@ impl Upstream {
     /// Records a final answer that a UDP worker thread received directly and counts in its
     /// thread-local metrics. Post-processes the message as [`UpstreamTransports::exchange`] does.
     pub(crate) fn on_inline_response(self: &Arc<Self>, message: &mut Message, elapsed: Duration) {
-        self.transports.receive(message);
+        self.transports.on_response(message);
         self.transports.record_round_trip(Transport::Udp, elapsed);
         if self.affects_health(message) {
-            self.update(|health, now| health.on_answer(message, now));
+            self.update_health(|health, now| health.on_answer(message, now));
         }
     }
 
@@ -173,7 +174,7 @@ impl Upstream {
         deadline: Instant,
     ) -> Result<Message, ExchangeError> {
         let options = UpstreamSendOptions {
-            transport: self.transports.transport(question),
+            transport: self.transports.transport_for(question),
             new_socket: true,
             edns: self.transports.is_offered_edns(question, 0, Instant::now()),
         };
@@ -183,27 +184,27 @@ impl Upstream {
     }
 
     /// Records a forwarding loop: the upstream sends queries back to this server.
-    pub(crate) fn looped(self: &Arc<Self>) {
+    pub(crate) fn record_loop(self: &Arc<Self>) {
         self.transports.metrics().looped();
-        self.update(UpstreamHealth::on_loop);
+        self.update_health(UpstreamHealth::on_loop);
         self.settings.monitor_wakeup.notify_one();
     }
 
     /// Makes the upstream suspect until a probe has decided.
-    pub(crate) fn suspect(self: &Arc<Self>) {
-        self.update(|health, now| health.probes.query_failed(now));
+    pub(crate) fn mark_suspect(self: &Arc<Self>) {
+        self.update_health(|health, now| health.probes.query_failed(now));
     }
 
     /// Probes the upstream as soon as the interval allows, without making it suspect.
     pub(crate) fn probe_soon(self: &Arc<Self>) {
-        self.update(|health, now| health.probes.request(now));
+        self.update_health(|health, now| health.probes.request(now));
     }
 
     /// Probes the upstream although no query has failed, unless probes are turned off.
     pub(crate) fn request_probe(self: &Arc<Self>) {
         if self.settings.health.max_fails > 0 {
             self.has_requested_probes.store(true, Ordering::Relaxed);
-            self.suspect();
+            self.mark_suspect();
         }
     }
 
@@ -224,7 +225,7 @@ impl Upstream {
         if !self.affects_health(message) {
             return;
         }
-        self.update(|health, now| {
+        self.update_health(|health, now| {
             // With `prefer_udp`, a large response has come over TCP.
             if transport == Transport::Tcp || message.wire().len() > usize::from(UDP_PAYLOAD) {
                 health.transport.tcp_answered();
@@ -235,11 +236,9 @@ impl Upstream {
 
     fn on_error(self: &Arc<Self>, query: SentQuery<'_>, error: &ExchangeError, is_fallback: bool) {
         tracing::debug!(plugin = "forward", to = %self.label, %error, "exchange failed");
-        let is_probed_over_udp = self.settings.health.max_fails > 0
-            && self.transports.transport(&self.settings.probe) == Transport::Udp;
-        let is_tcp_dial = error.network == "tcp" && error.step == UpstreamExchangeStep::Dial;
-        self.update(|health, now| {
-            if is_tcp_dial && is_probed_over_udp && !is_fallback && !error.is_local() {
+        let is_tcp_fault = !is_fallback && error.is_tcp_dial_failure() && self.is_probed_over_udp();
+        self.update_health(|health, now| {
+            if is_tcp_fault {
                 health.transport.tcp_failed(&error.cause, now);
             }
             health.on_error(query, error, is_fallback, now);
@@ -250,6 +249,11 @@ impl Upstream {
         }
     }
 
+    fn is_probed_over_udp(&self) -> bool {
+        self.settings.health.max_fails > 0
+            && self.transports.transport_for(&self.settings.tests.probe) == Transport::Udp
+    }
+
     #[inline]
     fn affects_health(&self, response: &Message) -> bool {
         !self.is_settled.load(Ordering::Acquire)
@@ -258,18 +262,23 @@ impl Upstream {
     }
 
     /// Changes the upstream's health, and tells the tasks that test it and that report it.
-    fn update<R>(self: &Arc<Self>, change: impl FnOnce(&mut UpstreamHealth, Instant) -> R) -> R {
+    fn update_health<R>(
+        self: &Arc<Self>,
+        change: impl FnOnce(&mut UpstreamHealth, Instant) -> R,
+    ) -> R {
         let mut health = self.health.lock();
         let now = Instant::now();
-        let condition = health.condition(now);
-        let due = health.due();
+        let condition_before = health.condition(now);
+        let due_before = health.due();
+
         let result = change(&mut health, now);
         self.is_settled
             .store(health.is_settled(), Ordering::Release);
-        if health.condition(now) != condition {
+
+        if health.condition(now) != condition_before {
             self.settings.monitor_wakeup.notify_one();
         }
-        if health.due() != due {
+        if health.due() != due_before {
             let tester = self.test_due.get_or_init(|| self.spawn_tester());
             tester.send_replace(health.due());
         }

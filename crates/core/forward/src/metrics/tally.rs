@@ -126,7 +126,7 @@ mod tests {
                         tally.answered(&metrics, rcode, reused, after);
                     } else {
                         metrics.sent();
-                        metrics.datagrams(reused);
+                        metrics.count_udp_exchange(reused);
                         metrics.answered(rcode, after);
                     }
                 }

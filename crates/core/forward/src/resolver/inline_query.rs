@@ -53,7 +53,7 @@ impl InlineUpstreamQuery {
     /// Classifies a datagram with respect to the query with this `question` section and message
     /// `id`.
     pub(crate) fn read(&self, question: &[u8], datagram: &[u8], id: u16) -> UpstreamDatagramKind {
-        match question::read(question, datagram, id) {
+        match question::match_response(question, datagram, id) {
             UdpResponseMatch::Answer(message) if self.first.is_final(message.rcode()) => {
                 UpstreamDatagramKind::Answer(message)
             }

@@ -133,7 +133,7 @@ impl LoopDetector {
             tokio::select! {
                 biased;
                 () = marker.returned.notified() => {
-                    upstream.looped();
+                    upstream.record_loop();
                     Some(true)
                 }
                 response = upstream.query(&marked, deadline) => response.is_ok().then_some(false),

@@ -31,6 +31,7 @@ use portolan_proto::Message;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
+use crate::question::UpstreamProtocol;
 use crate::stanza::availability::work;
 use crate::stanza::failover::{Failover, is_final};
 use crate::stanza::hedge::{HedgeBudget, LOSS_GRACE};
@@ -265,7 +266,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         };
         // A datagram between attempts over TCP keeps their pace, so that they do not pile up.
         let pace = match options.transport {
-            Transport::Udp => upstream.transports.transport(self.question),
+            Transport::Udp => upstream.transports.transport_for(self.question),
             Transport::Tcp => Transport::Tcp,
         };
         let timer = match attempts.exclusive {
@@ -306,7 +307,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
     ) -> Option<UpstreamSendOptions> {
         let transports = &upstream.transports;
         let is_last = round >= u32::from(MAX_SENDS);
-        let (transport, sent) = match transports.transport(self.question) {
+        let (transport, sent) = match transports.transport_for(self.question) {
             Transport::Udp if is_last => (Transport::Tcp, round),
             Transport::Tcp if is_last => return None,
             Transport::Tcp if round == 1 && transports.allows_udp() => (Transport::Udp, 0),
@@ -346,7 +347,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
                 attempts.fallback.response = Some(answer);
             }
             Err(error) => {
-                let may_lack_tcp = error.network == "tcp"
+                let may_lack_tcp = error.protocol == UpstreamProtocol::Tcp
                     && !error.is_timeout()
                     && upstream.transports.allows_udp();
                 let is_kept = is_exclusive && (error.is_local() || may_lack_tcp);
@@ -402,7 +403,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         let Some(NewestUpstreamAttempt { upstream, .. }) = attempts.newest.take() else {
             return;
         };
-        upstream.suspect();
+        upstream.mark_suspect();
         if attempts.exclusive.is_some() {
             return;
         }
@@ -467,7 +468,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
     /// Builds the timeout error for attempts that are still running at the deadline.
     fn timeout(&self) -> Option<ExchangeError> {
         let upstream = self.upstreams.first()?;
-        let transport = upstream.transports.transport(self.question);
+        let transport = upstream.transports.transport_for(self.question);
         Some(
             upstream
                 .target()

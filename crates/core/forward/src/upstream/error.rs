@@ -8,13 +8,14 @@ use portolan_proto::Rcode;
 use tokio_rustls::rustls;
 use tokio_rustls::rustls::CertificateError;
 
+use crate::question::UpstreamProtocol;
+
 /// A failed exchange with an upstream, displayed in the format of Go and CoreDNS: `read udp
 /// 192.0.2.1:40000->192.0.2.53:53: i/o timeout`.
 #[derive(Debug)]
 pub(crate) struct ExchangeError {
     pub(crate) step: UpstreamExchangeStep,
-    /// `udp`, `tcp`, `tcp-tls` or `https`.
-    pub(crate) network: &'static str,
+    pub(crate) protocol: UpstreamProtocol,
     /// The local address, once a socket exists.
     pub(crate) local: Option<SocketAddr>,
     /// The upstream's address.
@@ -103,6 +104,13 @@ impl ExchangeError {
         matches!(self.cause, ExchangeErrorKind::Timeout)
     }
 
+    /// Returns whether the upstream did not accept a plain TCP connection.
+    pub(crate) fn is_tcp_dial_failure(&self) -> bool {
+        self.protocol == UpstreamProtocol::Tcp
+            && self.step == UpstreamExchangeStep::Dial
+            && !self.is_local()
+    }
+
     /// Returns whether ICMP reported the upstream's UDP port or host as unreachable.
     pub(crate) fn is_unreachable(&self) -> bool {
         let is_icmp = |kind| {
@@ -111,7 +119,7 @@ impl ExchangeError {
                 io::ErrorKind::ConnectionRefused | io::ErrorKind::HostUnreachable
             )
         };
-        self.network == "udp"
+        self.protocol == UpstreamProtocol::Udp
             && matches!(&self.cause, ExchangeErrorKind::Io(error) if is_icmp(error.kind()))
     }
 
@@ -131,7 +139,7 @@ impl fmt::Display for ExchangeError {
             UpstreamExchangeStep::Write => "write",
             UpstreamExchangeStep::Read => "read",
         };
-        write!(f, "{step} {} ", self.network)?;
+        write!(f, "{step} {} ", self.protocol.network_name())?;
         if let Some(local) = self.local {
             write!(f, "{local}->")?;
         }
@@ -257,7 +265,7 @@ mod tests {
     fn error_texts_match_those_of_coredns() {
         let mut error = ExchangeError {
             step: UpstreamExchangeStep::Read,
-            network: "udp",
+            protocol: UpstreamProtocol::Udp,
             local: Some("127.0.0.1:48495".parse().unwrap()),
             peer: "127.0.0.1:5351".parse().unwrap(),
             cause: ExchangeErrorKind::Timeout,
@@ -273,7 +281,7 @@ mod tests {
             "read udp 127.0.0.1:5351: read: connection refused"
         );
         error.step = UpstreamExchangeStep::Dial;
-        error.network = "tcp";
+        error.protocol = UpstreamProtocol::Tcp;
         assert_eq!(
             error.to_string(),
             "dial tcp 127.0.0.1:5351: connect: connection refused"
@@ -284,7 +292,7 @@ mod tests {
     fn a_lack_of_descriptors_is_not_held_against_the_upstream() {
         let error = |cause| ExchangeError {
             step: UpstreamExchangeStep::Dial,
-            network: "udp",
+            protocol: UpstreamProtocol::Udp,
             local: None,
             peer: "127.0.0.1:53".parse().unwrap(),
             cause,

@@ -11,7 +11,9 @@
 //! | failures for five domains in a row | a name that cannot be cached | `Rejecting` or `Stalling` |
 //! | ten denials in a row | the root, and a root server's address | `DeniesAll` |
 
+mod loops;
 mod probes;
+mod schedule;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -22,7 +24,9 @@ use std::time::Duration;
 use portolan_proto::{Message, Name, Qname, Rcode, Section, is_reverse};
 use tokio::time::Instant;
 
+use self::loops::LoopHistory;
 use self::probes::ProbeSchedule;
+use self::schedule::{TEST_INTERVAL, TestSchedule};
 use self::transport::TransportFaults;
 use crate::Question;
 use crate::upstream::error::{ExchangeError, ExchangeErrorKind};
@@ -109,18 +113,10 @@ pub(crate) struct UpstreamHealth {
     streak: Option<FailureStreak>,
     /// The end of the last streak. Queries that were sent earlier do not start a new one.
     recovered: Option<Instant>,
-    /// The number of denials since the last answer with records.
-    denials: u32,
-    denies_all: bool,
-    last_loop: Option<Instant>,
-    /// The number of loops since the last usable answer.
-    loops: usize,
+    denials: DenialStreak,
+    loops: LoopHistory,
     known_name: Option<Box<Question>>,
-    /// The time of the next test other than a probe.
-    test_at: Option<Instant>,
-    /// That test, if it continues the previous one.
-    follow_up: Option<UpstreamTest>,
-    last_test: Option<Instant>,
+    tests: TestSchedule,
     /// The cause of the last query or probe without a response.
     last_error: Option<ExchangeErrorKind>,
     /// The number of such queries and probes.
@@ -144,26 +140,22 @@ struct FailureStreak {
     finding: Option<UpstreamCondition>,
 }
 
+/// The denials that an upstream has sent since its last answer with records.
+#[derive(Debug, Default)]
+struct DenialStreak {
+    count: u32,
+    /// Whether a test has found that it also denies names that certainly exist.
+    is_confirmed: bool,
+}
+
 /// The number of domains that fail in a row before the upstream is asked for a new name.
 const MANY_DOMAINS: usize = 5;
 
 /// The number of denials in a row before the upstream is asked for names that certainly exist.
 const MANY_DENIALS: u32 = 10;
 
-/// The time between a failure and its test, in which an answer can make the test needless.
-const TEST_DELAY: Duration = Duration::from_millis(400);
-
-/// The shortest time between two tests, and the time between those of a failing upstream.
-const TEST_INTERVAL: Duration = Duration::from_secs(2);
-
 /// The time from which an error response makes clients wait as if there were none.
 const SLOW_ERROR: Duration = Duration::from_millis(500);
-
-/// The time for which a forwarding loop explains failures, and is reported at least.
-const LOOP_AFTERMATH: Duration = Duration::from_secs(60);
-
-/// The time for which a loop is reported if nothing is answered. A test would loop too.
-const LOOP_LIFETIME: Duration = Duration::from_secs(300);
 
 impl UpstreamCondition {
     /// Returns whether clients can expect answers from the upstream.
@@ -205,7 +197,7 @@ impl UpstreamHealth {
         }
         if old.finding().is_some() {
             self.streak = old.streak.clone();
-            self.test_at = Some(now);
+            self.tests.next_at = Some(now);
         }
     }
 
@@ -216,7 +208,7 @@ impl UpstreamHealth {
         if message.is_bogus() {
             // A verdict is the fault of the name, unless the validator rejects the test too.
             self.probes.answered();
-            return self.failed(&cause, None, query.at, now);
+            return self.extend_streak(&cause, None, query.at, now);
         }
         if self.rules.is_strict && rcode == Rcode::SERVFAIL {
             self.probes.query_failed(now);
@@ -231,7 +223,7 @@ impl UpstreamHealth {
         let shows_success = query.role != AttemptRole::Alongside || self.rules.max_fails == 0;
         if !is_usable_rcode(rcode) {
             self.failed_queries += 1;
-            self.failed(&cause, Some(query), query.at, now);
+            self.extend_streak(&cause, Some(query), query.at, now);
         } else if shows_success {
             self.on_answer(message, now);
         }
@@ -259,13 +251,12 @@ impl UpstreamHealth {
             }
             self.probes.query_failed(now);
         }
-        self.failed(&error.cause, Some(query), query.at, now);
+        self.extend_streak(&error.cause, Some(query), query.at, now);
     }
 
     /// Records a forwarding loop, which explains the failures so far.
     pub(crate) fn on_loop(&mut self, now: Instant) {
-        self.last_loop = Some(now);
-        self.loops = self.loops.saturating_add(1);
+        self.loops.on_loop(now);
         self.streak = None;
     }
 
@@ -296,14 +287,11 @@ impl UpstreamHealth {
     ) {
         match (test, result) {
             (UpstreamTest::Root | UpstreamTest::RootServer, Err(_)) => {}
-            (UpstreamTest::Root | UpstreamTest::RootServer, Ok(it)) if is_denial(it) => {
-                self.denies_all = self.denials > 0;
+            (UpstreamTest::Root | UpstreamTest::RootServer, Ok(message)) if is_denial(message) => {
+                self.denials.is_confirmed = self.denials.count > 0;
             }
-            (UpstreamTest::Root, Ok(_)) => self.follow_up = Some(UpstreamTest::RootServer),
-            (UpstreamTest::RootServer, Ok(_)) => {
-                self.denials = 0;
-                self.denies_all = false;
-            }
+            (UpstreamTest::Root, Ok(_)) => self.tests.follow_up = Some(UpstreamTest::RootServer),
+            (UpstreamTest::RootServer, Ok(_)) => self.denials = DenialStreak::default(),
             (_, Ok(message)) if is_usable_rcode(message.rcode()) => self.test_passed(test, now),
             (_, Ok(message)) => self.test_failed(
                 test,
@@ -313,10 +301,11 @@ impl UpstreamHealth {
             (_, Err(error)) if error.is_local() => {}
             (_, Err(error)) => self.test_failed(test, &error.cause, now),
         }
-        if self.follow_up.is_some() {
-            self.test_at = Some(now);
-        } else if self.finding().is_some() || self.denies_all {
-            self.test_at = Some(now + TEST_INTERVAL);
+
+        if self.tests.follow_up.is_some() {
+            self.tests.next_at = Some(now);
+        } else if self.finding().is_some() || self.denials.is_confirmed {
+            self.tests.next_at = Some(now + TEST_INTERVAL);
         }
     }
 
@@ -324,54 +313,53 @@ impl UpstreamHealth {
     pub(crate) fn on_answer(&mut self, message: &Message, now: Instant) {
         self.probes.answered();
         if self.streak.is_some() || self.known_name.is_none() {
-            let known = |(qname, qtype, qclass): (Qname, _, _)| {
-                Box::new(Question::new(&qname.to_name(), qtype, qclass))
-            };
-            self.known_name = message.question().map(known);
+            self.known_name = question_of(message);
         }
         if self.streak.is_some() {
             self.recover(now);
         }
-        self.loops = 0;
-        self.last_loop.take_if(|at| now >= *at + LOOP_AFTERMATH);
+        self.loops.on_answer(now);
         self.transport.answered(now);
+
         if self.rules.counts_as_denial(message) {
-            self.denials = self.denials.saturating_add(1);
-            if self.denials >= MANY_DENIALS {
-                self.request_test(now);
+            self.denials.count = self.denials.count.saturating_add(1);
+            if self.denials.is_long() {
+                self.tests.request(now);
             }
         } else if first_answer(message).is_some() {
             // Only records end the denials, because a filter may give empty responses for other types.
-            self.denials = 0;
-            self.denies_all = false;
+            self.denials = DenialStreak::default();
         }
     }
 
-    /// Extends the streak. `query` is `None` if the failure says nothing about the upstream by itself.
-    fn failed(
+    /// Records a failed query, and schedules the test that it calls for. `query` is `None` if the
+    /// failure says nothing about the upstream by itself.
+    fn extend_streak(
         &mut self,
         cause: &ExchangeErrorKind,
         query: Option<SentQuery<'_>>,
         sent: Instant,
         now: Instant,
     ) {
-        let has_just_looped = self.last_loop.is_some_and(|at| now < at + LOOP_AFTERMATH);
+        let is_due_to_loop = self.loops.has_just_looped(now) && cause.can_depend_on_name();
         let is_outdated = self.recovered.is_some_and(|recovered| sent < recovered);
-        if has_just_looped && cause.can_depend_on_name() || is_outdated {
+        if is_due_to_loop || is_outdated {
             return;
         }
+
         let can_test = self.rules.max_fails > 0;
         let streak = self.streak.get_or_insert_with(|| FailureStreak::new(cause));
         let was_broad = streak.is_broad();
         // Later attempts are mostly for broken domains, so they count only if a test can decide.
         let query = query.filter(|query| can_test || query.role != AttemptRole::Later);
         streak.extend(cause, query.map(|query| query.qname));
+
         if streak.is_broad() && !can_test {
             streak.confirm(cause, Duration::ZERO);
         } else if streak.is_broad() && !was_broad {
-            self.test_at = Some(now);
+            self.tests.next_at = Some(now);
         } else if streak.finding.is_none() && (was_broad || cause.is_error_response()) {
-            self.request_test(now);
+            self.tests.request(now);
         }
     }
 
@@ -396,16 +384,10 @@ impl UpstreamHealth {
         }
         match (test, self.known_name.clone()) {
             (UpstreamTest::Zone, Some(known)) => {
-                self.follow_up = Some(UpstreamTest::KnownName(known));
+                self.tests.follow_up = Some(UpstreamTest::KnownName(known));
             }
-            _ => streak.confirm(cause, now - self.last_test.unwrap_or(now)),
+            _ => streak.confirm(cause, self.tests.time_since_last(now)),
         }
-    }
-
-    fn request_test(&mut self, now: Instant) {
-        let earliest = self.last_test.map_or(now, |last| last + TEST_INTERVAL);
-        self.test_at
-            .get_or_insert_with(|| earliest.max(now + TEST_DELAY));
     }
 
     fn count_error(&mut self, error: &ExchangeError) {
@@ -426,10 +408,8 @@ impl UpstreamHealth {
         match self.finding() {
             _ if self.probes.is_failing() => by_probes,
             Some(finding) => finding,
-            None if self.loops >= MANY_DOMAINS && self.has_looped(now) => {
-                UpstreamCondition::Looping
-            }
-            None if self.denies_all => UpstreamCondition::DeniesAll,
+            None if self.loops.keeps_looping(now) => UpstreamCondition::Looping,
+            None if self.denials.is_confirmed => UpstreamCondition::DeniesAll,
             None => by_probes,
         }
     }
@@ -446,17 +426,20 @@ impl UpstreamHealth {
 
     /// Returns whether the upstream has lately sent a query back, if only for some names.
     pub(crate) fn has_looped(&self, now: Instant) -> bool {
-        self.last_loop.is_some_and(|at| now < at + LOOP_LIFETIME)
+        self.loops.has_looped(now)
     }
 
     /// Returns whether the upstream is good, and no answer other than a denial would change anything.
     pub(crate) fn is_settled(&self) -> bool {
-        self.probes.is_settled()
-            && self.transport.is_settled()
-            && self.streak.is_none()
-            && self.denials == 0
-            && self.last_loop.is_none()
-            && self.known_name.is_some()
+        if self.known_name.is_none() || self.has_recent_trouble() {
+            return false;
+        }
+        self.probes.is_settled() && self.transport.is_settled()
+    }
+
+    /// Returns whether failures, denials or a loop are on record, which an answer could clear.
+    fn has_recent_trouble(&self) -> bool {
+        self.streak.is_some() || self.denials.count > 0 || !self.loops.is_empty()
     }
 
     /// Returns when to call [`Self::next_test`].
@@ -470,15 +453,17 @@ impl UpstreamHealth {
             return Some(UpstreamTest::Probe);
         }
         self.test_due().filter(|at| *at <= now)?;
-        self.test_at = None;
-        let test = match (self.follow_up.take(), &self.streak) {
+        self.tests.next_at = None;
+        let test = match (self.tests.follow_up.take(), &self.streak) {
             (Some(test), _) => test,
-            (None, Some(it)) if it.is_broad() && self.rules.is_for_root => UpstreamTest::NewName,
-            _ if self.denials >= MANY_DENIALS => UpstreamTest::Root,
+            (None, Some(streak)) if streak.is_broad() && self.rules.is_for_root => {
+                UpstreamTest::NewName
+            }
+            _ if self.denials.is_long() => UpstreamTest::Root,
             (None, Some(_)) => UpstreamTest::Zone,
             (None, None) => return None,
         };
-        self.last_test = Some(now);
+        self.tests.last_at = Some(now);
         Some(test)
     }
 
@@ -487,7 +472,7 @@ impl UpstreamHealth {
         if self.rules.max_fails == 0 || self.probes.is_failing() {
             return None;
         }
-        self.test_at
+        self.tests.next_at
     }
 
     fn finding(&self) -> Option<UpstreamCondition> {
@@ -522,7 +507,7 @@ impl FailureStreak {
         if !cause.can_depend_on_name() {
             self.transport_errors = self.transport_errors.saturating_add(1);
         } else if self.domains.len() < MANY_DOMAINS {
-            self.domains.extend(qname.map(domain));
+            self.domains.extend(qname.map(last_two_labels));
         }
     }
 
@@ -536,13 +521,25 @@ impl FailureStreak {
         });
     }
 
+    /// Returns whether the failures are too widespread to be the fault of a few names.
     fn is_broad(&self) -> bool {
         self.domains.len() + self.transport_errors >= MANY_DOMAINS
     }
 }
 
-/// Returns the last two labels of a name.
-fn domain(qname: &Qname) -> Name {
+impl DenialStreak {
+    fn is_long(&self) -> bool {
+        self.count >= MANY_DENIALS
+    }
+}
+
+/// Returns the question that a response answers.
+fn question_of(response: &Message) -> Option<Box<Question>> {
+    let (qname, qtype, qclass) = response.question()?;
+    Some(Box::new(Question::new(&qname.to_name(), qtype, qclass)))
+}
+
+fn last_two_labels(qname: &Qname) -> Name {
     let mut name = qname.to_name();
     while name.label_count() > 2
         && let Some(parent) = name.parent()

@@ -35,6 +35,17 @@ pub(crate) struct UpstreamSettings {
     pub(super) limits: ConnectionLimits,
     pub(super) doh_method: DohMethod,
     pub(crate) health: HealthRules,
+    pub(super) tests: UpstreamTestSettings,
+    /// Wakes the task that reports problems.
+    pub(crate) monitor_wakeup: Arc<Notify>,
+    pub(super) context: ForwardContext,
+    /// Cancels the test and maintenance tasks.
+    pub(crate) token: CancellationToken,
+}
+
+/// The questions and timeouts of the queries that test an upstream.
+#[derive(Debug)]
+pub(super) struct UpstreamTestSettings {
     /// The time for which a probe waits for a response.
     pub(super) probe_timeout: Duration,
     /// The time for which any other test waits for a response.
@@ -43,11 +54,6 @@ pub(crate) struct UpstreamSettings {
     pub(super) probe: Question,
     /// A question that a working upstream can answer, even if it serves only the forwarded zone.
     pub(super) zone_question: Question,
-    /// Wakes the task that reports problems.
-    pub(crate) monitor_wakeup: Arc<Notify>,
-    pub(super) context: ForwardContext,
-    /// Cancels the test and maintenance tasks.
-    pub(crate) token: CancellationToken,
 }
 
 impl UpstreamSettings {
@@ -58,17 +64,7 @@ impl UpstreamSettings {
         context: &ForwardContext,
         token: CancellationToken,
     ) -> Self {
-        let mut probe = Question::new(&config.health_check.domain, Rtype::NS, Class::IN);
-        probe.recursion_desired = !config.health_check.no_rec;
-        let zone_question = match scope.first() {
-            Some(zone) if config.health_check.domain.is_root() => probe.with_name(zone),
-            _ => probe.clone(),
-        };
-        let has_backups = matches!(*config.upstreams, [_, _, ..] | [UpstreamConfig::File(_)]);
         let is_for_root = scope.iter().any(Name::is_root);
-        let test_timeout = config
-            .read_timeout
-            .clamp(MIN_TEST_TIMEOUT, MAX_TEST_TIMEOUT);
         Self {
             is_for_zone: !config.from.is_root(),
             force_tcp: config.force_tcp,
@@ -88,14 +84,7 @@ impl UpstreamSettings {
                 is_for_root,
                 is_for_all_names: is_for_root && !config.next.contains(&Rcode::NXDOMAIN),
             },
-            // An upstream that is merely slow must not lose its names to a backup.
-            probe_timeout: match config.policy {
-                UpstreamSelectionPolicy::Sequential if has_backups => test_timeout,
-                _ => MIN_TEST_TIMEOUT,
-            },
-            test_timeout,
-            probe,
-            zone_question,
+            tests: UpstreamTestSettings::new(config, scope),
             monitor_wakeup: Arc::default(),
             context: context.clone(),
             token,
@@ -106,5 +95,33 @@ impl UpstreamSettings {
     pub(super) fn connects_like(&self, other: &Self) -> bool {
         (self.source, self.limits, self.doh_method)
             == (other.source, other.limits, other.doh_method)
+    }
+}
+
+impl UpstreamTestSettings {
+    fn new(config: &ForwardConfig, scope: &[Name]) -> Self {
+        let mut probe = Question::new(&config.health_check.domain, Rtype::NS, Class::IN);
+        probe.recursion_desired = !config.health_check.no_rec;
+        let zone_question = match scope.first() {
+            Some(zone) if config.health_check.domain.is_root() => probe.with_name(zone),
+            _ => probe.clone(),
+        };
+
+        let test_timeout = config
+            .read_timeout
+            .clamp(MIN_TEST_TIMEOUT, MAX_TEST_TIMEOUT);
+        let has_backups = matches!(*config.upstreams, [_, _, ..] | [UpstreamConfig::File(_)]);
+        // An upstream that is merely slow must not lose its names to a backup.
+        let probe_timeout = match config.policy {
+            UpstreamSelectionPolicy::Sequential if has_backups => test_timeout,
+            _ => MIN_TEST_TIMEOUT,
+        };
+
+        Self {
+            probe_timeout,
+            test_timeout,
+            probe,
+            zone_question,
+        }
     }
 }

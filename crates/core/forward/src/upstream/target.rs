@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
+use crate::question::UpstreamProtocol;
 use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
 use crate::{DohPath, Transport};
 
@@ -62,20 +63,20 @@ impl UpstreamTarget {
     ) -> ExchangeError {
         ExchangeError {
             step: UpstreamExchangeStep::Read,
-            network: self.network(transport),
+            protocol: self.protocol(transport),
             local: None,
             peer: self.addr,
             cause,
         }
     }
 
-    /// Returns the network name for logs: `udp`, `tcp`, `tcp-tls` or `https`.
-    pub(crate) fn network(&self, transport: Transport) -> &'static str {
+    /// Returns the protocol of a query over `transport`.
+    pub(crate) fn protocol(&self, transport: Transport) -> UpstreamProtocol {
         match (&self.encryption, transport) {
-            (UpstreamEncryption::None, Transport::Udp) => "udp",
-            (UpstreamEncryption::None, Transport::Tcp) => "tcp",
-            (UpstreamEncryption::Tls(_), _) => "tcp-tls",
-            (UpstreamEncryption::Https(..), _) => "https",
+            (UpstreamEncryption::None, Transport::Udp) => UpstreamProtocol::Udp,
+            (UpstreamEncryption::None, Transport::Tcp) => UpstreamProtocol::Tcp,
+            (UpstreamEncryption::Tls(_), _) => UpstreamProtocol::Tls,
+            (UpstreamEncryption::Https(..), _) => UpstreamProtocol::Https,
         }
     }
 }

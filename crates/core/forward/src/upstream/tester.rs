@@ -40,49 +40,54 @@ impl Upstream {
     pub(crate) async fn refuses_any_name(&self, deadline: Instant) -> bool {
         let deadline = deadline.min(Instant::now() + MIN_TEST_TIMEOUT);
         let response = self
-            .query(&self.unused_name("portolan-check"), deadline)
+            .query(&self.question_for_unused_name("portolan-check"), deadline)
             .await;
         response.is_ok_and(|message| message.rcode() == Rcode::REFUSED)
     }
 
-    async fn test(self: &Arc<Self>, test: UpstreamTest) {
+    fn take_due_test(self: &Arc<Self>) -> Option<UpstreamTest> {
+        self.update_health(|health, now| health.next_test(now, rand::random()))
+    }
+
+    async fn run_test(self: &Arc<Self>, test: UpstreamTest) {
         let question = match &test {
             UpstreamTest::Probe => return self.probe().await,
-            UpstreamTest::Zone => self.settings.zone_question.clone(),
+            UpstreamTest::Zone => self.settings.tests.zone_question.clone(),
             UpstreamTest::KnownName(question) => Question::clone(question),
             UpstreamTest::NewName => {
-                self.unused_name(&format!("portolan-check-{:08x}", rand::random::<u32>()))
+                let label = format!("portolan-check-{:08x}", rand::random::<u32>());
+                self.question_for_unused_name(&label)
             }
             UpstreamTest::Root => Question::new(&Name::root(), Rtype::NS, Class::IN),
             UpstreamTest::RootServer => {
-                Question::new(&name("a.root-servers.net."), Rtype::A, Class::IN)
+                Question::new(&constant_name("a.root-servers.net."), Rtype::A, Class::IN)
             }
         };
-        let deadline = Instant::now() + self.settings.test_timeout;
+        let deadline = Instant::now() + self.settings.tests.test_timeout;
         let result = self.query(&question, deadline).await;
-        self.update(|health, now| health.on_test(&test, result.as_ref(), now));
+        self.update_health(|health, now| health.on_test(&test, result.as_ref(), now));
     }
 
     /// Returns the question for a label below the forwarded zone, or for the root below `example.com`.
-    fn unused_name(&self, label: &str) -> Question {
+    fn question_for_unused_name(&self, label: &str) -> Question {
         let zone = if self.settings.health.is_for_root {
-            name("example.com.")
+            constant_name("example.com.")
         } else {
-            self.settings.zone_question.qname.to_name()
+            self.settings.tests.zone_question.qname.to_name()
         };
         let name = format!("{label}.{zone}").parse().unwrap_or(zone);
         Question::new(&name, Rtype::NS, Class::IN)
     }
 
     async fn probe(self: &Arc<Self>) {
-        let question = &self.settings.probe;
+        let question = &self.settings.tests.probe;
         let result = tokio::select! {
             result = self.transports.probe(question) => result,
             Some(rcode) = self.probe_ordinary_name() => Ok(rcode),
         };
         let error = match result {
             Ok(rcode @ Rcode::SERVFAIL) if self.settings.health.is_strict => {
-                let transport = self.transports.transport(question);
+                let transport = self.transports.transport_for(question);
                 Some(
                     self.target()
                         .read_error(transport, ExchangeErrorKind::ServerFailure(rcode)),
@@ -90,7 +95,7 @@ impl Upstream {
             }
             other => other.err(),
         };
-        let has_failed = self.update(|health, now| health.on_probe(error.as_ref(), now));
+        let has_failed = self.update_health(|health, now| health.on_probe(error.as_ref(), now));
         if has_failed && let Some(error) = error {
             tracing::debug!(plugin = "forward", to = %self.label, %error, "probe failed");
             self.transports.metrics().probe_failed();
@@ -102,13 +107,18 @@ impl Upstream {
     /// Follows an unanswered probe for the root with one for an ordinary name. Some routers ignore
     /// the root, and no client's query shows that they work while they are down or this host is a standby.
     async fn probe_ordinary_name(&self) -> Option<Rcode> {
-        let is_for_root = self.settings.probe.octets().first() == Some(&0);
+        let is_for_root = self.settings.tests.probe.octets().first() == Some(&0);
         let is_down = self.condition() == UpstreamCondition::Down;
-        if !is_for_root || !(is_down || self.has_requested_probes.load(Ordering::Relaxed)) {
+        let lacks_queries = is_down || self.has_requested_probes.load(Ordering::Relaxed);
+        if !is_for_root || !lacks_queries {
             return None;
         }
         sleep(ORDINARY_PROBE_DELAY).await;
-        let question = self.settings.probe.with_name(&name("example.com."));
+        let question = self
+            .settings
+            .tests
+            .probe
+            .with_name(&constant_name("example.com."));
         let rcode = Box::pin(self.transports.probe(&question)).await.ok()?;
         is_usable_rcode(rcode).then_some(rcode)
     }
@@ -125,15 +135,14 @@ async fn test_when_due(
             changed = due.changed() => changed.ok()?,
             () = clock::sleep_until(at.map(Instant::into_std)) => {
                 let upstream = upstream.upgrade()?;
-                let test = upstream.update(|health, now| health.next_test(now, rand::random()));
-                if let Some(test) = test {
-                    Box::pin(upstream.test(test)).await;
+                if let Some(test) = upstream.take_due_test() {
+                    Box::pin(upstream.run_test(test)).await;
                 }
             }
         }
     }
 }
 
-fn name(text: &'static str) -> Name {
+fn constant_name(text: &'static str) -> Name {
     text.parse().expect("a constant name")
 }

@@ -70,21 +70,21 @@ impl UpstreamTransports {
         let context = &settings.context;
         let metrics = context.families.upstream(
             target.addr,
-            target.network(Transport::Tcp),
+            target.protocol(Transport::Tcp).network_name(),
             target.is_encrypted(),
         );
-        let link = UpstreamEndpoints {
+        let endpoints = UpstreamEndpoints {
             peer: target.addr,
             source: settings.source,
         };
-        let same =
+        let predecessor =
             previous.find(|old| old.target == target && settings.connects_like(&old.settings));
-        let connections = match same {
+        let connections = match predecessor {
             Some(old) => Arc::clone(&old.connections),
             None => Arc::new(StreamTransport::new(&target, &settings, &metrics)),
         };
         Self {
-            pool: UdpSocketPool::new(link, context.sockets.clone()),
+            pool: UdpSocketPool::new(endpoints, context.sockets.clone()),
             connections,
             round_trips: Default::default(),
             edns: EdnsSupport::default(),
@@ -104,7 +104,7 @@ impl UpstreamTransports {
     }
 
     /// Chooses the transport for a query from the settings and the client's transport.
-    pub(crate) fn transport(&self, question: &Question) -> Transport {
+    pub(crate) fn transport_for(&self, question: &Question) -> Transport {
         if !self.allows_udp() {
             Transport::Tcp
         } else if self.settings.prefer_udp {
@@ -122,10 +122,10 @@ impl UpstreamTransports {
     /// Returns whether a UDP worker thread can send this query itself, which requires plain UDP
     /// without case randomization.
     pub(crate) fn supports_inline(&self, question: &Question) -> bool {
-        question.transport == Transport::Udp
-            && self.transport(question) == Transport::Udp
-            && !self.settings.prefer_udp
-            && !self.settings.case_randomization
+        if self.settings.prefer_udp || self.settings.case_randomization {
+            return false;
+        }
+        question.transport == Transport::Udp && self.allows_udp()
     }
 
     /// Returns whether a query should carry an OPT record, given that it has already been `sent`
@@ -160,10 +160,19 @@ impl UpstreamTransports {
         let mut message = loop {
             let exchanged = match options.transport {
                 Transport::Udp => {
-                    self.over_udp(question, edns, options.new_socket, resumed.take(), deadline)
+                    self.exchange_over_udp(
+                        question,
+                        edns,
+                        options.new_socket,
+                        resumed.take(),
+                        deadline,
+                    )
+                    .await
+                }
+                Transport::Tcp => {
+                    self.exchange_over_connection(question, edns, deadline)
                         .await
                 }
-                Transport::Tcp => self.over_connection(question, edns, deadline).await,
             };
             match exchanged {
                 Ok(message) => break message,
@@ -178,7 +187,8 @@ impl UpstreamTransports {
                 }
             }
         };
-        self.receive(&mut message);
+
+        self.on_response(&mut message);
         // RFC 6895 §2.3: codes above 15 are about EDNS and this hop.
         if message.rcode().0 > 15 {
             let cause = ExchangeErrorKind::HopRcode(message.rcode());
@@ -192,8 +202,8 @@ impl UpstreamTransports {
 
     /// Sends a probe, and waits for any response to it.
     pub(super) async fn probe(&self, question: &Question) -> Result<Rcode, ExchangeError> {
-        let timeout = self.settings.probe_timeout;
-        match self.transport(question) {
+        let timeout = self.settings.tests.probe_timeout;
+        match self.transport_for(question) {
             Transport::Tcp => self.connections.probe(question, timeout).await,
             Transport::Udp => udp::probe(&self.pool, question, Instant::now() + timeout).await,
         }
@@ -202,14 +212,14 @@ impl UpstreamTransports {
     /// Tests whether EDNS is why the upstream ignored a query, by repeating it with and without an
     /// OPT record. Does nothing if its EDNS support is already known.
     pub(crate) async fn probe_edns(&self, question: &Question) {
-        let is_known = !self.is_offered_edns(question, 0, Instant::now());
-        if self.target.is_encrypted() || !self.edns.is_unconfirmed() || is_known {
+        let is_known_unsupported = !self.is_offered_edns(question, 0, Instant::now());
+        if self.target.is_encrypted() || !self.edns.is_unconfirmed() || is_known_unsupported {
             return;
         }
-        let deadline = ExchangeDeadline::fixed(Instant::now() + self.settings.probe_timeout);
+        let deadline = ExchangeDeadline::fixed(Instant::now() + self.settings.tests.probe_timeout);
         let send = |edns| {
             let options = UpstreamSendOptions {
-                transport: self.transport(question),
+                transport: self.transport_for(question),
                 new_socket: true,
                 edns,
             };
@@ -220,7 +230,7 @@ impl UpstreamTransports {
 
     /// Records what a response shows about EDNS support, and marks it with the kind of its sender. A
     /// TTL with the most significant bit set is rewritten to 0 (RFC 2181 §8).
-    pub(super) fn receive(&self, message: &mut Message) {
+    pub(super) fn on_response(&self, message: &mut Message) {
         self.edns.on_response(message);
         message.set_from_zone_upstream(self.settings.is_for_zone);
         message.map_ttls(identity);
@@ -249,7 +259,7 @@ impl UpstreamTransports {
 
     /// Exchanges over UDP. A truncated response is returned so that the client retries over TCP,
     /// but with `prefer_udp` or for a client that has a connection, the retry is made here.
-    async fn over_udp(
+    async fn exchange_over_udp(
         &self,
         question: &Question,
         edns: bool,
@@ -267,11 +277,14 @@ impl UpstreamTransports {
             exact_case,
             new_socket,
         };
+
         let message =
             match udp::exchange(&self.pool, question, options, resumed, deadline.response).await {
                 // A spoofer may have sent the wrong letter case, but cannot answer over TCP.
                 Err(error) if matches!(error.cause, ExchangeErrorKind::CaseMismatch) => {
-                    let message = self.over_connection(question, edns, deadline).await?;
+                    let message = self
+                        .exchange_over_connection(question, edns, deadline)
+                        .await?;
                     if !question.is_echoed_exactly(message.wire()) {
                         self.changes_case.set(now);
                     }
@@ -279,20 +292,23 @@ impl UpstreamTransports {
                 }
                 exchanged => {
                     let ExchangeResponse { message, reused } = exchanged?;
-                    self.metrics.datagrams(reused);
+                    self.metrics.count_udp_exchange(reused);
                     message
                 }
             };
+
         let retries_here = self.settings.prefer_udp || question.transport == Transport::Tcp;
         if retries_here && message.flags().has(Flags::TRUNCATED) {
-            return self.over_connection(question, edns, deadline).await;
+            return self
+                .exchange_over_connection(question, edns, deadline)
+                .await;
         }
         Ok(message)
     }
 
     /// Exchanges over a connection. The future is boxed, because it is large and most pending
     /// queries do not need it.
-    fn over_connection<'a>(
+    fn exchange_over_connection<'a>(
         &'a self,
         question: &'a Question,
         edns: bool,
@@ -304,7 +320,7 @@ impl UpstreamTransports {
                 .connections
                 .exchange(question, edns, round_trip, deadline);
             let ExchangeResponse { message, reused } = exchange.await?;
-            self.metrics.connected(reused);
+            self.metrics.count_connection_exchange(reused);
             Ok(message)
         })
     }

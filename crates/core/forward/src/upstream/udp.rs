@@ -11,7 +11,7 @@ pub(crate) mod pool;
 use std::io;
 use std::net::SocketAddr;
 
-use portolan_proto::Rcode;
+use portolan_proto::{Message, Rcode};
 use tokio::time::Instant;
 
 use crate::Question;
@@ -50,6 +50,15 @@ pub(crate) struct StartedUdpExchange {
     pub(crate) arrived: Option<io::Result<Vec<u8>>>,
 }
 
+/// A query whose response an async task is about to wait for.
+struct SentUdpQuery {
+    socket: AsyncUpstreamSocket,
+    /// The DNS message id.
+    id: u16,
+    /// The datagram or error that a UDP worker thread has already read from the socket, if any.
+    arrived: Option<io::Result<Vec<u8>>>,
+}
+
 /// Sends a query, or continues a `resumed` one, and waits for its response until `deadline`.
 pub(crate) async fn exchange(
     pool: &UdpSocketPool,
@@ -58,50 +67,29 @@ pub(crate) async fn exchange(
     resumed: Option<Box<StartedUdpExchange>>,
     deadline: Instant,
 ) -> Result<ExchangeResponse, ExchangeError> {
-    let UdpOptions {
-        edns,
-        exact_case,
-        new_socket,
-    } = options;
-    let (socket, id, arrived) = match resumed {
+    let SentUdpQuery {
+        socket,
+        id,
+        arrived,
+    } = match resumed {
         Some(resumed) => resumed.adopt(pool)?,
-        None => {
-            let id = rand::random();
-            let mut query = Vec::with_capacity(QUERY_BUFFER_SIZE);
-            question.write_query(
-                &mut query,
-                id,
-                edns.then_some(UDP_PAYLOAD),
-                UpstreamProtocol::Udp,
-            );
-            let idle = if new_socket { None } else { pool.reuse(&query) };
-            let socket = idle.map_or_else(|| send(pool, &query), Ok)?;
-            (socket, id, None)
-        }
+        None => send_query(pool, question, options)?,
     };
-    let read = |datagram: &[u8]| {
-        let has_other_case = exact_case && !question.is_echoed_exactly(datagram);
-        if has_other_case && question.is_answered_by(datagram, id) {
-            return Some(Err(ExchangeErrorKind::CaseMismatch));
-        }
-        match question.read(datagram, id) {
-            UdpResponseMatch::Answer(message) => Some(Ok(message)),
-            UdpResponseMatch::HeaderError if edns => Some(Err(ExchangeErrorKind::NoEdns)),
-            UdpResponseMatch::HeaderError | UdpResponseMatch::Stray => None,
-        }
-    };
+
+    let read = |datagram: &[u8]| read_response(datagram, question, id, options);
     let received = match arrived {
         Some(Err(error)) => Err(error.into()),
         Some(Ok(datagram)) => match read(&datagram) {
-            Some(read) => Ok(read),
+            Some(response) => Ok(response),
             None => socket.receive(deadline, read).await,
         },
         None => socket.receive(deadline, read).await,
     };
+
     let local = socket.local;
     let reused = socket.is_reused();
     let cause = match received {
-        Ok(Ok(message)) if edns && is_refusal(&message) => ExchangeErrorKind::NoEdns,
+        Ok(Ok(message)) if options.edns && is_refusal(&message) => ExchangeErrorKind::NoEdns,
         Ok(Ok(message)) => {
             pool.put_back(socket);
             return Ok(ExchangeResponse { message, reused });
@@ -112,7 +100,12 @@ pub(crate) async fn exchange(
             cause
         }
     };
-    Err(failed(pool, UpstreamExchangeStep::Read, Some(local), cause))
+    Err(exchange_error(
+        pool,
+        UpstreamExchangeStep::Read,
+        Some(local),
+        cause,
+    ))
 }
 
 /// Sends a query from a new socket and waits until `deadline` for any
@@ -126,12 +119,14 @@ pub(crate) async fn probe(
     let socket = {
         let mut query = Vec::with_capacity(QUERY_BUFFER_SIZE);
         question.write_query(&mut query, id, None, UpstreamProtocol::Udp);
-        send(pool, &query)?
+        send_from_new_socket(pool, &query)?
     };
     socket
         .receive(deadline, |datagram| response_rcode(datagram, id))
         .await
-        .map_err(|cause| failed(pool, UpstreamExchangeStep::Read, Some(socket.local), cause))
+        .map_err(|cause| {
+            exchange_error(pool, UpstreamExchangeStep::Read, Some(socket.local), cause)
+        })
 }
 
 impl StartedUdpExchange {
@@ -143,26 +138,76 @@ impl StartedUdpExchange {
 
     /// Registers the socket with the tokio runtime, and returns it with the message id and anything
     /// already read.
-    fn adopt(self, pool: &UdpSocketPool) -> Result<ResumedUdpExchange, ExchangeError> {
+    fn adopt(self, pool: &UdpSocketPool) -> Result<SentUdpQuery, ExchangeError> {
         let local = self.socket.registration.local();
-        let socket = AsyncUpstreamSocket::new(self.socket)
-            .map_err(|error| failed(pool, UpstreamExchangeStep::Dial, Some(local), error.into()))?;
-        Ok((socket, self.id, self.arrived))
+        let socket = AsyncUpstreamSocket::new(self.socket).map_err(|error| {
+            exchange_error(pool, UpstreamExchangeStep::Dial, Some(local), error.into())
+        })?;
+        Ok(SentUdpQuery {
+            socket,
+            id: self.id,
+            arrived: self.arrived,
+        })
     }
 }
 
-/// The socket, the message id and any data already read of an exchange that an async task has taken
-/// over from a UDP worker thread.
-type ResumedUdpExchange = (AsyncUpstreamSocket, u16, Option<io::Result<Vec<u8>>>);
+/// Sends a query with a random id, from an idle socket if the options and the pool allow that.
+fn send_query(
+    pool: &UdpSocketPool,
+    question: &Question,
+    options: UdpOptions,
+) -> Result<SentUdpQuery, ExchangeError> {
+    let id = rand::random();
+    let mut query = Vec::with_capacity(QUERY_BUFFER_SIZE);
+    let payload_size = options.edns.then_some(UDP_PAYLOAD);
+    question.write_query(&mut query, id, payload_size, UpstreamProtocol::Udp);
 
-/// Sends a query from a new socket.
-fn send(pool: &UdpSocketPool, query: &[u8]) -> Result<AsyncUpstreamSocket, ExchangeError> {
+    let reused = if options.new_socket {
+        None
+    } else {
+        pool.reuse(&query)
+    };
+    let socket = match reused {
+        Some(socket) => socket,
+        None => send_from_new_socket(pool, &query)?,
+    };
+    Ok(SentUdpQuery {
+        socket,
+        id,
+        arrived: None,
+    })
+}
+
+/// Returns the response in a datagram, or the reason why it is of no use. Returns `None` if the
+/// datagram is not a response to the query with this `id`, and has to be ignored.
+#[inline]
+fn read_response(
+    datagram: &[u8],
+    question: &Question,
+    id: u16,
+    options: UdpOptions,
+) -> Option<Result<Message, ExchangeErrorKind>> {
+    let has_other_case = options.exact_case && !question.is_echoed_exactly(datagram);
+    if has_other_case && question.is_answered_by(datagram, id) {
+        return Some(Err(ExchangeErrorKind::CaseMismatch));
+    }
+    match question.match_response(datagram, id) {
+        UdpResponseMatch::Answer(message) => Some(Ok(message)),
+        UdpResponseMatch::HeaderError if options.edns => Some(Err(ExchangeErrorKind::NoEdns)),
+        UdpResponseMatch::HeaderError | UdpResponseMatch::Stray => None,
+    }
+}
+
+fn send_from_new_socket(
+    pool: &UdpSocketPool,
+    query: &[u8],
+) -> Result<AsyncUpstreamSocket, ExchangeError> {
     let mut socket = pool
         .open()
-        .map_err(|error| failed(pool, UpstreamExchangeStep::Dial, None, error.into()))?;
+        .map_err(|error| exchange_error(pool, UpstreamExchangeStep::Dial, None, error.into()))?;
     match socket.send(query) {
         Ok(()) => Ok(socket),
-        Err(error) => Err(failed(
+        Err(error) => Err(exchange_error(
             pool,
             UpstreamExchangeStep::Write,
             Some(socket.local),
@@ -172,7 +217,7 @@ fn send(pool: &UdpSocketPool, query: &[u8]) -> Result<AsyncUpstreamSocket, Excha
 }
 
 /// Builds the error for a failed UDP exchange.
-fn failed(
+fn exchange_error(
     pool: &UdpSocketPool,
     step: UpstreamExchangeStep,
     local: Option<SocketAddr>,
@@ -180,7 +225,7 @@ fn failed(
 ) -> ExchangeError {
     ExchangeError {
         step,
-        network: "udp",
+        protocol: UpstreamProtocol::Udp,
         local,
         peer: pool.peer(),
         cause,

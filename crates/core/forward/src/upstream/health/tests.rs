@@ -1,6 +1,8 @@
 use portolan_proto::{Class, Rtype};
 
 use super::UpstreamCondition::{Good, Looping, Rejecting, Stalling, Suspect};
+use super::loops::LOOP_LIFETIME;
+use super::schedule::TEST_DELAY;
 use super::*;
 use crate::Transport;
 use crate::upstream::target::UpstreamTarget;

@@ -125,22 +125,28 @@ impl ConnectionActivity {
     /// Returns whether the connection may be given another query, unless it has closed.
     pub(super) fn is_usable(&self, now: Instant) -> bool {
         let traffic = self.traffic.lock();
-        let is_expired = traffic.waiting == 0 && now >= traffic.used + self.limits.expire;
         // RFC 7828 §3.2.2: with a timeout of 0, the upstream wants no more queries.
-        traffic.keepalive != Some(Duration::ZERO)
-            && !is_expired
-            && traffic
-                .silent_since
-                .is_none_or(|since| now < since + SILENCE_TIMEOUT)
-            && self
-                .limits
-                .max_age
-                .is_none_or(|age| now < self.created + age)
+        if traffic.keepalive == Some(Duration::ZERO) {
+            return false;
+        }
+        let is_expired = traffic.waiting == 0 && now >= traffic.used + self.limits.expire;
+        if is_expired {
+            return false;
+        }
+        let is_silent = traffic
+            .silent_since
+            .is_some_and(|since| now >= since + SILENCE_TIMEOUT);
+        if is_silent {
+            return false;
+        }
+        self.limits
+            .max_age
+            .is_none_or(|age| now < self.created + age)
     }
 
     /// Completes when the connection has been idle for `expire`, or just before the upstream would
     /// close it (RFC 7828 §3.2.2), so that no query is sent on a closing connection.
-    pub(super) async fn idle(&self) {
+    pub(super) async fn wait_until_expired(&self) {
         loop {
             let due = {
                 let traffic = self.traffic.lock();
@@ -210,7 +216,7 @@ impl ConnectionActivity {
 
     /// Completes once a further `timeout` has passed without a response. It never does so on a
     /// connection that has yet to respond, because another new one would do no better.
-    pub(super) async fn silence(&self, timeout: Duration) {
+    pub(super) async fn wait_for_silence(&self, timeout: Duration) {
         let started = Instant::now();
         loop {
             let Some(last) = self.traffic.lock().last_response else {

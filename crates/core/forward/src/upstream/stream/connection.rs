@@ -344,7 +344,7 @@ async fn drive(
     let error = tokio::select! {
         error = read(reader, &state) => error,
         error = write(writer, frames) => error,
-        () = activity.idle() => {
+        () = activity.wait_until_expired() => {
             ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Closed)
         }
     };

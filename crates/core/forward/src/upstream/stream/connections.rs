@@ -138,7 +138,7 @@ impl ConnectionPool {
     }
 
     /// Records that a connection was closed before a query on it was answered.
-    pub(crate) fn lost(&self, connection: &PipelinedConnection) {
+    pub(crate) fn record_lost_query(&self, connection: &PipelinedConnection) {
         if connection.closed_after_one_response() {
             self.is_serial.store(true, Ordering::Relaxed);
         }
@@ -146,7 +146,7 @@ impl ConnectionPool {
 
     /// Records that a connection carried several queries, which shows that the upstream does not
     /// close after one response.
-    pub(crate) fn carried_several(&self) {
+    pub(crate) fn record_reuse(&self) {
         self.is_serial.store(false, Ordering::Relaxed);
     }
 
@@ -198,7 +198,7 @@ mod tests {
             wait_on(&connections).await;
         }
         assert_eq!(connections.connections.lock().len(), 3);
-        connections.carried_several();
+        connections.record_reuse();
         wait_on(&connections).await;
         assert_eq!(connections.connections.lock().len(), 3);
     }

@@ -45,7 +45,7 @@ impl UpstreamDialer {
         &self,
         step_timeout: Duration,
     ) -> Result<DialedStream, ExchangeStepError> {
-        let stream = with_timeout(step_timeout, self.tcp())
+        let stream = with_timeout(step_timeout, self.connect_tcp())
             .await?
             .map_err(dial_error)?;
         let local = stream.local_addr().ok();
@@ -61,7 +61,7 @@ impl UpstreamDialer {
         &self,
         step_timeout: Duration,
     ) -> Result<TlsStream<TcpStream>, ExchangeStepError> {
-        let stream = with_timeout(step_timeout, self.tcp())
+        let stream = with_timeout(step_timeout, self.connect_tcp())
             .await?
             .map_err(dial_error)?;
         let Some(handshake) = &self.handshake else {
@@ -78,7 +78,7 @@ impl UpstreamDialer {
         Ok(stream)
     }
 
-    async fn tcp(&self) -> io::Result<TcpStream> {
+    async fn connect_tcp(&self) -> io::Result<TcpStream> {
         let socket = if self.link.peer.is_ipv4() {
             TcpSocket::new_v4()?
         } else {

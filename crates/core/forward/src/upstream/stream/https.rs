@@ -38,7 +38,7 @@ use crate::upstream::stream::https::message::{
     MEDIA_TYPE, age, base64url, check, http_error, read_body, uri,
 };
 use crate::upstream::stream::large_responses::{LARGE_RESPONSES, ResponseMemoryBudget};
-use crate::upstream::stream::tcp::{read, read_rcode};
+use crate::upstream::stream::tcp::{parse_response, read_rcode};
 use crate::{DohMethod, DohPath, Question};
 
 /// Maximum number of times that a query is retried on a new connection because the upstream did not
@@ -135,7 +135,7 @@ impl HttpsTransport {
                 .run_until(deadline, pending)
                 .await
                 .and_then(|DohResponse { octets, age }| {
-                    let mut message = read(octets, question, ID, edns)?;
+                    let mut message = parse_response(octets, question, ID, edns)?;
                     // RFC 8484 §5.1: subtract the time spent in HTTP caches.
                     message.map_ttls(|ttl| ttl.saturating_sub(age));
                     Ok(message)
@@ -153,7 +153,7 @@ impl HttpsTransport {
                 Err(error) if reused && !is_repeated && error.is_connection_lost() => {
                     is_repeated = true;
                 }
-                Err(error) => return Err(self.error(error)),
+                Err(error) => return Err(self.exchange_error(error)),
             }
         }
     }
@@ -171,7 +171,7 @@ impl HttpsTransport {
         let result = connection.activity.run_until(deadline, pending).await;
         let rcode = result
             .and_then(|response| read_rcode(&response.octets, ID))
-            .map_err(|error| self.error(error))?;
+            .map_err(|error| self.exchange_error(error))?;
         *self.current.lock() = Some(connection.clone());
         Ok(rcode)
     }
@@ -187,7 +187,7 @@ impl HttpsTransport {
         let mut is_retired = false;
         let repeated = async {
             let silence = connection.activity.silence_timeout(round_trip);
-            connection.activity.silence(silence).await;
+            connection.activity.wait_for_silence(silence).await;
             self.retire(connection);
             is_retired = true;
             let (other, _) = self.choose(Instant::now());
@@ -284,10 +284,10 @@ impl HttpsTransport {
     }
 
     /// Adds this transport's name and address to an error.
-    fn error(&self, error: ExchangeStepError) -> ExchangeError {
+    fn exchange_error(&self, error: ExchangeStepError) -> ExchangeError {
         ExchangeError {
             step: error.step,
-            network: "https",
+            protocol: UpstreamProtocol::Https,
             local: None,
             peer: self.dialer.link.peer,
             cause: error.cause,
@@ -371,7 +371,7 @@ async fn drive(
                     Ok(()) => declined(),
                     Err(error) => http_error(error_chain(&error)),
                 },
-                () = activity.idle() => declined(),
+                () = activity.wait_until_expired() => declined(),
                 () = phase.closed() => return,
             }
         }
@@ -382,7 +382,9 @@ async fn drive(
 
 /// Classifies the error of a request that got no response.
 fn request_error(error: hyper::Error) -> ExchangeStepError {
-    let cause = error.source().and_then(|it| it.downcast_ref::<h2::Error>());
+    let cause = error
+        .source()
+        .and_then(|source| source.downcast_ref::<h2::Error>());
     // A request that is canceled, or meets a closing connection, has not been sent.
     if cause.is_some_and(is_declined) || error.is_canceled() || error.is_closed() {
         ExchangeStepError::new(UpstreamExchangeStep::Write, ExchangeErrorKind::Declined)

@@ -51,39 +51,40 @@ impl TcpTransport {
             let mut chosen = self
                 .connections
                 .choose(Instant::now(), || self.open(DIAL_TIMEOUT));
-            let frame = |id| self.frame(question, id, edns);
+            let frame = |id| self.encode_frame(question, id, edns);
             let activity = Arc::clone(&chosen.connection.activity);
             let result = activity
-                .run_until(deadline, pin!(self.query(&mut chosen, frame, round_trip)))
+                .run_until(
+                    deadline,
+                    pin!(self.query_or_replace(&mut chosen, frame, round_trip)),
+                )
                 .await
-                .and_then(|(id, octets)| read(octets, question, id, edns));
+                .and_then(|(id, octets)| parse_response(octets, question, id, edns));
+
             let ChosenConnection { connection, reused } = chosen;
             match result {
                 Ok(message) => {
                     connection.activity.keep_alive(message.tcp_keepalive());
                     if reused {
-                        self.connections.carried_several();
+                        self.connections.record_reuse();
                     }
                     self.connections.add(connection);
                     self.connections.drop_surplus(Instant::now());
                     return Ok(ExchangeResponse { message, reused });
                 }
-                // A query that is lost on a new connection is not retried.
                 Err(error)
-                    if error.is_connection_lost()
-                        && lost < MAX_CONNECTIONS_LOST
-                        && (reused || connection.closed_after_one_response()) =>
+                    if lost < MAX_CONNECTIONS_LOST && may_retry(&error, &connection, reused) =>
                 {
-                    self.connections.lost(&connection);
+                    self.connections.record_lost_query(&connection);
                     lost += 1;
                 }
-                Err(error) => return Err(self.error(error, &connection)),
+                Err(error) => return Err(self.exchange_error(error, &connection)),
             }
         }
     }
 
     /// Like [`Self::query_past_others`], but also replaces the connection if it goes silent.
-    async fn query(
+    async fn query_or_replace(
         &self,
         chosen: &mut ChosenConnection,
         frame: impl Fn(u16) -> Vec<u8>,
@@ -92,7 +93,7 @@ impl TcpTransport {
         let activity = Arc::clone(&chosen.connection.activity);
         let silence = activity.silence_timeout(round_trip);
         let repeated = async {
-            activity.silence(silence).await;
+            activity.wait_for_silence(silence).await;
             self.connections.remove_silent(silence, Instant::now());
             let other = self
                 .connections
@@ -154,7 +155,7 @@ impl TcpTransport {
         deadline: ExchangeDeadline,
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open(step_timeout);
-        let pending = pin!(connection.query(|id| self.frame(question, id, false)));
+        let pending = pin!(connection.query(|id| self.encode_frame(question, id, false)));
         let result = connection
             .activity
             .run_until(deadline, pending)
@@ -166,7 +167,7 @@ impl TcpTransport {
                 self.connections.drop_surplus(Instant::now());
                 Ok(rcode)
             }
-            Err(error) => Err(self.error(error, &connection)),
+            Err(error) => Err(self.exchange_error(error, &connection)),
         }
     }
 
@@ -180,13 +181,9 @@ impl TcpTransport {
     }
 
     /// Encodes a query with its length prefix.
-    fn frame(&self, question: &Question, id: u16, edns: bool) -> Vec<u8> {
-        let hop = match self.dialer.handshake {
-            Some(_) => UpstreamProtocol::Tls,
-            None => UpstreamProtocol::Tcp,
-        };
+    fn encode_frame(&self, question: &Question, id: u16, edns: bool) -> Vec<u8> {
         let mut query = Vec::with_capacity(512);
-        question.write_query(&mut query, id, edns.then_some(UDP_PAYLOAD), hop);
+        question.write_query(&mut query, id, edns.then_some(UDP_PAYLOAD), self.protocol());
         let length = u16::try_from(query.len()).expect("a query is short");
         let mut frame = Vec::with_capacity(2 + query.len());
         frame.extend_from_slice(&length.to_be_bytes());
@@ -194,19 +191,33 @@ impl TcpTransport {
         frame
     }
 
+    fn protocol(&self) -> UpstreamProtocol {
+        match self.dialer.handshake {
+            Some(_) => UpstreamProtocol::Tls,
+            None => UpstreamProtocol::Tcp,
+        }
+    }
+
     /// Adds this transport's name and addresses to an error.
-    fn error(&self, error: ExchangeStepError, connection: &PipelinedConnection) -> ExchangeError {
+    fn exchange_error(
+        &self,
+        error: ExchangeStepError,
+        connection: &PipelinedConnection,
+    ) -> ExchangeError {
         ExchangeError {
             step: error.step,
-            network: match self.dialer.handshake {
-                Some(_) => "tcp-tls",
-                None => "tcp",
-            },
+            protocol: self.protocol(),
             local: connection.local(),
             peer: self.dialer.link.peer,
             cause: error.cause,
         }
     }
+}
+
+/// Returns whether a query that failed on `connection` may succeed on another one. A query that is
+/// lost on a new connection is not retried, unless the upstream closed that after one response.
+fn may_retry(error: &ExchangeStepError, connection: &PipelinedConnection, reused: bool) -> bool {
+    error.is_connection_lost() && (reused || connection.closed_after_one_response())
 }
 
 /// Returns the code of the response to a probe.
@@ -218,7 +229,7 @@ pub(crate) fn read_rcode(octets: &[u8], id: u16) -> Result<Rcode, ExchangeStepEr
 
 /// Parses the response to a query. The id belongs to this query alone, so any mismatch is the
 /// upstream's error.
-pub(crate) fn read(
+pub(crate) fn parse_response(
     octets: Vec<u8>,
     question: &Question,
     id: u16,

@@ -55,6 +55,14 @@ pub(crate) struct IdleSockets<S> {
     next: usize,
 }
 
+/// A socket that was taken from the idle queue.
+pub(crate) enum ChosenSocket<S> {
+    /// It may carry another query.
+    Reusable(S),
+    /// It is too old or has been invalidated, and must be closed.
+    Invalid(S),
+}
+
 /// A UDP socket whose age and use count decide whether it may be reused.
 pub(crate) trait ReusableSocket {
     /// Returns the time at which the socket was opened.
@@ -76,30 +84,30 @@ impl<S: ReusableSocket> IdleSockets<S> {
     }
 
     /// Removes a random socket from the least recently used ones, or returns `None` if there are
-    /// too few. `Err` holds a socket that must be closed instead of reused.
-    pub(crate) fn choose(&mut self, now: Instant) -> Option<Result<S, S>> {
+    /// too few.
+    pub(crate) fn choose(&mut self, now: Instant) -> Option<ChosenSocket<S>> {
         let count = self.queue.len();
         if count < self.min_idle {
             return None;
         }
-        let among = count - self.recent;
+        let eligible = count - self.recent;
         // The index may have been drawn when there were more sockets.
-        let chosen = if self.next < among {
+        let chosen = if self.next < eligible {
             self.next
         } else {
-            rand::random_range(..among)
+            rand::random_range(..eligible)
         };
         let chosen = self.queue.swap_remove_front(chosen)?;
-        self.next = rand::random_range(..among);
+        self.next = rand::random_range(..eligible);
         Some(if self.is_valid(&chosen, now) {
-            Ok(chosen)
+            ChosenSocket::Reusable(chosen)
         } else {
-            Err(chosen)
+            ChosenSocket::Invalid(chosen)
         })
     }
 
     /// Returns the socket that will be chosen next, unless one is removed first.
-    pub(crate) fn next(&self) -> Option<&S> {
+    pub(crate) fn peek_next(&self) -> Option<&S> {
         self.queue.get(self.next)
     }
 
@@ -107,11 +115,7 @@ impl<S: ReusableSocket> IdleSockets<S> {
     /// close, if any: this one if it must not be reused or there is no room, or else an expired
     /// one.
     pub(crate) fn put_back(&mut self, socket: S, now: Instant, has_room: bool) -> Option<S> {
-        let is_kept = socket.uses() < MAX_USES
-            && self.queue.len() < 2 * self.min_idle
-            && self.is_valid(&socket, now)
-            && has_room;
-        if !is_kept {
+        if !has_room || !self.may_keep(&socket, now) {
             return Some(socket);
         }
         self.queue.push_back(socket);
@@ -139,6 +143,14 @@ impl<S: ReusableSocket> IdleSockets<S> {
     #[cfg(test)]
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut S> {
         self.queue.iter_mut()
+    }
+
+    /// Returns whether a socket may be used again, and the queue is not full.
+    #[inline]
+    fn may_keep(&self, socket: &S, now: Instant) -> bool {
+        socket.uses() < MAX_USES
+            && self.queue.len() < 2 * self.min_idle
+            && self.is_valid(socket, now)
     }
 
     /// Returns whether a socket is young enough to be reused and has not been invalidated.
@@ -188,7 +200,7 @@ mod tests {
                 assert!(idle.put_back(FakeSocket(number, now), now, true).is_none());
             }
             let mut chosen = 0;
-            while let Some(Ok(FakeSocket(number, _))) = idle.choose(now) {
+            while let Some(ChosenSocket::Reusable(FakeSocket(number, _))) = idle.choose(now) {
                 assert!(number < 2 * MIN_IDLE - RECENT, "{number}");
                 chosen += 1;
             }

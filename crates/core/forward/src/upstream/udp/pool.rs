@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::sockets::{SocketRegistration, SocketRegistry};
 use crate::upstream::error::ExchangeErrorKind;
 use crate::upstream::exchange::UpstreamEndpoints;
-use crate::upstream::udp::idle::{IdleSockets, ReusableSocket};
+use crate::upstream::udp::idle::{ChosenSocket, IdleSockets, ReusableSocket};
 
 /// The events that a socket waits for: datagrams and ICMP errors. Writability is left out, because
 /// it would cause a wakeup after every send.
@@ -96,7 +96,9 @@ impl UdpSocketPool {
     /// Sends a query from an idle socket. Returns `None` if no usable one is available.
     pub(crate) fn reuse(&self, query: &[u8]) -> Option<AsyncUpstreamSocket> {
         let chosen = self.idle.lock().choose(Instant::now());
-        let mut socket = chosen?.ok()?;
+        let ChosenSocket::Reusable(mut socket) = chosen? else {
+            return None;
+        };
         (socket.is_untouched() && socket.send(query).is_ok()).then_some(socket)
     }
 
