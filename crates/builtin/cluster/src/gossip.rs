@@ -224,12 +224,7 @@ impl GossipNode {
         events: mpsc::Sender<GossipEvent>,
         exchange: Arc<ArcSwap<Bytes>>,
     ) -> Result<Self, GossipStartError> {
-        let keys = config
-            .keys
-            .iter()
-            .map(|key| secret_key(key))
-            .collect::<Result<Vec<_>, usize>>()
-            .map_err(GossipStartError::Key)?;
+        let keys = secret_keys(&config.keys).map_err(GossipStartError::Key)?;
         let encrypted = !keys.is_empty();
         let label = options::label(&config.label).map_err(GossipStartError::Label)?;
         let gate = Arc::new(GossipAdmissionGate::new(
@@ -237,8 +232,7 @@ impl GossipNode {
             label.as_bytes(),
             keys.clone(),
         ));
-        let queue = Arc::new(BroadcastQueue::default());
-        let counts = Arc::default();
+
         let sockets = GossipSockets::open(config.bind, config.advertise, &gate)
             .map_err(|error| GossipStartError::Listen(config.bind, error.to_string()))?;
         let sockets = Arc::new(sockets);
@@ -246,6 +240,9 @@ impl GossipNode {
         let (transport, inbox) =
             GossipTransport::with_inbox(config.id.shared(), max_packet, &gate, &sockets, None);
         sockets.deliver_to(inbox);
+
+        let queue = Arc::new(BroadcastQueue::default());
+        let counts = Arc::default();
         let delegate = GossipDelegate::new(
             config.id,
             events,
@@ -259,6 +256,7 @@ impl GossipNode {
         let list = Box::pin(Memberlist::with_delegate(delegate, transport, options))
             .await
             .map_err(|error| GossipStartError::Listen(config.bind, error.to_string()))?;
+
         let gossip = Self {
             list: Arc::new(ArcSwap::from_pointee(list)),
             sockets,
@@ -334,11 +332,7 @@ impl GossipNode {
     /// Replaces the keys without interrupting traffic. The first encrypts, and any of them
     /// decrypts.
     pub(crate) fn set_keys(&self, keys: &[Vec<u8>]) -> Result<(), KeyChangeError> {
-        let keys = keys
-            .iter()
-            .map(|key| secret_key(key))
-            .collect::<Result<Vec<_>, usize>>()
-            .map_err(KeyChangeError::Length)?;
+        let keys = secret_keys(keys).map_err(KeyChangeError::Length)?;
         match (self.list().keyring(), keys.first()) {
             (None, None) => Ok(()),
             (None, Some(_)) | (Some(_), None) => Err(KeyChangeError::Restart),
@@ -405,6 +399,10 @@ async fn stop(list: &MemberlistInstance) {
     if let Err(error) = Box::pin(list.shutdown()).await {
         tracing::debug!(%error, "shutdown");
     }
+}
+
+fn secret_keys(keys: &[Vec<u8>]) -> Result<Vec<SecretKey>, usize> {
+    keys.iter().map(|key| secret_key(key)).collect()
 }
 
 /// Converts `octets` into a key. The error is the invalid length.

@@ -55,30 +55,45 @@ impl GossipNode {
         if !reliable {
             return self.send_datagram(to, message).await;
         }
-        let mut members = self.online().await.into_iter();
-        let has_fallback = message.len() <= fragments::MAX_FRAGMENTED_OCTETS
-            && members.any(|(_, address, features)| address == to && features.fragments);
-        if !has_fallback {
-            return self.send_over_tcp(to, message).await;
+        let has_fallback =
+            self.accepts_fragments(to).await && message.len() <= fragments::MAX_FRAGMENTED_OCTETS;
+        if has_fallback {
+            self.send_with_fallback(to, message).await
+        } else {
+            self.send_over_tcp(to, message).await
         }
-        // TCP is tried even if it has failed before, so that a changed firewall is noticed.
-        if let Ok(permit) = Arc::clone(&self.tcp.transfers).try_acquire_owned() {
-            let was_blocked = self.is_tcp_blocked(to);
-            let node = self.clone();
-            let message = message.clone();
-            let transfer = self.tracker.spawn(async move {
-                let _permit = permit;
-                node.send_over_tcp(to, message).await
-            });
-            if !was_blocked {
-                match timeout(FRAGMENT_FALLBACK_DELAY, transfer).await {
-                    Ok(Ok(Ok(()))) => return Ok(()),
-                    _ => self.set_tcp_blocked(to, true),
-                }
-            }
-        } else if !self.is_tcp_blocked(to) {
+    }
+
+    async fn accepts_fragments(&self, member: SocketAddr) -> bool {
+        self.online()
+            .await
+            .into_iter()
+            .any(|(_, address, features)| address == member && features.fragments)
+    }
+
+    /// Sends a message over TCP, and in fragments if that fails, is slow, or was so the last time.
+    async fn send_with_fallback(&self, to: SocketAddr, message: Bytes) -> Result<(), SendError> {
+        let Ok(permit) = Arc::clone(&self.tcp.transfers).try_acquire_owned() else {
             // Transfers to a member behind a firewall may hold all permits.
+            if self.is_tcp_blocked(to) {
+                return self.send_in_fragments(to, &message).await;
+            }
             return self.send_over_tcp(to, message).await;
+        };
+
+        // TCP is tried even if it has failed before, so that a changed firewall is noticed.
+        let was_blocked = self.is_tcp_blocked(to);
+        let node = self.clone();
+        let copy = message.clone();
+        let transfer = self.tracker.spawn(async move {
+            let _permit = permit;
+            node.send_over_tcp(to, copy).await
+        });
+        if !was_blocked {
+            match timeout(FRAGMENT_FALLBACK_DELAY, transfer).await {
+                Ok(Ok(Ok(()))) => return Ok(()),
+                _ => self.set_tcp_blocked(to, true),
+            }
         }
         self.send_in_fragments(to, &message).await
     }

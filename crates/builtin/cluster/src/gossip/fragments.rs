@@ -70,26 +70,31 @@ impl FragmentAssembler {
         if self.completed.contains(&id) {
             return None;
         }
+
         let key = (id, count);
-        let position = self
-            .incomplete
-            .iter()
-            .position(|message| message.key == key);
-        let mut parts = position
-            .and_then(|position| self.incomplete.remove(position))
-            .map(|message| message.parts)
-            .unwrap_or_default();
+        let mut parts = self.take_parts(key).unwrap_or_default();
         parts.insert(index, fields);
         if parts.len() == usize::from(count) {
             self.completed.push_front(id);
             self.completed.truncate(MAX_COMPLETED_MESSAGES);
             return Some(parts.into_values().flatten().collect());
         }
+
         if self.incomplete.len() == MAX_INCOMPLETE_MESSAGES {
             self.incomplete.pop_front();
         }
         self.incomplete.push_back(IncompleteMessage { key, parts });
         None
+    }
+
+    /// Removes an incomplete message, and returns the parts that have arrived.
+    fn take_parts(&mut self, key: (u64, u16)) -> Option<BTreeMap<u16, Bytes>> {
+        let position = self
+            .incomplete
+            .iter()
+            .position(|message| message.key == key)?;
+        let message = self.incomplete.remove(position)?;
+        Some(message.parts)
     }
 }
 

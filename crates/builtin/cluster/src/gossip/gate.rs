@@ -157,13 +157,13 @@ impl GossipAdmissionGate {
     pub(super) fn admit(self: &Arc<Self>, ip: IpAddr) -> Option<ConnectionPermit> {
         let key = host_key(ip);
         let mut open = self.open.lock();
-        let all: usize = open.values().sum();
-        let each = open.get(&key).copied().unwrap_or(0);
-        if !self.allows(ip) || all >= MAX_CONNECTIONS || each >= MAX_CONNECTIONS_PER_HOST {
+        let total: usize = open.values().sum();
+        let from_host = open.get(&key).copied().unwrap_or(0);
+        if !self.allows(ip) || total >= MAX_CONNECTIONS || from_host >= MAX_CONNECTIONS_PER_HOST {
             self.connections.fetch_add(1, Ordering::Relaxed);
             return None;
         }
-        open.insert(key, each + 1);
+        open.insert(key, from_host + 1);
         Some(ConnectionPermit {
             gate: Arc::clone(self),
             key,
@@ -211,19 +211,19 @@ impl GossipAdmissionGate {
         if octets.first().is_some_and(|tag| JOYRIDE_TAGS.contains(tag)) {
             return GossipPrefixMatch::Joyride;
         }
-        let both = self.prefix.len().min(octets.len());
-        let ours = self.prefix.get(..both);
-        let theirs = octets.get(..both);
-        let encrypted = self.prefix.last() == Some(&ENCRYPTED);
-        if ours != theirs {
-            let last = both == self.prefix.len();
-            let label = both.saturating_sub(1);
-            if encrypted && last && self.prefix.get(..label) == octets.get(..label) {
+        let compared = self.prefix.len().min(octets.len());
+        let agree_up_to = |length: usize| self.prefix.get(..length) == octets.get(..length);
+        let we_encrypt = self.prefix.last() == Some(&ENCRYPTED);
+
+        if !agree_up_to(compared) {
+            let differs_only_in_last_octet =
+                compared == self.prefix.len() && agree_up_to(compared.saturating_sub(1));
+            if we_encrypt && differs_only_in_last_octet {
                 return GossipPrefixMatch::Plaintext;
             }
             return GossipPrefixMatch::Label;
         }
-        if !encrypted && octets.get(self.prefix.len()) == Some(&ENCRYPTED) {
+        if !we_encrypt && octets.get(self.prefix.len()) == Some(&ENCRYPTED) {
             return GossipPrefixMatch::Encrypted;
         }
         GossipPrefixMatch::Ours
@@ -261,7 +261,9 @@ impl GossipAdmissionGate {
     pub(super) fn mismatches(&self) -> Vec<(IpAddr, PeerMismatch)> {
         let mut all = self.mismatches.lock();
         all.retain(|_, (_, at)| at.elapsed() < MISMATCH_LIFETIME);
-        all.iter().map(|(ip, (it, _))| (*ip, *it)).collect()
+        all.iter()
+            .map(|(ip, (mismatch, _))| (*ip, *mismatch))
+            .collect()
     }
 
     /// Forgets that connections from an address were refused.

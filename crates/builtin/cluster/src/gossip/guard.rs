@@ -182,23 +182,37 @@ impl GossipStreamReader {
     /// Checks the cluster label and encryption tag at the start of the connection, only to log
     /// mismatches. Rejecting the connection is left to memberlist, which also informs the peer.
     async fn check_prefix(&mut self) -> io::Result<()> {
-        if !self.inbound && !self.is_prefix_checked {
-            self.fill().await?;
-            self.is_prefix_checked = true;
-            // memberlist's own error tells any other mismatch in a response.
-            if self.gate.match_prefix(&self.buffer) == GossipPrefixMatch::Joyride {
-                self.gate
-                    .note_mismatch(self.peer.ip(), GossipPrefixMatch::Joyride);
-            }
+        if self.is_prefix_checked {
+            return Ok(());
         }
+        if self.inbound {
+            self.check_inbound_prefix().await
+        } else {
+            self.check_response_prefix().await
+        }
+    }
+
+    /// Notes a response from Joyride. memberlist's own error tells any other mismatch in a response.
+    async fn check_response_prefix(&mut self) -> io::Result<()> {
+        self.fill().await?;
+        self.is_prefix_checked = true;
+        if self.gate.match_prefix(&self.buffer) == GossipPrefixMatch::Joyride {
+            self.gate
+                .note_mismatch(self.peer.ip(), GossipPrefixMatch::Joyride);
+        }
+        Ok(())
+    }
+
+    /// Reads until it is known whether the peer is in our cluster, and reports it if not.
+    async fn check_inbound_prefix(&mut self) -> io::Result<()> {
         while !self.is_prefix_checked {
             let opening = self.gate.match_prefix(&self.buffer);
             if opening != GossipPrefixMatch::Ours {
                 self.foreign = true;
                 self.gate.report_foreign(self.peer.ip(), opening);
             }
-            let known = self.foreign || self.gate.has_full_prefix(&self.buffer);
-            self.is_prefix_checked = known || !self.fill().await?;
+            let is_decided = self.foreign || self.gate.has_full_prefix(&self.buffer);
+            self.is_prefix_checked = is_decided || !self.fill().await?;
         }
         Ok(())
     }
@@ -227,7 +241,7 @@ impl GossipStreamReader {
     }
 
     /// Copies as much buffered data as fits, without consuming it.
-    fn copy(&self, octets: &mut [u8]) -> usize {
+    fn copy_buffered(&self, octets: &mut [u8]) -> usize {
         let both = octets.len().min(self.buffer.len());
         for (to, from) in octets.iter_mut().zip(&self.buffer) {
             *to = *from;
@@ -242,11 +256,13 @@ impl ProtoReader for GossipStreamReader {
         if self.buffer.is_empty() && !octets.is_empty() {
             self.fill().await?;
         }
-        let copied = self.copy(octets);
+        let copied = self.copy_buffered(octets);
         self.buffer.advance(copied);
         Ok(copied)
     }
 
+    /// Fills `octets`. memberlist reads a message as a header and then a body, so this checks the length in a
+    /// header, and reports an encrypted body that none of our keys decrypts.
     async fn read_exact(&mut self, octets: &mut [u8]) -> io::Result<()> {
         let sealed = self.sealed.take();
         if octets.len() == HEADER_LEN {
@@ -256,7 +272,8 @@ impl ProtoReader for GossipStreamReader {
                 self.sealed = (self.inbound && !self.foreign).then_some(algorithm);
             }
         }
-        let copied = self.copy(octets);
+
+        let copied = self.copy_buffered(octets);
         self.buffer.advance(copied);
         if let Some(rest) = octets.get_mut(copied..)
             && !rest.is_empty()
@@ -266,6 +283,7 @@ impl ProtoReader for GossipStreamReader {
                 .await
                 .map_err(|_| timed_out())??;
         }
+
         if let Some(algorithm) = sealed
             && octets.len() <= MAX_TEST_DECRYPT_LEN
             && !self.gate.can_decrypt(algorithm, octets)
@@ -285,13 +303,13 @@ impl ProtoReader for GossipStreamReader {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
-        Ok(self.copy(octets))
+        Ok(self.copy_buffered(octets))
     }
 
     async fn peek_exact(&mut self, octets: &mut [u8]) -> io::Result<()> {
         self.fill_to(octets.len()).await?;
         self.reserve_message()?;
-        self.copy(octets);
+        self.copy_buffered(octets);
         Ok(())
     }
 }

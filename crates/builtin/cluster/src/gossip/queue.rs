@@ -51,17 +51,7 @@ impl BroadcastQueue {
         let key = (0, state.last);
         state.messages.insert(key, message);
         if state.messages.len() > MAX_MESSAGES {
-            // Evict the most-sent message, or else the oldest. Digests repair any loss.
-            let most_sent = state
-                .messages
-                .last_key_value()
-                .map(|(key, _)| *key)
-                .filter(|(times, _)| *times > 0);
-            let oldest = state.messages.first_key_value().map(|(key, _)| *key);
-            if let Some(key) = most_sent.or(oldest) {
-                state.messages.remove(&key);
-                state.pruned += 1;
-            }
+            state.evict_one();
         }
     }
 
@@ -77,25 +67,16 @@ impl BroadcastQueue {
     pub(super) fn take(&self, room: usize) -> Vec<Bytes> {
         let mut state = self.state.lock();
         let limit = transmit_limit(state.members);
-        let mut left = room.saturating_sub(BATCH_OVERHEAD);
-        let mut keys = Vec::new();
-        for (key, message) in &state.messages {
-            if left <= MESSAGE_OVERHEAD {
-                break;
-            }
-            let size = message.len() + MESSAGE_OVERHEAD;
-            if size <= left {
-                left -= size;
-                keys.push(*key);
-            }
-        }
+        let keys = state.keys_that_fit(room);
         let mut taken = Vec::with_capacity(keys.len());
-        for (times, at) in keys {
-            let Some(message) = state.messages.remove(&(times, at)) else {
+        for (times, sequence) in keys {
+            let Some(message) = state.messages.remove(&(times, sequence)) else {
                 continue;
             };
             if times + 1 < limit {
-                state.messages.insert((times + 1, at), message.clone());
+                state
+                    .messages
+                    .insert((times + 1, sequence), message.clone());
             }
             taken.push(message);
         }
@@ -105,6 +86,39 @@ impl BroadcastQueue {
     /// Returns the number of messages that were evicted by newer ones.
     pub(super) fn pruned(&self) -> u64 {
         self.state.lock().pruned
+    }
+}
+
+impl BroadcastQueueState {
+    /// Evicts the most-sent message, or else the oldest. Digests repair any loss.
+    fn evict_one(&mut self) {
+        let most_sent = self
+            .messages
+            .last_key_value()
+            .map(|(key, _)| *key)
+            .filter(|(times, _)| *times > 0);
+        let oldest = self.messages.first_key_value().map(|(key, _)| *key);
+        if let Some(key) = most_sent.or(oldest) {
+            self.messages.remove(&key);
+            self.pruned += 1;
+        }
+    }
+
+    /// Fills a datagram of `room` octets in the order of the queue, skipping the messages that are too large.
+    fn keys_that_fit(&self, room: usize) -> Vec<(usize, u64)> {
+        let mut free_octets = room.saturating_sub(BATCH_OVERHEAD);
+        let mut keys = Vec::new();
+        for (key, message) in &self.messages {
+            if free_octets <= MESSAGE_OVERHEAD {
+                break;
+            }
+            let size = message.len() + MESSAGE_OVERHEAD;
+            if size <= free_octets {
+                free_octets -= size;
+                keys.push(*key);
+            }
+        }
+        keys
     }
 }
 

@@ -8,6 +8,7 @@
 //! Instead, a new instance with the same ID joins the old one through a pipe and takes over its
 //! sockets. A join copies only live members. Other members notice nothing.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,9 +17,10 @@ use memberlist_core::Options;
 use memberlist_proto::MaybeResolvedAddress;
 use tokio::time::{sleep, timeout};
 
+use super::delegate::GossipDelegate;
 use super::guard::GossipConnection;
 use super::transport::GossipTransport;
-use super::{GossipNode, JOIN_TIMEOUT, options, stop};
+use super::{GossipNode, JOIN_TIMEOUT, MemberlistInstance, options, stop};
 
 /// A pure state machine that decides when the memberlist instance is replaced.
 #[derive(Debug, Default)]
@@ -132,21 +134,9 @@ impl GossipNode {
             .await
             .map_err(|error| RenewalError::Memberlist(error.to_string()))?;
 
-        // The join also raises the new instance's incarnation number to that of the old one.
-        let handed_over = Box::pin(new.join(MaybeResolvedAddress::resolved(address)))
-            .await
-            .map_err(|error| RenewalError::Memberlist(error.to_string()))
-            .and_then(|_| {
-                let delegate = new.delegate().ok_or(RenewalError::Stopped)?;
-                if urgency == RenewalUrgency::Due && !delegate.has_members_of(old_delegate) {
-                    return Err(RenewalError::Unsettled);
-                }
-                old_delegate.hand_over(delegate);
-                Ok(())
-            });
-        if handed_over.is_err() {
+        if let Err(error) = take_over(&new, old_delegate, address, urgency).await {
             stop(&new).await;
-            return handed_over;
+            return Err(error);
         }
         self.sockets.deliver_to(inbox);
         self.list.store(Arc::new(new));
@@ -158,10 +148,30 @@ impl GossipNode {
     }
 }
 
+/// Joins `new` to the instance that it replaces, and makes its delegate the active one.
+async fn take_over(
+    new: &MemberlistInstance,
+    old_delegate: &GossipDelegate,
+    own_address: SocketAddr,
+    urgency: RenewalUrgency,
+) -> Result<(), RenewalError> {
+    // The join also raises the new instance's incarnation number to that of the old one.
+    Box::pin(new.join(MaybeResolvedAddress::resolved(own_address)))
+        .await
+        .map_err(|error| RenewalError::Memberlist(error.to_string()))?;
+    let delegate = new.delegate().ok_or(RenewalError::Stopped)?;
+    if urgency == RenewalUrgency::Due && !delegate.has_members_of(old_delegate) {
+        return Err(RenewalError::Unsettled);
+    }
+    old_delegate.hand_over(delegate);
+    Ok(())
+}
+
 impl RenewalTimer {
     /// Records the numbers of live and dead members, and returns whether a renewal is needed.
     fn observe(&mut self, live: usize, dead: usize, now: Instant) -> Option<RenewalUrgency> {
-        if now > *self.observed.get_or_insert(now) + MAX_FREEZE {
+        let last_observed = *self.observed.get_or_insert(now);
+        if now > last_observed + MAX_FREEZE {
             return Some(RenewalUrgency::Overdue);
         }
         self.observed = Some(now);
@@ -170,14 +180,16 @@ impl RenewalTimer {
             self.counts = None;
             return None;
         }
+
         self.counts.take_if(|(counts, _)| *counts != (live, dead));
-        let (_, changed) = *self.counts.get_or_insert(((live, dead), now));
-        let age = now.saturating_duration_since(*self.dead_since.get_or_insert(now));
-        if age >= MAX_DEAD_RETENTION || dead >= MAX_DEAD_MEMBERS {
+        let (_, unchanged_since) = *self.counts.get_or_insert(((live, dead), now));
+        let dead_since = *self.dead_since.get_or_insert(now);
+        let dead_for = now.saturating_duration_since(dead_since);
+        if dead_for >= MAX_DEAD_RETENTION || dead >= MAX_DEAD_MEMBERS {
             return Some(RenewalUrgency::Overdue);
         }
-        let is_settled = now.saturating_duration_since(changed) >= SETTLING_TIME;
-        (age >= DEAD_RETENTION && is_settled).then_some(RenewalUrgency::Due)
+        let is_settled = now.saturating_duration_since(unchanged_since) >= SETTLING_TIME;
+        (dead_for >= DEAD_RETENTION && is_settled).then_some(RenewalUrgency::Due)
     }
 }
 
