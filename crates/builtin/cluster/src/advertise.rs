@@ -86,12 +86,12 @@ pub(crate) async fn decide(
     config: &ClusterConfig,
     seeds: &SeedResolver,
 ) -> Result<AdvertisedAddress, AdvertiseError> {
-    let facts = AdvertiseInputs::read(config);
-    if let Some(known) = facts.without_seeds() {
+    let inputs = AdvertiseInputs::read(config);
+    if let Some(known) = inputs.choose_without_seeds() {
         return known;
     }
     let addresses = seeds.resolve(&config.settings.seeds).await;
-    let chosen = facts.with_routes(&addresses, &[], None).choose();
+    let chosen = inputs.with_routes(&addresses, &[], None).choose();
     match seeds.loopback_addresses_of_own_names() {
         // On a machine without a network, all members may be local. This one moves if a network appears.
         Some(loopback) if chosen.is_err() => AdvertiseInputs::read(config)
@@ -123,7 +123,10 @@ pub(crate) fn is_exposed(config: &ClusterConfig, advertised: &AdvertisedAddress)
 /// Returns the configured address to advertise, if no interface of this host has it.
 pub(crate) fn foreign_address(config: &ClusterConfig) -> Option<IpAddr> {
     let configured = config.advertise?.address;
-    let is_own = interfaces().ok()?.iter().any(|it| it.address == configured);
+    let is_own = interfaces()
+        .ok()?
+        .iter()
+        .any(|own| own.address == configured);
     (!is_own && !configured.is_loopback()).then_some(configured)
 }
 
@@ -145,24 +148,19 @@ pub(crate) fn find_replacement(current: &AdvertisedAddress) -> Option<Advertised
 /// Returns whether a detected address has disappeared from this machine.
 pub(crate) fn is_lost(current: &AdvertisedAddress) -> bool {
     // If the interfaces cannot be read, assume that nothing has changed.
-    let has = |interfaces: Vec<HostInterfaceAddress>| {
-        interfaces
-            .iter()
-            .map(|interface| interface.address)
-            .any(|address| address == current.address.ip())
-    };
-    current.interface.is_some() && interfaces().is_ok_and(|interfaces| !has(interfaces))
+    let ip = current.address.ip();
+    current.interface.is_some()
+        && interfaces().is_ok_and(|interfaces| interfaces.iter().all(|own| own.address != ip))
 }
 
 /// Returns another address of the same family on the interface of `current`.
 fn successor(current: &AdvertisedAddress, interfaces: &[HostInterfaceAddress]) -> Option<IpAddr> {
-    let before = current.address.ip();
-    let is_replacement = |it: &&HostInterfaceAddress| {
-        Some(&it.interface) == current.interface.as_ref()
-            && it.address.is_ipv4() == before.is_ipv4()
-            && !is_link_local(it.address)
-    };
-    interfaces.iter().find(is_replacement).map(|it| it.address)
+    let is_ipv4 = current.address.is_ipv4();
+    interfaces
+        .iter()
+        .filter(|own| Some(&own.interface) == current.interface.as_ref())
+        .map(|own| own.address)
+        .find(|ip| ip.is_ipv4() == is_ipv4 && !is_link_local(*ip))
 }
 
 /// Returns whether `ip` is link-local.
@@ -205,29 +203,39 @@ impl AdvertiseInputs {
         hosts: &[SocketAddr],
         current: Option<IpAddr>,
     ) -> Self {
-        let route = |address: &SocketAddr| {
-            let to = Some(address.ip()).filter(|ip| self.is_supported(*ip))?;
-            let source = source_address_for(to).ok()?;
-            Some(SeedRoute { to, source })
-        };
         let has_other_hosts = seeds.iter().any(|seed| !seed.ip().is_loopback());
         let seeds = seeds
             .iter()
             .filter(|seed| !(has_other_hosts && seed.ip().is_loopback()));
-        let is_specific = |route: &SeedRoute| !self.default.contains(&route.source);
         let link = current.and_then(|ip| self.interface(ip));
         let neighbors = seeds
             .clone()
             .filter(|seed| link.is_some_and(|link| link.network.contains(&seed.ip())));
         let seed = neighbors
             .chain(seeds)
-            .find_map(route)
-            .or_else(|| hosts.iter().filter_map(route).find(is_specific));
+            .find_map(|seed| self.route_to(seed.ip()))
+            .or_else(|| self.first_specific_route(hosts));
         Self { seed, ..self }
     }
 
+    /// Returns the first route to one of the hosts that is not a default route.
+    fn first_specific_route(&self, hosts: &[SocketAddr]) -> Option<SeedRoute> {
+        hosts
+            .iter()
+            .filter_map(|host| self.route_to(host.ip()))
+            .find(|route| !self.default.contains(&route.source))
+    }
+
+    fn route_to(&self, to: IpAddr) -> Option<SeedRoute> {
+        if !self.is_supported(to) {
+            return None;
+        }
+        let source = source_address_for(to).ok()?;
+        Some(SeedRoute { to, source })
+    }
+
     /// Returns the address if it can be determined without resolving seeds.
-    fn without_seeds(&self) -> Option<Result<AdvertisedAddress, AdvertiseError>> {
+    fn choose_without_seeds(&self) -> Option<Result<AdvertisedAddress, AdvertiseError>> {
         if let Some(ClusterAddress { address: ip, port }) = self.configured {
             if ip.is_unspecified() {
                 return Some(Err(AdvertiseError {
@@ -250,15 +258,16 @@ impl AdvertiseInputs {
                 ..bound
             }));
         }
-        let ours = |ip: &&IpAddr| {
+
+        let is_own = |ip: &&IpAddr| {
             self.interface(**ip)
-                .is_some_and(|i| !i.is_container_bridge())
+                .is_some_and(|interface| !interface.is_container_bridge())
         };
         let host_ip = self
             .host_ips
             .iter()
             .filter(|ip| self.is_supported(**ip))
-            .find(ours)?;
+            .find(is_own)?;
         Some(self.advertise(
             *host_ip,
             "host_ip, which is an address of this host".to_owned(),
@@ -267,7 +276,7 @@ impl AdvertiseInputs {
 
     /// Chooses the address to advertise.
     fn choose(&self) -> Result<AdvertisedAddress, AdvertiseError> {
-        if let Some(known) = self.without_seeds() {
+        if let Some(known) = self.choose_without_seeds() {
             return known;
         }
         if let Some(route) = self.seed
@@ -275,8 +284,8 @@ impl AdvertiseInputs {
         {
             return self.advertise(ip, reason);
         }
-        let usable = |ip: &&IpAddr| self.is_supported(**ip) && self.looks_reachable(**ip);
-        if let Some(ip) = self.default.iter().find(usable) {
+        let is_usable = |ip: &&IpAddr| self.is_supported(**ip) && self.looks_reachable(**ip);
+        if let Some(ip) = self.default.iter().find(is_usable) {
             if let Some(lan) = self.lan_beside_tunnel(*ip) {
                 let reason = "the address on the LAN, because the default route is a tunnel";
                 return self.advertise(lan, reason.to_owned());
@@ -287,7 +296,7 @@ impl AdvertiseInputs {
             .interfaces
             .iter()
             .map(|interface| &interface.address)
-            .filter(usable);
+            .filter(is_usable);
         match (rest.next(), rest.next()) {
             (Some(ip), None) => {
                 self.advertise(*ip, "the only usable address of this host".to_owned())
@@ -336,18 +345,19 @@ impl AdvertiseInputs {
                 format!("host_ip, because the seed {to} is outside the container's network");
             return Some((*host_ip, reason));
         }
-        let bridge = interface.is_some_and(HostInterfaceAddress::is_container_bridge);
-        (!bridge).then(|| {
-            (
-                source,
-                format!("the source address of the route to the seed {to}"),
-            )
-        })
+        if interface.is_some_and(HostInterfaceAddress::is_container_bridge) {
+            return None;
+        }
+        let reason = format!("the source address of the route to the seed {to}");
+        Some((source, reason))
     }
 
     /// Returns whether `ip` is a unicast address of a family that the bound socket supports.
     fn is_supported(&self, ip: IpAddr) -> bool {
-        (self.bind.is_ipv6() || ip.is_ipv4()) && !ip.is_unspecified() && !ip.is_multicast()
+        if ip.is_unspecified() || ip.is_multicast() {
+            return false;
+        }
+        self.bind.is_ipv6() || ip.is_ipv4()
     }
 
     /// Returns whether a local address looks reachable for other hosts: not loopback, link-local or

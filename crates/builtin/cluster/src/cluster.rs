@@ -1,17 +1,16 @@
 //! The handle through which the rest of the server uses its cluster member.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
 use portolan_replication::MemberStatus;
 use portolan_table::{PublisherElection, RecordChangeBatch};
 use portolan_targets::{HealthBallot, PeerHealthVotes};
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -70,19 +69,7 @@ impl ClusterHandle {
         services: MemberServices,
     ) -> Result<Self, ClusterStartError> {
         let runtime = BackgroundRuntime::new()?;
-        let shared = Arc::new(SharedClusterState {
-            layers: Mutex::default(),
-            changed: Arc::new(Notify::new()),
-            versions: ZoneVersionExchange::default(),
-            election: PublisherElection::default(),
-            ballot: watch::Sender::default(),
-            count: watch::Sender::default(),
-            services,
-            leaves_for_good: AtomicBool::new(false),
-            members: ArcSwap::default(),
-            absent: ArcSwap::default(),
-            forget_requests: OnceLock::new(),
-        });
+        let shared = Arc::new(SharedClusterState::new(services));
         let stop = CancellationToken::new();
         let (settings, settings_in) = watch::channel(config.settings.clone());
         let (settled_out, settled) = watch::channel(false);
@@ -102,18 +89,21 @@ impl ClusterHandle {
                 )
             }
         };
-        let built = match runtime.run(build()).await? {
+
+        let first_attempt = match runtime.run(build()).await? {
             Err(ClusterStartError::Advertise(error)) if error.is_transient => {
                 // Without a network there are no members to wait for.
                 settled_out.send_replace(true);
                 Err(error.into())
             }
-            built => Ok(built?),
+            Err(error) => return Err(error),
+            Ok(task) => Ok(task),
         };
+
         let (running, ended) = std::sync::mpsc::channel();
         let stopped = stop.clone();
         let task = runtime.spawn(async move {
-            let task = match built {
+            let task = match first_attempt {
                 Ok(task) => Some(task),
                 Err(error) => {
                     let later = build_when_network_is_up(&config, error, build);

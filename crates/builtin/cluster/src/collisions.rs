@@ -60,44 +60,35 @@ impl NameCollisionDetector {
         rows: &[RecordRow],
     ) {
         let holder: MemberSourceKey = (member.cloned(), key);
-        let before = self.names.remove(&holder).unwrap_or_default();
-        for name in &before {
+        let released = self.release_claims(&holder);
+
+        let mut claimed = Vec::new();
+        for (name, claim) in service_claims(key, origin, rows) {
+            let holders = self.holders.entry(name.clone()).or_default();
+            holders.insert(holder.clone(), claim);
+            claimed.push(name.clone());
+        }
+
+        for name in released.iter().chain(&claimed) {
+            self.report(name);
+        }
+        if !claimed.is_empty() {
+            self.names.insert(holder, claimed);
+        }
+    }
+
+    /// Removes all claims of a source, and returns their names.
+    fn release_claims(&mut self, holder: &MemberSourceKey) -> Vec<Name> {
+        let names = self.names.remove(holder).unwrap_or_default();
+        for name in &names {
             if let Some(holders) = self.holders.get_mut(name) {
-                holders.remove(&holder);
+                holders.remove(holder);
                 if holders.is_empty() {
                     self.holders.remove(name);
                 }
             }
         }
-        let rows = rows
-            .iter()
-            .filter(|row| is_derived(key) && !is_standby(row));
-        let mut services: BTreeMap<&Name, ComposeServiceClaim> = BTreeMap::new();
-        for row in rows {
-            if let Some(project) = origin
-                .container()
-                .and_then(|container| project(&container.name, &row.owner))
-            {
-                let service = services
-                    .entry(&row.owner)
-                    .or_insert_with(|| ComposeServiceClaim {
-                        project,
-                        data: Vec::new(),
-                    });
-                service.data.push(row.rdata.clone());
-            }
-        }
-        let names: Vec<Name> = services.keys().map(|name| (*name).clone()).collect();
-        for (name, service) in services {
-            let holders = self.holders.entry(name.clone()).or_default();
-            holders.insert(holder.clone(), service);
-        }
-        for name in before.iter().chain(&names) {
-            self.report(name);
-        }
-        if !names.is_empty() {
-            self.names.insert(holder, names);
-        }
+        names
     }
 
     /// Returns whether a collision of `name` is reported.
@@ -105,8 +96,9 @@ impl NameCollisionDetector {
         self.reported.contains(name)
     }
 
+    /// Raises the problem of `name` if it has a collision, and otherwise clears it.
     fn report(&mut self, name: &Name) {
-        let Some(clash) = self.clash(name) else {
+        let Some(clash) = self.find_collision(name) else {
             if self.reported.remove(name) {
                 self.reporter
                     .clear(problems::SERVICE_CLASH, &name.to_string());
@@ -130,7 +122,7 @@ impl NameCollisionDetector {
     }
 
     /// Finds a local and a remote service of different projects that both have this name.
-    fn clash(&self, name: &Name) -> Option<NameCollision> {
+    fn find_collision(&self, name: &Name) -> Option<NameCollision> {
         let holders = self.holders.get(name)?;
         // Local holders sort first.
         let mut local = holders
@@ -164,21 +156,54 @@ impl NameCollision {
     }
 }
 
+/// Returns the claims of a source: its active, derived names that name a service without its project.
+fn service_claims<'a>(
+    key: u64,
+    origin: &SourceOrigin,
+    rows: &'a [RecordRow],
+) -> BTreeMap<&'a Name, ComposeServiceClaim> {
+    let mut claims = BTreeMap::new();
+    if !is_derived(key) {
+        return claims;
+    }
+    for row in rows.iter().filter(|row| !is_standby(row)) {
+        if let Some(container) = origin.container()
+            && let Some(project) = omitted_project(&container.name, &row.owner)
+        {
+            let claim = claims
+                .entry(&row.owner)
+                .or_insert_with(|| ComposeServiceClaim {
+                    project,
+                    data: Vec::new(),
+                });
+            claim.data.push(row.rdata.clone());
+        }
+    }
+    claims
+}
+
 /// Extracts the Compose project from a container's name, if `name` starts with its service
 /// and does not contain the project.
-fn project(container: &str, name: &Name) -> Option<String> {
+fn omitted_project(container: &str, name: &Name) -> Option<String> {
     let container = container.to_ascii_lowercase().replace('.', "-");
-    let numbered = container.trim_end_matches(|c: char| c.is_ascii_digit());
+    let without_number = container.trim_end_matches(|c: char| c.is_ascii_digit());
+    if without_number.len() == container.len() {
+        return None;
+    }
     let is_separator = |c: char| matches!(c, '-' | '_');
-    let service = numbered.strip_suffix(is_separator)?;
+    let project_and_service = without_number.strip_suffix(is_separator)?;
+
     let mut labels = name
         .labels()
         .map(|label| String::from_utf8_lossy(label).to_ascii_lowercase());
-    let project = service.strip_suffix(&*labels.next()?)?;
-    let project = project.strip_suffix(is_separator)?;
-    let has_project_label = labels.any(|label| label == project);
-    (!has_project_label && !project.is_empty() && numbered.len() < container.len())
-        .then(|| project.to_owned())
+    let service = labels.next()?;
+    let project = project_and_service
+        .strip_suffix(service.as_str())?
+        .strip_suffix(is_separator)?;
+    if project.is_empty() || labels.any(|label| label == project) {
+        return None;
+    }
+    Some(project.to_owned())
 }
 
 fn service_clash(clash: &NameCollision) -> Problem {

@@ -33,7 +33,7 @@ pub(crate) struct JoinScheduler {
     /// The members that were online during the last round of join attempts.
     present: BTreeSet<MemberId>,
     /// The time at which a member last disappeared.
-    lost: Option<Instant>,
+    last_loss: Option<Instant>,
     /// The number of members that have appeared in quick succession, and the time of the last one.
     arrivals: Option<(usize, Instant)>,
 }
@@ -76,7 +76,7 @@ impl JoinScheduler {
             tried: BTreeMap::new(),
             succeeded: BTreeMap::new(),
             present: BTreeSet::new(),
-            lost: None,
+            last_loss: None,
             arrivals: None,
         }
     }
@@ -97,8 +97,8 @@ impl JoinScheduler {
     /// Returns whether all `count` seeds have addresses and a cluster member was found at each. A
     /// member found during an earlier call still counts.
     pub(crate) fn has_met_seeds(&mut self, count: usize) -> bool {
-        let is_met = |it: &&SocketAddr| {
-            **it == self.own || self.met.contains(it) || self.succeeded.contains_key(it)
+        let is_met = |seed: &&SocketAddr| {
+            **seed == self.own || self.met.contains(seed) || self.succeeded.contains_key(seed)
         };
         self.met = self.seeds.iter().filter(is_met).copied().collect();
         self.seeds.len() >= count && self.seeds.iter().all(|seed| self.met.contains(seed))
@@ -164,61 +164,71 @@ impl JoinScheduler {
         now: Instant,
     ) -> Vec<SocketAddr> {
         self.observe(online, now);
-        let there: BTreeSet<SocketAddr> = online.iter().map(|(_, address)| *address).collect();
-        let ids: BTreeSet<&MemberId> = online.iter().map(|(id, _)| id).collect();
-        let waited = |address: &SocketAddr, gap: Duration| {
+        let online_addresses: BTreeSet<SocketAddr> =
+            online.iter().map(|(_, address)| *address).collect();
+
+        let mut candidates = self.due_addresses(now);
+        candidates.retain(|address| *address != self.own && !online_addresses.contains(address));
+        let mut tries = self.draw_tries(candidates);
+        tries.extend(self.catch_up(&online_addresses, now));
+
+        self.tried
+            .extend(tries.iter().map(|address| (*address, now)));
+        tries
+    }
+
+    /// Returns the addresses of seeds, discovered members and known hosts that may be tried again by now.
+    fn due_addresses(&self, now: Instant) -> BTreeSet<SocketAddr> {
+        let has_waited = |address: &SocketAddr, interval: Duration| {
             self.tried
                 .get(address)
-                .is_none_or(|at| now.saturating_duration_since(*at) >= gap)
+                .is_none_or(|at| now.saturating_duration_since(*at) >= interval)
         };
-        // The member that was found at the address may be the one that has since been lost.
-        let seed_gap = |address: &SocketAddr| {
-            let succeeded = self.succeeded.get(address).copied();
-            let is_alias =
-                succeeded.is_some_and(|succeeded| self.lost.is_none_or(|lost| lost < succeeded));
-            if is_alias {
-                SLOW_RETRY_INTERVAL
-            } else {
-                MIN_RETRY_INTERVAL
-            }
-        };
-
         let seeds = self
             .seeds
             .iter()
-            .filter(|address| waited(address, seed_gap(address)));
+            .filter(|address| has_waited(address, self.seed_retry_interval(address)));
         // A member with two addresses is discovered at both.
         let discovered = self
             .discovered
             .iter()
-            .filter(|(_, (id, _))| !ids.contains(id))
+            .filter(|(_, (id, _))| !self.present.contains(id))
             .map(|(address, _)| address)
-            .filter(|address| waited(address, DISCOVERED_RETRY_INTERVAL));
+            .filter(|address| has_waited(address, DISCOVERED_RETRY_INTERVAL));
         let hosts = self
             .hosts
             .iter()
-            .filter(|(address, interval)| waited(address, **interval))
+            .filter(|(address, interval)| has_waited(address, **interval))
             .map(|(address, _)| address);
-        let all: BTreeSet<SocketAddr> = seeds
-            .chain(discovered)
-            .chain(hosts)
-            .filter(|address| **address != self.own && !there.contains(address))
-            .copied()
-            .collect();
+        seeds.chain(discovered).chain(hosts).copied().collect()
+    }
 
-        let mut shuffled: Vec<SocketAddr> = all.into_iter().collect();
+    /// Returns the interval between attempts on a seed, which is long if the seed seems to be another address
+    /// of an online member.
+    fn seed_retry_interval(&self, seed: &SocketAddr) -> Duration {
+        // The member that was found at the address may be the one that has since been lost.
+        let is_alias = self
+            .succeeded
+            .get(seed)
+            .is_some_and(|succeeded| self.last_loss.is_none_or(|loss| loss < *succeeded));
+        if is_alias {
+            SLOW_RETRY_INTERVAL
+        } else {
+            MIN_RETRY_INTERVAL
+        }
+    }
+
+    /// Draws up to [`MAX_TRIES`] of the candidates at random. Seeds and other addresses each get half of a
+    /// round, plus whatever the other half leaves unused.
+    fn draw_tries(&mut self, candidates: BTreeSet<SocketAddr>) -> Vec<SocketAddr> {
+        let mut shuffled: Vec<SocketAddr> = candidates.into_iter().collect();
         shuffled.shuffle(&mut self.rng);
-        // Seeds and other addresses each get half of a round, plus whatever the other half leaves
-        // unused.
         let (mut tries, mut others): (Vec<_>, Vec<_>) = shuffled
             .into_iter()
             .partition(|address| self.seeds.contains(address));
         tries.truncate(MAX_TRIES - others.len().min(MAX_TRIES / 2));
         others.truncate(MAX_TRIES - tries.len());
         tries.extend(others);
-        tries.extend(self.catch_up(&there, now));
-        self.tried
-            .extend(tries.iter().map(|address| (*address, now)));
         tries
     }
 
@@ -252,13 +262,14 @@ impl JoinScheduler {
         }
         let present: BTreeSet<MemberId> = online.iter().map(|(id, _)| id.clone()).collect();
         if !self.present.is_subset(&present) {
-            self.lost = Some(now);
+            self.last_loss = Some(now);
         }
         if let new @ 1.. = present.difference(&self.present).count() {
             let earlier = self.arrivals.map_or(0, |(count, _)| count);
             self.arrivals = Some((earlier + new, now));
         }
         self.present = present;
+
         let age = |at: Instant| now.saturating_duration_since(at);
         self.discovered
             .retain(|_, (_, at)| age(*at) < DISCOVERY_TTL);

@@ -95,21 +95,19 @@ impl KnownHosts {
         now: Instant,
     ) {
         for host in self.hosts.values_mut() {
-            let elapsed = now - std::mem::replace(&mut host.updated, now);
-            host.is_listed = false;
-            match host.presence {
-                // Replication drops a member at once only after a leave notice or a restart.
-                HostPresence::Live => host.presence = HostPresence::Stopped,
-                HostPresence::Stopped | HostPresence::Lost => {
-                    host.absent_for += elapsed;
-                    host.keeps_names_for = host.keeps_names_for.saturating_sub(elapsed);
-                }
-            }
+            host.assume_absent(now);
         }
         for view in views {
             self.observe(view, now);
         }
         self.listed = views.iter().map(|view| view.id.clone()).collect();
+
+        self.remove_obsolete(views, seeds);
+        self.evict_longest_absent();
+    }
+
+    /// Notes which hosts the seeds lead to, and removes each host that has a [`RemovalReason`].
+    fn remove_obsolete(&mut self, views: &[MemberReplicationStatus], seeds: Option<&[SocketAddr]>) {
         let seeds = seeds.map(|addresses| SeedList {
             addresses,
             lists_all_live_hosts: self.hosts.values().all(|host| {
@@ -129,6 +127,9 @@ impl KnownHosts {
             );
             false
         });
+    }
+
+    fn evict_longest_absent(&mut self) {
         while self.hosts.len() > MAX_KNOWN_HOSTS
             && let Some(oldest) = self.absent().max_by_key(|host| host.absent_for)
         {
@@ -136,6 +137,7 @@ impl KnownHosts {
         }
     }
 
+    /// Adds or replaces the entry of a process that replication lists.
     fn observe(&mut self, view: &MemberReplicationStatus, now: Instant) {
         if view.state == MemberState::Local {
             return;
@@ -153,6 +155,8 @@ impl KnownHosts {
         if known.is_none() && presence != HostPresence::Live && self.listed.contains(&view.id) {
             return;
         }
+
+        // The times of a live host start again.
         let absent = if presence == HostPresence::Live {
             None
         } else {
@@ -249,6 +253,21 @@ impl KnownHost {
         self.was_seed
     }
 
+    /// Counts the time of absence up to `now`, and treats the host as absent until it is observed again.
+    fn assume_absent(&mut self, now: Instant) {
+        let elapsed = now - self.updated;
+        self.updated = now;
+        self.is_listed = false;
+        match self.presence {
+            // Replication drops a member at once only after a leave notice or a restart.
+            HostPresence::Live => self.presence = HostPresence::Stopped,
+            HostPresence::Stopped | HostPresence::Lost => {
+                self.absent_for += elapsed;
+                self.keeps_names_for = self.keeps_names_for.saturating_sub(elapsed);
+            }
+        }
+    }
+
     /// Returns the host as one that is not joined, and that expires as soon as its names may be deleted.
     fn for_names_only(self) -> Self {
         Self {
@@ -290,12 +309,15 @@ impl KnownHost {
     /// Returns whether a live process stands for this absent host. One that has the same name is another
     /// host if both were running at the same time.
     fn is_replaced_by(&self, live: &MemberReplicationStatus) -> bool {
+        if live.address == Some(self.address) {
+            return true;
+        }
         let has_overlapped = if self.is_restored {
             live.state == MemberState::Local
         } else {
             self.presence == HostPresence::Lost && self.heard_at > live.joined_at
         };
-        live.address == Some(self.address) || live.id.name() == self.id.name() && !has_overlapped
+        live.id.name() == self.id.name() && !has_overlapped
     }
 }
 

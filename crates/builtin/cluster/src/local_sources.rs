@@ -34,7 +34,7 @@ impl LocalSourceIds {
     ) -> Vec<LocalRecordChange> {
         changed
             .into_iter()
-            .filter_map(|(source, rows)| self.change(source, rows))
+            .filter_map(|(source, rows)| self.convert_source(source, rows))
             .collect()
     }
 
@@ -43,19 +43,19 @@ impl LocalSourceIds {
         &mut self,
         all: Vec<(RecordSource, Arc<[RecordRow]>)>,
     ) -> Vec<LocalRecordChange> {
-        let stay: BTreeSet<_> = all.iter().map(|(source, _)| source).collect();
-        let gone: Vec<_> = self
+        let remaining: BTreeSet<_> = all.iter().map(|(source, _)| source).collect();
+        let withdrawn: Vec<_> = self
             .keys
             .keys()
-            .filter(|source| !stay.contains(source))
+            .filter(|source| !remaining.contains(source))
             .map(|source| (source.clone(), Arc::default()))
             .collect();
-        self.apply(gone.into_iter().chain(all).collect())
+        self.apply(withdrawn.into_iter().chain(all).collect())
     }
 
     /// Converts one changed record source into a replication change. Returns `None` if an unknown
     /// source is withdrawn.
-    fn change(
+    fn convert_source(
         &mut self,
         source: RecordSource,
         rows: Arc<[RecordRow]>,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemReporter};
 use portolan_replication::MemberId;
 use portolan_runtime::clock::now;
 use portolan_state::{ActiveSetting, MemberRequests, MemberTransport, SharedSettings};
@@ -79,22 +79,14 @@ impl MemberMessaging {
         let is_shared = accepts_changes && roster.has_secret;
         let has_settings =
             accepts_changes && self.settings.snapshot().active(now()).next().is_some();
-        let earlier: BTreeSet<&str> = roster
-            .live
-            .iter()
-            .filter(|(_, member)| !member.supports_messages)
-            .map(|(id, _)| id.name())
-            .collect();
-        let unshared = match (has_settings, is_shared) {
-            (false, _) => Vec::new(),
-            (true, false) => vec![problems::settings_need_secret()],
-            (true, true) => earlier
-                .into_iter()
-                .map(problems::settings_need_upgrade)
-                .collect(),
+        let unshared = if has_settings {
+            sharing_obstacles(&roster)
+        } else {
+            Vec::new()
         };
         self.reporter
             .replace(problems::SETTINGS_NOT_SHARED, unshared);
+
         self.router.forget_departed(&roster);
         self.roster.store(Arc::new(roster));
         if is_shared {
@@ -149,4 +141,21 @@ impl MemberMessaging {
             }
         }
     }
+}
+
+/// Returns the problems that keep the settings from reaching all members.
+fn sharing_obstacles(roster: &MemberRoster) -> Vec<Problem> {
+    if !roster.has_secret {
+        return vec![problems::settings_need_secret()];
+    }
+    let outdated_members: BTreeSet<&str> = roster
+        .live
+        .iter()
+        .filter(|(_, member)| !member.supports_messages)
+        .map(|(id, _)| id.name())
+        .collect();
+    outdated_members
+        .into_iter()
+        .map(problems::settings_need_upgrade)
+        .collect()
 }

@@ -53,6 +53,22 @@ pub(crate) struct ForgetRequest {
 }
 
 impl SharedClusterState {
+    pub(crate) fn new(services: MemberServices) -> Self {
+        Self {
+            layers: Mutex::default(),
+            changed: Arc::new(Notify::new()),
+            versions: ZoneVersionExchange::default(),
+            election: PublisherElection::default(),
+            ballot: watch::Sender::default(),
+            count: watch::Sender::default(),
+            services,
+            leaves_for_good: AtomicBool::new(false),
+            members: ArcSwap::default(),
+            absent: ArcSwap::default(),
+            forget_requests: OnceLock::new(),
+        }
+    }
+
     pub(crate) fn layers(&self) -> MutexGuard<'_, Vec<Arc<TableAttachmentState>>> {
         self.layers.lock()
     }

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_problems::Problem;
 use portolan_proto::{Name, Rdata};
-use portolan_replication::{ActiveRecord, is_derived};
+use portolan_replication::{ActiveRecord, MemberId, is_derived};
+use portolan_table::SourceOrigin;
 
 use crate::problems;
 
@@ -46,7 +47,7 @@ pub(crate) fn find<'a>(
     let mut examples: Vec<String> = shared
         .iter()
         .take(MAX_LISTED)
-        .map(|(name, records)| format!("{} leads to {}", text(name), hosts(records)))
+        .map(|(name, records)| format!("{} leads to {}", text(name), describe_hosts(records)))
         .collect();
     if shared.len() > MAX_LISTED {
         examples.push(format!("and {} more", shared.len() - MAX_LISTED));
@@ -83,16 +84,14 @@ fn is_shared(records: &[ActiveRecord<'_>]) -> bool {
 
 /// Says how to tell apart the containers behind the `records` of the name `shared`.
 fn remedy(shared: &Name, records: &[ActiveRecord<'_>], names: &RecordsByName<'_>) -> String {
-    let containers: BTreeMap<_, _> = records.iter().map(|it| (it.member, it.origin)).collect();
-    let own_names = containers.iter().take(MAX_LISTED).map(|(member, origin)| {
-        let own = names.iter().filter(|(name, records)| {
-            !name.is_wildcard()
-                && records.iter().all(|it| it.member == *member)
-                && records.iter().any(|it| it.origin == *origin)
-        });
-        let (shortest, _) = own.min_by_key(|(name, _)| name.as_wire().len())?;
-        Some(text(shortest))
-    });
+    let containers: BTreeMap<_, _> = records
+        .iter()
+        .map(|record| (record.member, record.origin))
+        .collect();
+    let own_names = containers
+        .iter()
+        .take(MAX_LISTED)
+        .map(|(member, origin)| shortest_own_name(member, origin, names).map(text));
     if let Some(own_names) = own_names.collect::<Option<Vec<_>>>() {
         let own_names = own_names.join(" or ");
         return format!("To reach a particular one, use its own name, such as {own_names}.");
@@ -105,8 +104,23 @@ fn remedy(shared: &Name, records: &[ActiveRecord<'_>], names: &RecordsByName<'_>
     )
 }
 
-fn hosts(records: &[ActiveRecord<'_>]) -> String {
-    let all: BTreeSet<&str> = records.iter().map(|it| it.member.name()).collect();
+/// Returns the shortest name of a container that leads to no other member.
+fn shortest_own_name<'a>(
+    member: &MemberId,
+    origin: &SourceOrigin,
+    names: &RecordsByName<'a>,
+) -> Option<&'a Name> {
+    names
+        .iter()
+        .filter(|(name, _)| !name.is_wildcard())
+        .filter(|(_, records)| records.iter().all(|record| record.member == member))
+        .filter(|(_, records)| records.iter().any(|record| record.origin == origin))
+        .map(|(name, _)| *name)
+        .min_by_key(|name| name.as_wire().len())
+}
+
+fn describe_hosts(records: &[ActiveRecord<'_>]) -> String {
+    let all: BTreeSet<&str> = records.iter().map(|record| record.member.name()).collect();
     let listed: Vec<&str> = all.iter().copied().take(MAX_LISTED).collect();
     match (all.len() - listed.len(), &listed[..]) {
         (0, [first @ .., last]) if !first.is_empty() => format!("{} and {last}", first.join(", ")),
@@ -121,7 +135,7 @@ fn text(name: &Name) -> String {
 
 #[cfg(test)]
 mod tests {
-    use portolan_replication::{DERIVED_KEY_BIT, MemberId};
+    use portolan_replication::DERIVED_KEY_BIT;
     use portolan_table::RecordRow;
 
     use super::*;

@@ -72,19 +72,15 @@ impl ZoneVersionExchange {
     /// disappears, since that may only be a partition.
     pub(crate) fn choose_serial_series(&self, me: &MemberId, members: &[&MemberId]) {
         let mut own = self.0.own.lock();
-        let number = own
-            .series
-            .take()
-            .filter(|(id, _)| id == me)
-            .map_or_else(|| default_series(me), |(_, number)| number);
-        let is_free = |number: &u64| {
-            members
-                .iter()
-                .filter(|id| default_series(id) == *number)
-                .all(|id| *number == default_series(me) && *id >= me)
+        let preferred = match &own.series {
+            Some((id, series)) if id == me => *series,
+            _ => default_series(me),
         };
-        let free = (number..SERIES_COUNT).chain(0..number).find(is_free);
-        own.series = Some((me.clone(), free.unwrap_or(number)));
+        let chosen = (preferred..SERIES_COUNT)
+            .chain(0..preferred)
+            .find(|series| is_series_free(*series, me, members))
+            .unwrap_or(preferred);
+        own.series = Some((me.clone(), chosen));
     }
 
     /// Subscribes to the zone versions that other members announce, each with the member's name.
@@ -155,6 +151,14 @@ impl LocalZoneVersions {
         });
         versions.collect()
     }
+}
+
+/// Returns whether `me` may use a series. It belongs to the lowest ID that has it as its default.
+fn is_series_free(series: u64, me: &MemberId, members: &[&MemberId]) -> bool {
+    members
+        .iter()
+        .filter(|id| default_series(id) == series)
+        .all(|id| series == default_series(me) && *id >= me)
 }
 
 /// Derives a member's default series of SOA serials from its ID. Every member computes the same

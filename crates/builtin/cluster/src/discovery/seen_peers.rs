@@ -27,6 +27,12 @@ struct PeerDiscoveryTimes {
     answered: Instant,
 }
 
+/// What the rate limits allow in response to a peer's datagram.
+struct DueResponses {
+    should_report: bool,
+    should_answer: bool,
+}
+
 /// The minimum interval between two reports of the same discovered member to the cluster task.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -63,29 +69,33 @@ impl SeenPeers {
             DiscoveryPacketSender::Joyride(name) => DiscoveredPeer::Joyride { name, address },
         };
         let is_member = matches!(peer, DiscoveredPeer::Member { .. });
-        let (should_report, answer) = self.note(address, now)?;
-        if should_report && discovered.try_send(peer).is_err() {
+        let due = self.take_due_responses(address, now)?;
+        if due.should_report && discovered.try_send(peer).is_err() {
             // The channel is full; the peer's next broadcast reports it.
             self.peers.remove(&address);
         }
-        is_member.then_some(answer)
+        is_member.then_some(due.should_answer)
     }
 
     /// Returns whether to report a peer and whether to reply to it, or `None` if too many peers
     /// are remembered.
-    fn note(&mut self, address: SocketAddr, now: Instant) -> Option<(bool, bool)> {
+    fn take_due_responses(&mut self, address: SocketAddr, now: Instant) -> Option<DueResponses> {
         let age = |at: Instant| now.saturating_duration_since(at);
         if let Some(times) = self.peers.get_mut(&address) {
             let should_report = age(times.reported) >= REPORT_INTERVAL;
-            let answer = age(times.answered) >= REPLY_INTERVAL;
+            let should_answer = age(times.answered) >= REPLY_INTERVAL;
             if should_report {
                 times.reported = now;
             }
-            if answer {
+            if should_answer {
                 times.answered = now;
             }
-            return Some((should_report, answer));
+            return Some(DueResponses {
+                should_report,
+                should_answer,
+            });
         }
+
         if self.peers.len() >= MAX_REMEMBERED {
             self.peers
                 .retain(|_, times| age(times.reported) < REPLY_INTERVAL);
@@ -96,7 +106,10 @@ impl SeenPeers {
                 answered: now,
             };
             self.peers.insert(address, times);
-            (true, true)
+            DueResponses {
+                should_report: true,
+                should_answer: true,
+            }
         })
     }
 }

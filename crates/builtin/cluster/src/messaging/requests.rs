@@ -87,7 +87,7 @@ impl MemberRequestRouter {
     /// Starts answering the request of another member.
     pub(super) fn on_request(&self, from: MemberId, number: u64, topic: String, body: &[u8]) {
         let roster = self.roster.load_full();
-        if roster.address_of(&from).is_err() || !self.is_new(&from, number) {
+        if roster.address_of(&from).is_err() || !self.remember_if_new(&from, number) {
             return;
         }
         let Ok(incoming) = Arc::clone(&self.incoming).try_acquire_owned() else {
@@ -133,7 +133,7 @@ impl MemberRequestRouter {
 
     /// Records a request's number, and returns whether it is new. Encryption does not keep a
     /// recorded message from being sent again.
-    fn is_new(&self, from: &MemberId, number: u64) -> bool {
+    fn remember_if_new(&self, from: &MemberId, number: u64) -> bool {
         let mut seen = self.seen.lock();
         let numbers = seen.entry(from.clone()).or_default();
         numbers.insert(number)
@@ -159,7 +159,7 @@ impl MemberTransport for MemberRequestRouter {
     ) -> oneshot::Receiver<MemberReplies> {
         let roster = self.roster.load_full();
         let is_chosen =
-            |id: &&MemberId| only.is_none_or(|ids| ids.iter().any(|it| it == id.as_str()));
+            |id: &&MemberId| only.is_none_or(|ids| ids.iter().any(|chosen| chosen == id.as_str()));
         let all = roster.live.keys().chain(&roster.absent);
         let request = Arc::new(OutgoingMemberRequest {
             recipients: all.filter(is_chosen).cloned().collect(),
