@@ -91,7 +91,7 @@ pub(crate) struct ForwardStanzaAnswer {
     pub(crate) answer: ForwardAnswer,
     /// Whether the `next` or `next_on_nodata` property passes the query on to the following
     /// `forward` directive.
-    pub(crate) next: bool,
+    pub(crate) falls_through: bool,
 }
 
 /// The first attempt of a query that a UDP worker thread sends upstream itself, with the plan for
@@ -156,15 +156,20 @@ impl ForwardStanza {
         if origins.is_empty() {
             return Err(StanzaBuildError::NoUpstreams);
         }
-        let count = targets.len() + origins.iter().filter(|it| it.awaits_look_up()).count();
+        let unresolved = origins
+            .iter()
+            .filter(|origin| origin.awaits_look_up())
+            .count();
+        let count = targets.len() + unresolved;
         if count > MAX_UPSTREAMS {
             return Err(StanzaBuildError::TooManyUpstreams(count));
         }
+
         let zones = zones.into();
         let scope: Vec<Name> = config
             .zones()
             .take(MAX_SCOPE)
-            .flat_map(|from| scope(from, &zones))
+            .flat_map(|from| intersect_with_block(from, &zones))
             .take(MAX_SCOPE)
             .collect();
         let token = context.token.child_token();
@@ -174,9 +179,10 @@ impl ForwardStanza {
             context,
             token.clone(),
         ));
-        let upstreams = upstreams(&targets, &[], &settings);
+        let upstreams = build_upstreams(&targets, &[], &settings);
         let mut withheld_zones = WithheldZones::default();
         withheld_zones.add(&config);
+
         let forward = Arc::new(Self {
             withheld_zones,
             clients: AllowedClients::new(config.allow_from.as_ref(), context.neighbors.clone()),
@@ -295,9 +301,9 @@ impl ForwardStanza {
         deadline: Instant,
         late: Option<impl LateAnswerHandler>,
     ) -> Result<ForwardStanzaAnswer, ForwardError> {
-        let _slot = self.slot()?;
+        let _slot = self.acquire_slot()?;
         let upstreams = self.upstreams_for(&question.qname, question.qtype);
-        let plan = self.plan(&upstreams, question)?;
+        let plan = self.plan_attempts(&upstreams, question)?;
         self.race(question, &upstreams, plan, None, deadline, late)
             .await
     }
@@ -313,8 +319,9 @@ impl ForwardStanza {
         if self.config.max_concurrent > 0 || self.may_fall_through() {
             return None;
         }
+
         let upstreams = self.upstreams_for(&question.qname, question.qtype);
-        let candidates = candidates(&upstreams, question);
+        let candidates = collect_candidates(&upstreams, question);
         let is_good =
             |candidate: &UpstreamCandidate| candidate.condition == UpstreamCondition::Good;
         if !candidates.iter().any(is_good) {
@@ -327,6 +334,7 @@ impl ForwardStanza {
         {
             return None;
         }
+
         // The turn is counted once the query is sent.
         let mut plan = self.plan_for(&candidates, self.turn.load(Ordering::Relaxed));
         let attempt = plan.next()?;
@@ -386,12 +394,15 @@ impl ForwardStanza {
             may_fall_through: self.may_fall_through(),
         };
         let answer = race.run(plan, resumed).await?;
-        let next = self.falls_through(&answer.message);
-        Ok(ForwardStanzaAnswer { answer, next })
+        let falls_through = self.falls_through(&answer.message);
+        Ok(ForwardStanzaAnswer {
+            answer,
+            falls_through,
+        })
     }
 
     /// Counts a query toward `max_concurrent`, or fails if that limit is exceeded.
-    fn slot(&self) -> Result<ConcurrencyGuard<'_>, ForwardError> {
+    fn acquire_slot(&self) -> Result<ConcurrencyGuard<'_>, ForwardError> {
         let slot = ConcurrencyGuard::acquire(&self.concurrent);
         let maximum = self.config.max_concurrent;
         if maximum > 0 && self.concurrent.load(Ordering::Relaxed) > maximum {
@@ -402,12 +413,12 @@ impl ForwardStanza {
     }
 
     /// Plans the attempts of one query.
-    fn plan(
+    fn plan_attempts(
         &self,
         upstreams: &[Arc<Upstream>],
         question: &Question,
     ) -> Result<UpstreamAttemptPlan, ForwardError> {
-        let candidates = candidates(upstreams, question);
+        let candidates = collect_candidates(upstreams, question);
         let plan = self.plan_for(&candidates, self.turn.fetch_add(1, Ordering::Relaxed));
         if plan.all_down() {
             self.context.families.count_all_down();
@@ -434,14 +445,18 @@ impl ForwardStanza {
 
     /// Returns the upstreams in the order in which they would be tried now, without affecting their
     /// state.
-    pub(crate) fn order(&self, question: &Question) -> Vec<UpstreamStatus> {
+    pub(crate) fn upstreams_in_order(&self, question: &Question) -> Vec<UpstreamStatus> {
         let upstreams = self.upstreams_for(&question.qname, question.qtype);
-        let candidates = candidates(&upstreams, question);
+        let candidates = collect_candidates(&upstreams, question);
         let mut plan = self.plan_for(&candidates, self.turn.load(Ordering::Relaxed));
         let mut order = Vec::with_capacity(upstreams.len());
         while let Some(attempt) = plan.next() {
-            plan.settle(attempt.upstream);
-            order.extend(upstreams.get(attempt.upstream).map(|it| it.state()));
+            plan.record_response(attempt.upstream);
+            order.extend(
+                upstreams
+                    .get(attempt.upstream)
+                    .map(|upstream| upstream.state()),
+            );
         }
         order.extend(
             self.unavailable
@@ -476,13 +491,10 @@ impl ForwardStanza {
             return false;
         }
         let rcode = message.rcode();
-        let nodata = || {
-            rcode == Rcode::NOERROR
-                && !message
-                    .records()
-                    .any(|record| record.section == Section::Answer)
-        };
-        self.config.next.contains(&rcode) || self.config.next_on_nodata && nodata()
+        if self.config.next.contains(&rcode) {
+            return true;
+        }
+        self.config.next_on_nodata && is_nodata(message)
     }
 }
 
@@ -509,7 +521,7 @@ impl FirstUpstreamAttempt {
     }
 
     /// Records that the query was sent.
-    pub(crate) fn sent(&self) {
+    pub(crate) fn record_sent(&self) {
         self.stanza.turn.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -520,7 +532,7 @@ impl FirstUpstreamAttempt {
     }
 
     /// Records that the query got its final answer.
-    pub(crate) fn answered(&self) {
+    pub(crate) fn record_answered(&self) {
         self.stanza.hedging.count_query();
     }
 }
@@ -542,8 +554,16 @@ impl Drop for ConcurrencyGuard<'_> {
 /// query to an async task.
 const MAX_INLINE_WAIT: Duration = Duration::from_millis(250);
 
+/// Returns whether a response is NOERROR with an empty answer section.
+fn is_nodata(message: &Message) -> bool {
+    message.rcode() == Rcode::NOERROR
+        && !message
+            .records()
+            .any(|record| record.section == Section::Answer)
+}
+
 /// Collects the condition and round-trip time of each upstream, for planning.
-fn candidates(
+fn collect_candidates(
     upstreams: &[Arc<Upstream>],
     question: &Question,
 ) -> SmallVec<[UpstreamCandidate; 4]> {
@@ -558,7 +578,7 @@ fn candidates(
 }
 
 /// Creates the upstreams for `targets`, reusing those that are already in `known`.
-fn upstreams(
+fn build_upstreams(
     targets: &[UpstreamTarget],
     known: &[Arc<Upstream>],
     settings: &Arc<UpstreamSettings>,
@@ -566,10 +586,12 @@ fn upstreams(
     targets
         .iter()
         .take(MAX_UPSTREAMS)
-        .map(|target| match known.iter().find(|u| u.target() == target) {
-            Some(upstream) => Arc::clone(upstream),
-            None => Upstream::new(target.clone(), settings, &[]),
-        })
+        .map(
+            |target| match known.iter().find(|upstream| upstream.target() == target) {
+                Some(upstream) => Arc::clone(upstream),
+                None => Upstream::new(target.clone(), settings, &[]),
+            },
+        )
         .collect()
 }
 
@@ -579,7 +601,7 @@ const MAX_SCOPE: usize = 64;
 
 /// Returns the intersection of a `forward` directive's zone `from` with the zones of its server
 /// `block`.
-fn scope(from: &Name, block: &[Name]) -> Vec<Name> {
+fn intersect_with_block(from: &Name, block: &[Name]) -> Vec<Name> {
     let inner = block.iter().filter(|zone| zone.is_within(from));
     if block.iter().any(|zone| from.is_within(zone)) || inner.clone().next().is_none() {
         vec![from.clone()]

@@ -13,7 +13,7 @@ use super::in_flight::{InFlightQueries, UpstreamFetchResult};
 use super::loop_timer::LoopCheckTimer;
 use super::loops::{CLIENT_CHECK_DELAY, LoopDetector, QueryOrigin, UPSTREAM_CHECK_DELAY};
 use crate::cache::{CacheEntry, CachedResponseKind, NameForwardingState};
-use crate::stanza::availability::work;
+use crate::stanza::availability::can_resolve;
 use crate::stanza::race::LateAnswerHandler;
 use crate::stanza::table::StanzaTable;
 use crate::{
@@ -136,7 +136,8 @@ impl UpstreamFetcher {
         let mut name = NameForwardingState::default();
         for stanza in self.usable_stanzas(question) {
             name.is_private |= stanza.is_private(&question.qname, question.qtype);
-            name.is_resolvable |= work(&stanza.upstreams_for(&question.qname, question.qtype));
+            name.is_resolvable |=
+                can_resolve(&stanza.upstreams_for(&question.qname, question.qtype));
         }
         name
     }
@@ -319,7 +320,7 @@ impl UpstreamFetcher {
         for stanza in self.usable_stanzas(question) {
             let late = LateAnswerCacher::new(self, question, generation);
             let exchange = stanza.exchange(question, deadline, late).await?;
-            if !exchange.next {
+            if !exchange.falls_through {
                 return Ok(exchange.answer);
             }
             last_answer = Some(exchange.answer);

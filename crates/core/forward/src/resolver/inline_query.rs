@@ -66,7 +66,7 @@ impl InlineUpstreamQuery {
 
     /// Records that the query was sent.
     pub(crate) fn sent(&self, question: &Question) {
-        self.first.sent();
+        self.first.record_sent();
         if let Some(cache) = &self.fetcher.cache {
             cache.count_miss(question);
         }
@@ -88,7 +88,7 @@ impl InlineUpstreamQuery {
         } = self;
         let upstream = first.upstream();
         upstream.on_inline_response(&mut message, elapsed);
-        first.answered();
+        first.record_answered();
         let mut answer = ForwardAnswer::from_upstream(message, Arc::clone(upstream.label()));
         if generation.is_some()
             && let Some(question) = question()

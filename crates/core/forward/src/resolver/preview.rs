@@ -69,7 +69,7 @@ impl Resolver {
         usable.into_iter().rfold(None, |next, (stanza, forward)| {
             Some(ForwardPreview {
                 stanza,
-                upstreams: forward.order(question),
+                upstreams: forward.upstreams_in_order(question),
                 next: next.map(Box::new),
             })
         })

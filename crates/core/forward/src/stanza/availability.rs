@@ -63,7 +63,7 @@ impl ForwardStanza {
 
     /// Returns whether an upstream works, and none denies every name.
     pub fn works(&self) -> bool {
-        work(self.upstreams.load().all())
+        can_resolve(self.upstreams.load().all())
     }
 
     /// Returns whether the upstreams are tested after a failure, which `max_fails 0` turns off.
@@ -83,8 +83,8 @@ impl ForwardStanza {
 }
 
 /// Returns whether one of the upstreams works, and none denies every name.
-pub(crate) fn work(upstreams: &[Arc<Upstream>]) -> bool {
+pub(crate) fn can_resolve(upstreams: &[Arc<Upstream>]) -> bool {
     let conditions = || upstreams.iter().map(|upstream| upstream.condition());
     conditions().any(UpstreamCondition::works)
-        && !conditions().any(|it| it == UpstreamCondition::DeniesAll)
+        && !conditions().any(|condition| condition == UpstreamCondition::DeniesAll)
 }

@@ -75,7 +75,7 @@ impl HedgeBudget {
     }
 
     /// Acquires a permit to continue slow attempts in the background, if one is free.
-    pub(crate) fn background(&self) -> Option<OwnedSemaphorePermit> {
+    pub(crate) fn acquire_background_permit(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.background).try_acquire_owned().ok()
     }
 

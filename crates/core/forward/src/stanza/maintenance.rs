@@ -16,7 +16,7 @@ use super::lookup::BootstrapServers;
 use super::origin::{UpstreamAddressSource, targets};
 use super::resolv_conf::CHECK_INTERVAL;
 use super::upstreams::UpstreamSet;
-use super::{ForwardStanza, monitor, upstreams};
+use super::{ForwardStanza, build_upstreams, monitor};
 use crate::upstream::Upstream;
 use crate::{MAX_UPSTREAMS, special_use};
 
@@ -58,7 +58,10 @@ impl UnstartedForwardStanza {
         block: Vec<Self>,
         previous: &PreviousForwardStanzas,
     ) -> Vec<Arc<ForwardStanza>> {
-        let stanzas: Vec<_> = block.iter().map(|it| Arc::clone(&it.forward)).collect();
+        let stanzas: Vec<_> = block
+            .iter()
+            .map(|unstarted| Arc::clone(&unstarted.forward))
+            .collect();
         let siblings: Arc<[_]> = stanzas.iter().map(Arc::downgrade).collect();
         let mut look_ups = Vec::new();
         for (index, unstarted) in block.into_iter().enumerate() {
@@ -79,14 +82,10 @@ impl UnstartedForwardStanza {
             maintenance.publish(&forward);
             let (done, look_up) = oneshot::channel();
             look_ups.extend(is_waiting.then_some(look_up));
+
             let wakeup = Arc::clone(&forward.settings.monitor_wakeup);
-            // In a long list, the directive that takes the rest is at the end.
-            let has_next = forward.may_fall_through()
-                && stanzas
-                    .iter()
-                    .skip(index + 1)
-                    .rev()
-                    .any(|next| forward.scope.iter().all(|zone| next.config.covers(zone)));
+            let later = stanzas.get(index + 1..).unwrap_or_default();
+            let has_next = has_next_stanza(&forward, later);
             let monitor = monitor::run(
                 Arc::downgrade(&forward),
                 forward.scope.clone(),
@@ -102,6 +101,7 @@ impl UnstartedForwardStanza {
                 .tracker
                 .spawn(token.run_until_cancelled_owned(Box::pin(tasks)));
         }
+
         let wait = if previous.by_scope.is_empty() {
             START_TIMEOUT
         } else {
@@ -137,8 +137,9 @@ impl UpstreamRefreshTask {
                 resolver: resolver.clone(),
                 upstreams: lookup_upstreams(&self.block, name),
             };
-            join_all(self.origins.iter_mut().map(|it| it.check(&servers))).await;
-            let Some(upstreams) = self.forward.upgrade().map(|it| self.publish(&it)) else {
+            join_all(self.origins.iter_mut().map(|origin| origin.check(&servers))).await;
+            let Some(upstreams) = self.forward.upgrade().map(|forward| self.publish(&forward))
+            else {
                 return;
             };
             drop(done.take());
@@ -155,13 +156,13 @@ impl UpstreamRefreshTask {
     /// the upstreams.
     fn publish(&self, forward: &ForwardStanza) -> Arc<Vec<Arc<Upstream>>> {
         let known = Arc::clone(forward.upstreams.load().all());
-        let now = upstreams(&targets(&self.origins), &known, &forward.settings);
-        let mut has_changed = !now
+        let current = build_upstreams(&targets(&self.origins), &known, &forward.settings);
+        let mut has_changed = !current
             .iter()
             .map(Arc::as_ptr)
             .eq(known.iter().map(Arc::as_ptr));
         if has_changed {
-            forward.upstreams.store(Arc::new(UpstreamSet::new(now)));
+            forward.upstreams.store(Arc::new(UpstreamSet::new(current)));
         }
         let unavailable: Vec<_> = self
             .origins
@@ -182,6 +183,16 @@ impl UpstreamRefreshTask {
         }
         Arc::clone(forward.upstreams.load().all())
     }
+}
+
+/// Returns whether `forward` may pass queries on, and one of the `later` stanzas covers all its zones.
+fn has_next_stanza(forward: &ForwardStanza, later: &[Arc<ForwardStanza>]) -> bool {
+    // In a long list, the directive that takes the rest is at the end.
+    forward.may_fall_through()
+        && later
+            .iter()
+            .rev()
+            .any(|next| forward.scope.iter().all(|zone| next.config.covers(zone)))
 }
 
 /// Inherits the resolved addresses, the connections and the refused clients from the stanzas before
@@ -227,7 +238,7 @@ fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<U
         .filter(|stanza| stanza.claims(&qname));
     for stanza in stanzas {
         let is_in_block =
-            stanza.zones.is_empty() || stanza.zones.iter().any(|it| name.is_within(it));
+            stanza.zones.is_empty() || stanza.zones.iter().any(|zone| name.is_within(zone));
         let is_answered_here = stanza.withholds(&qname, Rtype::A).is_some();
         if !is_in_block || is_answered_here {
             break;

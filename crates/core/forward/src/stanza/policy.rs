@@ -126,12 +126,17 @@ impl UpstreamAttemptPlan {
                 .get(index)
                 .map(|candidate| policy.rank(candidate.condition))
         });
+
         let counts_slow = all_down || max_failures.is_some();
-        let max_failures = match max_failures {
+        let mut max_failures = match max_failures {
             None => 2 * count,
             Some(0) => usize::from(ROUNDS) * count,
             Some(bound) => bound,
         };
+        if all_down {
+            max_failures = max_failures.min(count);
+        }
+
         Self {
             starts_with_two: policy == UpstreamSelectionPolicy::Fastest
                 && is_second_much_faster(&order, candidates),
@@ -139,11 +144,7 @@ impl UpstreamAttemptPlan {
             remaining: [ROUNDS; MAX_UPSTREAMS],
             cursor: 0,
             failures: 0,
-            max_failures: if all_down {
-                max_failures.min(count)
-            } else {
-                max_failures
-            },
+            max_failures,
             counts_slow,
             all_down,
         }
@@ -178,7 +179,7 @@ impl UpstreamAttemptPlan {
         self.remaining
             .iter()
             .take(self.order.len())
-            .all(|&left| left < ROUNDS)
+            .all(|&remaining| remaining < ROUNDS)
     }
 
     pub(crate) fn has_next(&self) -> bool {
@@ -187,18 +188,18 @@ impl UpstreamAttemptPlan {
     }
 
     /// Records that the latest attempt has exceeded its hedge delay.
-    pub(crate) fn slow(&mut self) {
+    pub(crate) fn record_slow(&mut self) {
         self.failures += usize::from(self.counts_slow);
     }
 
-    /// Records that an attempt failed. `was_slow` is set if [`Self::slow`] was already called for
-    /// it.
-    pub(crate) fn failed(&mut self, was_slow: bool) {
+    /// Records that an attempt failed. `was_slow` is set if [`Self::record_slow`] was already
+    /// called for it.
+    pub(crate) fn record_failure(&mut self, was_slow: bool) {
         self.failures += usize::from(!(was_slow && self.counts_slow));
     }
 
     /// Records that an upstream has responded and need not be tried again.
-    pub(crate) fn settle(&mut self, upstream: usize) {
+    pub(crate) fn record_response(&mut self, upstream: usize) {
         if let Some(remaining) = self.remaining.get_mut(upstream) {
             *remaining = 0;
         }
@@ -313,7 +314,7 @@ mod tests {
             let mut sent = 0;
             while plan.next().is_some() {
                 sent += 1;
-                plan.slow();
+                plan.record_slow();
             }
             assert_eq!(sent, expected, "{setting:?}");
         }
@@ -326,8 +327,8 @@ mod tests {
             let mut sent = 0;
             while plan.next().is_some() {
                 sent += 1;
-                plan.slow();
-                plan.failed(true);
+                plan.record_slow();
+                plan.record_failure(true);
             }
             assert_eq!(sent, expected, "{setting:?}");
         }
@@ -348,7 +349,7 @@ mod tests {
                     break;
                 }
                 now += HedgeDelay::new(Some(KNOWN), attempt.round, true).longest;
-                plan.slow();
+                plan.record_slow();
             }
         }
         latencies.sort_unstable();
@@ -365,9 +366,9 @@ mod tests {
         assert_eq!(order, [0, 1, 2]);
         let mut plan = self::plan(Sequential, &[Down, Down], 0, None);
         plan.next();
-        plan.slow();
+        plan.record_slow();
         plan.next();
-        plan.slow();
+        plan.record_slow();
         assert_eq!(plan.next(), None, "slow or not");
         assert!(!self::plan(Sequential, &[Down, Suspect], 0, None).all_down());
     }
@@ -376,7 +377,7 @@ mod tests {
     fn an_upstream_that_answered_is_not_tried_again() {
         let mut plan = plan(Sequential, &[Good, Good], 0, None);
         let first = plan.next().unwrap();
-        plan.settle(first.upstream);
+        plan.record_response(first.upstream);
         assert_eq!(all_failing(&mut plan), [1, 1, 1, 1]);
     }
 
@@ -386,7 +387,7 @@ mod tests {
         for expected in 0..4 {
             let attempt = plan.next().unwrap();
             assert_eq!(attempt.upstream, expected);
-            plan.settle(attempt.upstream);
+            plan.record_response(attempt.upstream);
         }
         assert_eq!(plan.next(), None);
     }
@@ -466,7 +467,7 @@ mod tests {
         let mut tried = Vec::new();
         while let Some(attempt) = plan.next() {
             tried.push(attempt.upstream);
-            plan.failed(false);
+            plan.record_failure(false);
         }
         tried
     }

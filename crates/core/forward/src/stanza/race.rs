@@ -19,7 +19,8 @@
 //! Each attempt holds a socket. While descriptors are scarce, a query therefore keeps only its
 //! oldest and its newest attempt, and none continues in the background.
 
-use std::collections::BTreeSet;
+mod background;
+
 use std::future::{pending, poll_fn, ready};
 use std::sync::Arc;
 use std::task::Poll;
@@ -28,13 +29,12 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, OptionFuture};
 use portolan_proto::Message;
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use crate::question::UpstreamProtocol;
-use crate::stanza::availability::work;
+use crate::stanza::availability::can_resolve;
 use crate::stanza::failover::{Failover, is_final};
-use crate::stanza::hedge::{HedgeBudget, LOSS_GRACE};
+use crate::stanza::hedge::HedgeBudget;
 use crate::stanza::hedge_timer::HedgeTimer;
 use crate::stanza::policy::{MAX_SENDS, PlannedUpstreamAttempt, UpstreamAttemptPlan};
 use crate::upstream::Upstream;
@@ -90,8 +90,14 @@ pub(crate) struct HedgedUpstreamQuery<'a, L> {
 #[derive(Default)]
 struct RunningUpstreamAttempts(Vec<BoxFuture<'static, FinishedUpstreamAttempt>>);
 
-/// A finished attempt: its number, the upstream's index and the result.
-type FinishedUpstreamAttempt = (u32, usize, Result<Message, ExchangeError>);
+/// An attempt that has ended with a response or an error.
+struct FinishedUpstreamAttempt {
+    /// The position of the attempt among those of its query, starting at 1.
+    number: u32,
+    /// The index of the upstream in its stanza.
+    upstream_index: usize,
+    result: Result<Message, ExchangeError>,
+}
 
 /// The attempts of one query so far.
 struct QueryAttempts<'a> {
@@ -143,57 +149,39 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         resumed: Option<(PlannedUpstreamAttempt, Box<StartedUdpExchange>)>,
     ) -> Result<ForwardAnswer, ForwardError> {
         self.hedging.count_query();
-        let mut attempts = QueryAttempts {
-            plan,
-            running: RunningUpstreamAttempts::default(),
-            newest: None,
-            exclusive: None,
-            count: 0,
-            hedges: 0,
-            fallback: UpstreamFallbackResult::default(),
-        };
+        let mut attempts = QueryAttempts::new(plan);
         if let Some((attempt, exchange)) = resumed {
             self.start(&mut attempts, attempt, Some(exchange));
         } else if attempts.plan.starts_with_two {
             self.start_next(&mut attempts);
+            // The loop then starts the second attempt without waiting for the first.
             attempts.newest = None;
         }
+
         loop {
             self.start_next(&mut attempts);
-            if attempts.running.0.is_empty() {
+            if attempts.running.is_empty() {
                 break;
             }
-            let wake = attempts
-                .newest
-                .as_ref()
-                .map_or(self.deadline, |newest| newest.timer.due());
-            let limit = attempts
-                .exclusive
-                .map_or(self.deadline, |exclusive| exclusive.until);
-            let wake = wake.min(limit).min(self.deadline);
+
+            let wake = attempts.next_wakeup(self.deadline);
             let exclusive = attempts
                 .exclusive
                 .and_then(|exclusive| self.upstreams.get(exclusive.index));
             let finished = tokio::select! {
                 biased;
                 finished = attempts.running.next() => finished,
-                () = gone(attempts.newest.as_ref(), exclusive) => {
+                () = wait_for_upstream_failure(attempts.newest.as_ref(), exclusive) => {
                     self.move_on(&mut attempts);
                     None
                 }
                 () = tokio::time::sleep_until(wake) => {
                     if wake >= self.deadline {
-                        if attempts.fallback.error.is_none() {
-                            attempts.fallback.error = self.timeout();
-                        }
+                        self.record_timeout(&mut attempts.fallback);
                         self.continue_late(attempts.running);
                         break;
                     }
-                    if wake >= limit {
-                        self.move_on(&mut attempts);
-                    } else {
-                        self.on_timer(&mut attempts);
-                    }
+                    self.on_timer(&mut attempts, wake);
                     None
                 }
             };
@@ -204,8 +192,9 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
                 return Ok(answer);
             }
         }
+
         self.hedging.refund(attempts.hedges);
-        attempts.fallback.end()
+        attempts.fallback.into_result()
     }
 
     /// Starts the next attempt, unless the newest one is not slow yet or none is left.
@@ -236,43 +225,28 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         let Some(upstream) = self.upstreams.get(index) else {
             return;
         };
-        let Some(mut options) = self.send_options(upstream, round, attempts.count > 0) else {
+        let new_socket = attempts.count > 0;
+        let Some(mut options) = self.send_options(upstream, round, new_socket) else {
             return;
         };
-        options.edns = resumed
-            .as_ref()
-            .map_or(options.edns, |exchange| exchange.edns);
-        let at = resumed
-            .as_ref()
-            .map_or_else(Instant::now, |exchange| exchange.started);
+        let started = match &resumed {
+            Some(exchange) => {
+                options.edns = exchange.edns;
+                exchange.started
+            }
+            None => Instant::now(),
+        };
+
         attempts.count += 1;
         let number = attempts.count;
-        let is_repeat = attempts.plan.has_tried_all();
         let condition = upstream.condition();
-        if round == 0
-            && self.config.policy == UpstreamSelectionPolicy::Sequential
-            && index + 1 < self.upstreams.len()
-            && !condition.is_unresponsive()
-        {
-            let until = at + self.config.read_timeout.max(HANDSHAKE_LIMIT);
+        if self.is_preferred_over_backups(attempt) && !condition.is_unresponsive() {
+            let until = started + self.config.read_timeout.max(HANDSHAKE_LIMIT);
             attempts.exclusive = Some(ExclusiveUpstream { index, until });
         }
-        let role = match condition {
-            UpstreamCondition::Stalling if !is_repeat && work(self.upstreams) => {
-                AttemptRole::Alongside
-            }
-            _ if number == 1 => AttemptRole::First,
-            _ => AttemptRole::Later,
-        };
-        // A datagram between attempts over TCP keeps their pace, so that they do not pile up.
-        let pace = match options.transport {
-            Transport::Udp => upstream.transports.transport_for(self.question),
-            Transport::Tcp => Transport::Tcp,
-        };
-        let timer = match attempts.exclusive {
-            Some(_) => HedgeTimer::exclusive(upstream, pace, round, at),
-            None => HedgeTimer::new(upstream, pace, round, is_repeat, at),
-        };
+
+        let role = self.role_of_newest(attempts, condition);
+        let timer = self.hedge_timer(attempts, upstream, options.transport, round, started);
         let is_refused = resumed
             .as_ref()
             .is_some_and(|exchange| exchange.is_refused(upstream.refusals()));
@@ -283,18 +257,67 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
             is_refused,
         });
 
-        if attempts.running.0.len() > 1 && self.context.sockets.are_scarce() {
-            attempts.running.0.truncate(1);
+        if attempts.running.len() > 1 && self.context.sockets.are_scarce() {
+            attempts.running.keep_only_oldest();
         }
         let upstream = Arc::clone(upstream);
         let question = Arc::clone(self.question);
-        let until = self.until(at);
-        attempts.running.0.push(Box::pin(async move {
+        let deadline = self.attempt_deadline(started);
+        attempts.running.push(Box::pin(async move {
             let result = upstream
-                .attempt(&question, role, options, resumed, until)
+                .attempt(&question, role, options, resumed, deadline)
                 .await;
-            (number, index, result)
+            FinishedUpstreamAttempt {
+                number,
+                upstream_index: index,
+                result,
+            }
         }));
+    }
+
+    /// Returns whether this is the first attempt at an upstream that has backups under `policy
+    /// sequential`.
+    fn is_preferred_over_backups(&self, attempt: PlannedUpstreamAttempt) -> bool {
+        attempt.round == 0
+            && self.config.policy == UpstreamSelectionPolicy::Sequential
+            && attempt.upstream + 1 < self.upstreams.len()
+    }
+
+    /// Returns the role of the attempt that was counted last, whose upstream is in `condition`.
+    fn role_of_newest(
+        &self,
+        attempts: &QueryAttempts<'a>,
+        condition: UpstreamCondition,
+    ) -> AttemptRole {
+        let is_repeat = attempts.plan.has_tried_all();
+        match condition {
+            UpstreamCondition::Stalling if !is_repeat && can_resolve(self.upstreams) => {
+                AttemptRole::Alongside
+            }
+            _ if attempts.count == 1 => AttemptRole::First,
+            _ => AttemptRole::Later,
+        }
+    }
+
+    /// Creates the timer that decides when an attempt over `transport` is slow.
+    fn hedge_timer(
+        &self,
+        attempts: &QueryAttempts<'a>,
+        upstream: &Upstream,
+        transport: Transport,
+        round: u32,
+        started: Instant,
+    ) -> HedgeTimer {
+        // A datagram between attempts over TCP keeps their pace, so that they do not pile up.
+        let pace = match transport {
+            Transport::Udp => upstream.transports.transport_for(self.question),
+            Transport::Tcp => Transport::Tcp,
+        };
+        if attempts.exclusive.is_some() {
+            return HedgeTimer::exclusive(upstream, pace, round, started);
+        }
+        let is_repeat = attempts.plan.has_tried_all();
+        HedgeTimer::new(upstream, pace, round, is_repeat, started)
     }
 
     /// Returns how to send an attempt, or `None` to skip it. The last attempt after datagrams uses
@@ -325,7 +348,11 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
     async fn on_finished(
         &self,
         attempts: &mut QueryAttempts<'a>,
-        (number, index, result): FinishedUpstreamAttempt,
+        FinishedUpstreamAttempt {
+            number,
+            upstream_index: index,
+            result,
+        }: FinishedUpstreamAttempt,
     ) -> Option<ForwardAnswer> {
         let upstream = self.upstreams.get(index)?;
         let is_newest = attempts
@@ -335,29 +362,29 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         let is_exclusive = attempts
             .exclusive
             .is_some_and(|exclusive| exclusive.index == index);
+
         match result {
             Ok(message) => {
                 let answer = ForwardAnswer::from_upstream(message, Arc::clone(upstream.label()));
-                attempts.plan.settle(index);
-                if is_final(&self.config.failover, &answer.message)
-                    || attempts.plan.has_next() && !self.fails_over(upstream, &answer.message).await
-                {
+                attempts.plan.record_response(index);
+                if is_final(&self.config.failover, &answer.message) {
+                    return Some(answer);
+                }
+                if attempts.plan.has_next() && !self.fails_over(upstream, &answer.message).await {
                     return Some(answer);
                 }
                 attempts.fallback.response = Some(answer);
             }
             Err(error) => {
-                let may_lack_tcp = error.protocol == UpstreamProtocol::Tcp
-                    && !error.is_timeout()
-                    && upstream.transports.allows_udp();
-                let is_kept = is_exclusive && (error.is_local() || may_lack_tcp);
+                let stays_exclusive = is_exclusive && may_still_answer(upstream, &error);
                 attempts.fallback.error = Some(error);
-                if is_kept {
+                if stays_exclusive {
                     return None;
                 }
-                attempts.plan.failed(!is_newest);
+                attempts.plan.record_failure(!is_newest);
             }
         }
+
         if is_exclusive {
             attempts.exclusive = None;
             attempts.newest = None;
@@ -374,14 +401,22 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         }
     }
 
-    /// Probes the upstream of an attempt that is overdue, or moves on from one that is slow.
-    fn on_timer(&self, attempts: &mut QueryAttempts<'a>) {
+    /// Moves on from an upstream whose time is up or whose attempt is slow, or probes one whose
+    /// response is only overdue. `wake` is the time for which the timer was set.
+    fn on_timer(&self, attempts: &mut QueryAttempts<'a>, wake: Instant) {
+        if attempts
+            .exclusive
+            .is_some_and(|exclusive| wake >= exclusive.until)
+        {
+            return self.move_on(attempts);
+        }
         let Some(newest) = &mut attempts.newest else {
             return;
         };
         if newest.timer.handle_timeout(self.hedging.can_spend()) {
             return self.on_slow(attempts);
         }
+
         newest.upstream.probe_soon();
         // Several silent upstreams in a row must not cost the time of a probe each.
         if let Some(exclusive) = attempts.exclusive {
@@ -407,7 +442,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         if attempts.exclusive.is_some() {
             return;
         }
-        attempts.plan.slow();
+        attempts.plan.record_slow();
         if attempts.plan.has_next() {
             upstream.transports.metrics().hedged();
             self.hedging.spend();
@@ -415,10 +450,11 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         }
     }
 
-    /// Returns the deadline of an attempt that started `at` the given time.
-    fn until(&self, at: Instant) -> ExchangeDeadline {
-        let response = at + self.config.read_timeout;
-        if self.late.is_some() && !self.may_fall_through && response >= self.deadline {
+    /// Returns the deadline of an attempt that began at `started`.
+    fn attempt_deadline(&self, started: Instant) -> ExchangeDeadline {
+        let response = started + self.config.read_timeout;
+        let caches_late_answer = self.late.is_some() && !self.may_fall_through;
+        if caches_late_answer && response >= self.deadline {
             return ExchangeDeadline::fixed(self.deadline + LATE_ANSWER_TIMEOUT);
         }
         ExchangeDeadline {
@@ -427,111 +463,68 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         }
     }
 
-    /// Continues the attempts after the deadline, so that a late answer can be cached.
-    fn continue_late(&self, mut running: RunningUpstreamAttempts) {
-        if self.may_fall_through {
-            return;
-        }
-        let Some(late) = self.late.clone() else {
-            return;
-        };
-        let Some(permit) = self.background() else {
-            return;
-        };
-        let failover = self.config.failover.clone();
-        self.context.spawn(async move {
-            let _permit = permit;
-            let mut is_answered = false;
-            while let Some((_, _, result)) = running.next().await {
-                match result {
-                    Ok(message) if message.is_bogus() => return late.store(message),
-                    Ok(message) if !is_answered && is_final(&failover, &message) => {
-                        is_answered = true;
-                        late.clone().store(message);
-                    }
-                    _ => {}
-                }
-            }
-        });
-    }
-
-    /// Returns a permit to continue attempts in the background, unless none is free or descriptors
-    /// are scarce.
-    fn background(&self) -> Option<OwnedSemaphorePermit> {
-        let permit = self.hedging.background()?;
-        if self.context.sockets.are_scarce() {
-            return None;
-        }
-        Some(permit)
-    }
-
-    /// Builds the timeout error for attempts that are still running at the deadline.
-    fn timeout(&self) -> Option<ExchangeError> {
-        let upstream = self.upstreams.first()?;
-        let transport = upstream.transports.transport_for(self.question);
-        Some(
-            upstream
+    /// Records a timeout for the attempts that are still running at the deadline, unless an earlier
+    /// attempt has left an error.
+    fn record_timeout(&self, fallback: &mut UpstreamFallbackResult) {
+        if fallback.error.is_none()
+            && let Some(upstream) = self.upstreams.first()
+        {
+            let transport = upstream.transports.transport_for(self.question);
+            let error = upstream
                 .target()
-                .read_error(transport, ExchangeErrorKind::Timeout),
-        )
+                .read_error(transport, ExchangeErrorKind::Timeout);
+            fallback.error = Some(error);
+        }
+    }
+}
+
+impl QueryAttempts<'_> {
+    fn new(plan: UpstreamAttemptPlan) -> Self {
+        Self {
+            plan,
+            running: RunningUpstreamAttempts::default(),
+            newest: None,
+            exclusive: None,
+            count: 0,
+            hedges: 0,
+            fallback: UpstreamFallbackResult::default(),
+        }
     }
 
-    /// Continues the slow attempts in the background once the query has an answer. For each that
-    /// gets no usable response, hedging was necessary, so one hedge is refunded to the budget. If
-    /// an upstream stayed silent, checks whether EDNS is the reason. A validator's verdict is cached.
-    fn continue_in_background(&self, mut running: RunningUpstreamAttempts, hedges: usize) {
-        if running.0.is_empty() {
-            // Every upstream that was queried has responded.
-            return;
-        }
-        let hedging = Arc::clone(self.hedging);
-        let Some(permit) = self.background() else {
-            return;
-        };
-        let failover = self.config.failover.clone();
-        let upstreams = self.upstreams.to_vec();
-        let question = Arc::clone(self.question);
-        let late = self.late.clone();
-        self.context.spawn(async move {
-            let _permit = permit;
-            let until = Instant::now() + LOSS_GRACE;
-            let mut lost = running.0.len();
-            let is_answer = |result: &Result<Message, _>| {
-                result.as_ref().is_ok_and(|it| is_final(&failover, it))
-            };
-            let cache_verdict = |result: &Result<Message, _>| {
-                if let (Some(late), Ok(message)) = (&late, result)
-                    && message.is_bogus()
-                {
-                    late.clone().store(message.clone());
-                }
-            };
-            let is_silence = |error: ExchangeError| error.is_timeout();
-            let mut silent = BTreeSet::new();
-            while let Ok(Some((_, index, result))) = timeout_at(until, running.next()).await {
-                cache_verdict(&result);
-                lost -= usize::from(is_answer(&result));
-                silent.extend(result.is_err_and(is_silence).then_some(index));
-            }
-            hedging.refund(lost.min(hedges));
-            while let Some((_, index, result)) = running.next().await {
-                cache_verdict(&result);
-                if is_answer(&result) {
-                    if lost <= hedges {
-                        hedging.spend();
-                    }
-                    lost -= 1;
-                }
-                silent.extend(result.is_err_and(is_silence).then_some(index));
-            }
-            for upstream in silent.into_iter().filter_map(|index| upstreams.get(index)) {
-                upstream.transports.probe_edns(&question).await;
-            }
-        });
+    /// Returns the time at which the query has to act if no attempt finishes, at most `deadline`.
+    fn next_wakeup(&self, deadline: Instant) -> Instant {
+        let timer_due = self
+            .newest
+            .as_ref()
+            .map_or(deadline, |newest| newest.timer.due());
+        let exclusive_until = self.exclusive.map_or(deadline, |exclusive| exclusive.until);
+        timer_due.min(exclusive_until).min(deadline)
+    }
+}
+
+impl FinishedUpstreamAttempt {
+    fn has_timed_out(&self) -> bool {
+        self.result.as_ref().is_err_and(ExchangeError::is_timeout)
     }
 }
 
 impl RunningUpstreamAttempts {
+    fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn push(&mut self, attempt: BoxFuture<'static, FinishedUpstreamAttempt>) {
+        self.0.push(attempt);
+    }
+
+    fn keep_only_oldest(&mut self) {
+        self.0.truncate(1);
+    }
+
     /// Waits for the next attempt to finish. Returns `None` if none is running. Cancel safe.
     async fn next(&mut self) -> Option<FinishedUpstreamAttempt> {
         poll_fn(|cx| {
@@ -556,7 +549,7 @@ impl RunningUpstreamAttempts {
 
 impl UpstreamFallbackResult {
     /// Returns the result of a query whose upstream attempts are used up without a usable answer.
-    fn end(self) -> Result<ForwardAnswer, ForwardError> {
+    fn into_result(self) -> Result<ForwardAnswer, ForwardError> {
         if let Some(answer) = self.response {
             return Ok(answer);
         }
@@ -568,9 +561,21 @@ impl UpstreamFallbackResult {
     }
 }
 
+/// Returns whether another attempt at the upstream may succeed despite `error`, because the fault
+/// lies with this host, or the upstream may merely lack TCP.
+fn may_still_answer(upstream: &Upstream, error: &ExchangeError) -> bool {
+    let may_lack_tcp = error.protocol == UpstreamProtocol::Tcp
+        && !error.is_timeout()
+        && upstream.transports.allows_udp();
+    error.is_local() || may_lack_tcp
+}
+
 /// Completes when the exclusive upstream fails a probe, or when the newest one refuses any datagram
 /// (ICMP). That shows that its process has exited, which a query that it had accepted would never reveal.
-async fn gone(newest: Option<&NewestUpstreamAttempt<'_>>, exclusive: Option<&Arc<Upstream>>) {
+async fn wait_for_upstream_failure(
+    newest: Option<&NewestUpstreamAttempt<'_>>,
+    exclusive: Option<&Arc<Upstream>>,
+) {
     let unreachable = newest.map(|newest| newest.upstream.unreachable.notified());
     let probe_failure = exclusive.map(|upstream| upstream.probe_failure.notified());
     tokio::select! {
