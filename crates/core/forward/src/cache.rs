@@ -80,7 +80,7 @@ pub(crate) enum CacheLookup {
         refresh: Option<Arc<CacheEntry>>,
     },
     /// There is an expired entry, to be served only if the upstreams fail
-    /// ([`ResponseCache::stale`]).
+    /// ([`ResponseCache::find_stale`]).
     Verify,
 }
 
@@ -165,11 +165,11 @@ impl ResponseCache {
 
 /// # Lookup
 impl ResponseCache {
-    /// Looks up the answer to a question. `name` is called only if that has expired.
+    /// Looks up the answer to a question. `forwarding` is called only if that has expired.
     pub(crate) fn lookup(
         &self,
         question: &Question,
-        name: impl FnOnce() -> NameForwardingState,
+        forwarding: impl FnOnce() -> NameForwardingState,
         now: Instant,
     ) -> CacheLookup {
         if !self.covers(&question.qname) {
@@ -179,8 +179,8 @@ impl ResponseCache {
             return CacheLookup::Miss;
         };
         match (found.remaining, &self.config.serve_stale) {
-            (Some(remaining), _) => self.fresh(found.entry, remaining, now),
-            (None, Some(stale)) => self.expired(found, stale, name(), now),
+            (Some(remaining), _) => self.serve_fresh(found.entry, remaining, now),
+            (None, Some(stale)) => self.serve_expired(found, stale, forwarding(), now),
             (None, None) => CacheLookup::Miss,
         }
     }
@@ -195,7 +195,7 @@ impl ResponseCache {
     }
 
     /// Returns the expired entry that can answer `question` if the upstreams fail.
-    pub(crate) fn stale(&self, question: &Question, now: Instant) -> Option<Arc<CacheEntry>> {
+    pub(crate) fn find_stale(&self, question: &Question, now: Instant) -> Option<Arc<CacheEntry>> {
         if !self.covers(&question.qname) {
             return None;
         }
@@ -205,7 +205,7 @@ impl ResponseCache {
     }
 
     /// Returns whether a response to `question` replaces `entry`.
-    pub(crate) fn refreshes(
+    pub(crate) fn replaces_entry(
         &self,
         entry: &CacheEntry,
         question: &Question,
@@ -274,29 +274,31 @@ impl ResponseCache {
         now: Instant,
     ) -> Option<UsableCacheEntry> {
         let key = CacheKey::new(question);
-        let usable = |store: &CacheStore| {
+        let find_in = |store: &CacheStore| {
             let entry = get(store, &key)?;
             let remaining = entry.remaining(now);
-            let usable = remaining.is_some() || self.may_serve_stale(&entry, now);
-            usable.then_some(UsableCacheEntry {
+            let is_usable = remaining.is_some() || self.may_serve_stale(&entry, now);
+            is_usable.then_some(UsableCacheEntry {
                 entry,
                 remaining,
                 is_outdated: false,
             })
         };
-        let success = usable(&self.success);
+
+        let success = find_in(&self.success);
         // For most queries, one lookup is enough.
-        if success.as_ref().is_some_and(|it| it.remaining.is_some()) {
+        if success.as_ref().is_some_and(UsableCacheEntry::is_fresh) {
             return success;
         }
-        let denial = usable(&self.denial);
+
+        let denial = find_in(&self.denial);
         let is_denied = denial
             .as_ref()
-            .is_some_and(|it| it.entry.kind() == CachedResponseKind::Denial);
+            .is_some_and(|denial| denial.entry.kind() == CachedResponseKind::Denial);
         match success {
             Some(success) if !is_denied => Some(success),
             Some(success) if self.prefers_positive() => Some(UsableCacheEntry {
-                is_outdated: denial.is_some_and(|it| it.remaining.is_some()),
+                is_outdated: denial.is_some_and(|denial| denial.is_fresh()),
                 ..success
             }),
             _ => denial,
@@ -323,13 +325,15 @@ impl ResponseCache {
 
     /// Answers from an unexpired entry, and starts a prefetch if the entry is popular and about to
     /// expire.
-    fn fresh(&self, entry: Arc<CacheEntry>, remaining: u32, now: Instant) -> CacheLookup {
+    fn serve_fresh(&self, entry: Arc<CacheEntry>, remaining: u32, now: Instant) -> CacheLookup {
         self.metrics.requests.inc();
         self.store_for(entry.kind()).metrics().hits.inc();
-        let refresh = self.config.prefetch.as_ref().is_some_and(|prefetch| {
+
+        let is_prefetch_due = self.config.prefetch.as_ref().is_some_and(|prefetch| {
             entry.kind() != CachedResponseKind::Failure
                 && entry.wants_prefetch(prefetch, remaining, now)
-        }) && entry.begin_refresh(now);
+        });
+        let refresh = is_prefetch_due && entry.begin_refresh(now);
         if refresh {
             self.metrics.prefetches.inc();
         }
@@ -355,24 +359,26 @@ impl ResponseCache {
 
     /// Answers from an expired entry, or returns `Verify` if the upstreams have to be queried
     /// first.
-    fn expired(
+    fn serve_expired(
         &self,
         found: UsableCacheEntry,
         stale: &ServeStaleConfig,
-        name: NameForwardingState,
+        forwarding: NameForwardingState,
         now: Instant,
     ) -> CacheLookup {
-        if found.must_verify_now(stale, name, now) {
+        if found.must_verify_now(stale, forwarding, now) {
             return CacheLookup::Verify;
         }
-        let verify = found.needs_verification(stale, name, now);
-        let hit = self.expired_hit(&found.entry, found.expects_refresh(name, now));
+
+        let needs_verification = found.needs_verification(stale, forwarding, now);
+        let hit = self.expired_hit(&found.entry, found.expects_refresh(forwarding, now));
         let UsableCacheEntry {
             entry, is_outdated, ..
         } = found;
         self.metrics.requests.inc();
         self.count_stale(&entry);
-        let refresh = !verify && !is_outdated && entry.begin_refresh(now);
+
+        let refresh = !needs_verification && !is_outdated && entry.begin_refresh(now);
         CacheLookup::Hit {
             hit,
             refresh: refresh.then_some(entry),
@@ -416,11 +422,8 @@ impl ResponseCache {
         if !ttl.is_zero() {
             self.bound_ttls(kind, message);
         }
-        self.insert(
-            question,
-            CacheEntry::new(message.clone(), kind, ttl, now),
-            now,
-        );
+        let entry = CacheEntry::new(message.clone(), kind, ttl, now);
+        self.insert(question, entry, now);
         Some(kind)
     }
 
@@ -450,11 +453,8 @@ impl ResponseCache {
             return;
         }
         if let Some(message) = failure_message(question) {
-            self.insert(
-                question,
-                CacheEntry::new(message, CachedResponseKind::Failure, ttl, now),
-                now,
-            );
+            let entry = CacheEntry::new(message, CachedResponseKind::Failure, ttl, now);
+            self.insert(question, entry, now);
         }
     }
 
@@ -507,15 +507,15 @@ impl ResponseCache {
         message: &Message,
         epoch: u32,
     ) -> Option<(CachedResponseKind, Duration)> {
-        let kind = lifetime::kind(message, question, epoch)?;
+        let kind = lifetime::classify(message, question, epoch)?;
         if self.is_disabled(kind, &question.qname) {
             return None;
         }
-        let Some(limits) = self.limits(kind) else {
+        let Some(limits) = self.ttl_limits(kind) else {
             let servfail = self.config.servfail;
             return (!servfail.is_zero()).then_some((kind, servfail));
         };
-        let ttl = lifetime::ttl(kind, message);
+        let ttl = lifetime::lowest_ttl(kind, message);
         // RFC 1035 §3.2.1: TTL 0 is for the transaction in progress only.
         if ttl == 0 {
             return None;
@@ -524,15 +524,15 @@ impl ResponseCache {
         // data, and without the proofs. The next client should get a new answer, unless the
         // upstream has stopped responding.
         if is_unverified(question, message) {
-            let is_of_use = self.config.serve_stale.is_some();
-            return is_of_use.then_some((kind, Duration::ZERO));
+            let serves_stale = self.config.serve_stale.is_some();
+            return serves_stale.then_some((kind, Duration::ZERO));
         }
         Some((kind, Duration::from_secs(limits.bound(ttl).into())))
     }
 
     /// Clamps the TTLs of a cached response to the configured limits.
     fn bound_ttls(&self, kind: CachedResponseKind, message: &mut Message) {
-        let Some(limits) = self.limits(kind) else {
+        let Some(limits) = self.ttl_limits(kind) else {
             return;
         };
         // RFC 2308 §5: a denial does not outlive the MINIMUM field of its SOA.
@@ -545,7 +545,7 @@ impl ResponseCache {
     }
 
     /// Returns the TTL limits for a kind of response, or `None` for failures.
-    fn limits(&self, kind: CachedResponseKind) -> Option<&CacheStoreConfig> {
+    fn ttl_limits(&self, kind: CachedResponseKind) -> Option<&CacheStoreConfig> {
         match kind {
             CachedResponseKind::Success => Some(&self.config.success),
             CachedResponseKind::Denial => Some(&self.config.denial),
@@ -555,19 +555,24 @@ impl ResponseCache {
 }
 
 impl UsableCacheEntry {
+    #[inline]
+    fn is_fresh(&self) -> bool {
+        self.remaining.is_some()
+    }
+
     /// Returns whether this expired entry is refreshed while a client waits, rather than in the
     /// background.
     fn needs_verification(
         &self,
         stale: &ServeStaleConfig,
-        name: NameForwardingState,
+        forwarding: NameForwardingState,
         now: Instant,
     ) -> bool {
         let entry = &self.entry;
         let is_immediate = match stale.immediate_addresses {
             Some(limit) => {
                 entry.time_since_expiry(now) < limit
-                    && !name.is_private
+                    && !forwarding.is_private
                     && lifetime::describes_public_host(entry.kind(), entry.message())
             }
             None => stale.mode == ServeStaleMode::Immediate,
@@ -580,21 +585,21 @@ impl UsableCacheEntry {
     fn must_verify_now(
         &self,
         stale: &ServeStaleConfig,
-        name: NameForwardingState,
+        forwarding: NameForwardingState,
         now: Instant,
     ) -> bool {
         // RFC 8767 §5: after a failure, no other attempt for a while.
-        self.needs_verification(stale, name, now)
+        self.needs_verification(stale, forwarding, now)
             && !self.is_outdated
             && self.entry.may_refresh(now)
     }
 
     /// Returns whether a new answer is about to replace this one, even if an earlier refresh failed.
-    fn expects_refresh(&self, name: NameForwardingState, now: Instant) -> bool {
-        name.is_resolvable
-            && !self.is_outdated
-            && self.entry.may_refresh(now)
-            && !self.entry.has_just_failed(now)
+    fn expects_refresh(&self, forwarding: NameForwardingState, now: Instant) -> bool {
+        if !forwarding.is_resolvable || self.is_outdated {
+            return false;
+        }
+        self.entry.may_refresh(now) && !self.entry.has_just_failed(now)
     }
 }
 

@@ -17,6 +17,7 @@ pub(crate) use inline_query::{InlineUpstreamQuery, UpstreamDatagramKind};
 use portolan_proto::{Qname, Rtype};
 use portolan_runtime::clock;
 pub use preview::ForwardPreview;
+use tokio::task::JoinHandle;
 
 use crate::cache::{CacheEntry, CacheLookup};
 use crate::question::MAX_STANZA_LIMIT;
@@ -113,18 +114,18 @@ impl Resolver {
     /// that `client` may use. The query is then not passed on to another one, and gets no cached
     /// answer that came from one.
     pub fn admit(&self, question: &mut Question, client: IpAddr) -> bool {
-        let mut allowed = 0;
+        let mut allowed_count = 0;
         let is_unrestricted = self
             .fetcher
             .stanzas
             .reachable(&question.qname, question.qtype)
             .all(|stanza| {
                 let is_allowed = stanza.allows(client);
-                allowed = MAX_STANZA_LIMIT.min(allowed + u8::from(is_allowed));
+                allowed_count = MAX_STANZA_LIMIT.min(allowed_count + u8::from(is_allowed));
                 is_allowed
             });
-        question.stanza_limit = (!is_unrestricted).then_some(allowed);
-        allowed > 0
+        question.stanza_limit = (!is_unrestricted).then_some(allowed_count);
+        allowed_count > 0
     }
 
     /// Answers immediately from the cache or for a special-use name, or returns `None`. Starts a
@@ -175,28 +176,22 @@ impl Resolver {
         if let Some(answer) = self.fetcher.special_use_answer(question) {
             return Ok(answer);
         }
+
         let Some(cache) = &self.fetcher.cache else {
             return self.fetcher.fetch(question, Some(origin)).await;
         };
         cache.count_miss(question);
-        let Some(entry) = cache.stale(question, clock::now()) else {
+        let Some(entry) = cache.find_stale(question, clock::now()) else {
             return self.fetcher.fetch(question, Some(origin)).await;
         };
+
         // The attempt continues after the timeout, so that its answer is cached for the next
         // client.
-        let fetcher = Arc::clone(&self.fetcher);
-        let shared_question = Arc::clone(question);
-        let stale_entry = Arc::clone(&entry);
-        let attempt = self.fetcher.context.tracker.spawn(async move {
-            let result = fetcher.fetch(&shared_question, Some(origin)).await;
-            let is_better = fetcher.refreshes(&stale_entry, &shared_question, &result);
-            stale_entry.end_refresh(is_better, clock::now(), fetcher.recheck());
-            if is_better { result.ok() } else { None }
-        });
+        let attempt = self.spawn_verification(question, origin, &entry);
         match tokio::time::timeout(self.fetcher.verify_timeout(question), attempt).await {
             Ok(Ok(Some(answer))) => return Ok(answer),
             Ok(_) => {}
-            Err(_) => entry.postpone_refresh(clock::now(), self.fetcher.recheck()),
+            Err(_) => entry.postpone_refresh(clock::now(), self.fetcher.recheck_delay()),
         }
         Ok(cache.stale_answer(&entry))
     }
@@ -224,7 +219,26 @@ impl Resolver {
             fetcher: Arc::clone(fetcher),
             guard,
             first,
-            generation: fetcher.generation(),
+            generation: fetcher.cache_generation(),
+        })
+    }
+
+    /// Starts a task that asks the upstreams whether an expired entry still holds. It yields their
+    /// answer if that replaces the entry.
+    fn spawn_verification(
+        &self,
+        question: &Arc<Question>,
+        origin: QueryOrigin,
+        entry: &Arc<CacheEntry>,
+    ) -> JoinHandle<Option<ForwardAnswer>> {
+        let fetcher = Arc::clone(&self.fetcher);
+        let question = Arc::clone(question);
+        let entry = Arc::clone(entry);
+        self.fetcher.context.tracker.spawn(async move {
+            let result = fetcher.fetch(&question, Some(origin)).await;
+            let is_replaced = fetcher.replaces_entry(&entry, &question, &result);
+            entry.end_refresh(is_replaced, clock::now(), fetcher.recheck_delay());
+            if is_replaced { result.ok() } else { None }
         })
     }
 
@@ -233,7 +247,7 @@ impl Resolver {
         let fetcher = Arc::clone(&self.fetcher);
         let guard = CacheRefreshGuard {
             entry,
-            recheck: fetcher.recheck(),
+            recheck: fetcher.recheck_delay(),
             success: true,
         };
         self.fetcher.context.spawn(async move {

@@ -79,13 +79,13 @@ impl CacheEntry {
 
     /// Returns the entry's full lifetime, in seconds.
     pub(crate) fn ttl(&self) -> u32 {
-        seconds(self.lifetime)
+        seconds_rounded_up(self.lifetime)
     }
 
     /// Returns the seconds until the entry expires, rounded up, or `None` if it has expired.
     pub(crate) fn remaining(&self, now: Instant) -> Option<u32> {
-        let left = self.lifetime.checked_sub(self.since_stored(now))?;
-        (!left.is_zero()).then(|| seconds(left))
+        let remaining = self.lifetime.checked_sub(self.since_stored(now))?;
+        (!remaining.is_zero()).then(|| seconds_rounded_up(remaining))
     }
 
     /// Returns the time since the entry expired.
@@ -213,7 +213,7 @@ const STALE_TTL: u32 = 30;
 const REFRESHING_TTL: u32 = 1;
 
 /// Converts a duration to whole seconds, rounding up.
-fn seconds(duration: Duration) -> u32 {
+fn seconds_rounded_up(duration: Duration) -> u32 {
     let begun = u64::from(duration.subsec_nanos() > 0);
     u32::try_from(duration.as_secs().saturating_add(begun)).unwrap_or(u32::MAX)
 }

@@ -26,20 +26,20 @@ pub(crate) fn is_answer_to(message: &Message, question: &Question) -> bool {
 
 /// Classifies a response, or returns `None` if it must not be cached. `epoch` is the time in
 /// seconds since 1970.
-pub(crate) fn kind(
+pub(crate) fn classify(
     message: &Message,
     question: &Question,
     epoch: u32,
 ) -> Option<CachedResponseKind> {
     // RFC 2181 §9: truncated responses must not be cached.
-    if message.flags().has(Flags::TRUNCATED) || is_transfer(question.qtype) {
+    if message.flags().has(Flags::TRUNCATED) || is_meta_type(question.qtype) {
         return None;
     }
     match message.rcode() {
         Rcode::SERVFAIL | Rcode::NOTIMP => Some(CachedResponseKind::Failure),
         // RFC 2308 §5: a negative answer without SOA is not cached.
         Rcode::NXDOMAIN => has_soa(message).then_some(CachedResponseKind::Denial),
-        Rcode::NOERROR if answers(message, question) => {
+        Rcode::NOERROR if has_queried_records(message, question) => {
             let expired = question.dnssec_ok && has_expired_signature(message, epoch);
             (!expired).then_some(CachedResponseKind::Success)
         }
@@ -56,7 +56,7 @@ pub(super) fn is_refresh(message: &Message) -> bool {
 
 /// Returns whether a response replaces a positive entry even with `prefer_positive`.
 pub(super) fn replaces_positive(message: &Message, question: &Question) -> bool {
-    message.is_bogus() || answers(message, question)
+    message.is_bogus() || has_queried_records(message, question)
 }
 
 /// Returns whether a response tells how to reach a public host, which is rarely wrong just after it
@@ -71,14 +71,14 @@ pub(super) fn describes_public_host(kind: CachedResponseKind, message: &Message)
     // A router answers for its leases with authority, whatever their addresses are.
     is_about_addresses
         && !message.flags().has(Flags::AUTHORITATIVE)
-        && !section(message, Section::Answer)
+        && !records_in(message, Section::Answer)
             .filter_map(|record| address(&record))
             .any(is_private)
 }
 
 /// Returns the lowest TTL in a response. For a negative response it is capped at the SOA's MINIMUM
 /// field (RFC 2308 §5).
-pub(crate) fn ttl(kind: CachedResponseKind, message: &Message) -> u32 {
+pub(crate) fn lowest_ttl(kind: CachedResponseKind, message: &Message) -> u32 {
     let least = message
         .records()
         .map(|record| record.ttl)
@@ -94,11 +94,11 @@ pub(crate) fn ttl(kind: CachedResponseKind, message: &Message) -> u32 {
 
 /// Returns the MINIMUM field of the response's SOA record, which limits negative caching.
 pub(crate) fn negative_ttl(message: &Message) -> Option<u32> {
-    soa(message)?.soa_minimum()
+    find_soa(message)?.soa_minimum()
 }
 
 /// Returns whether `qtype` is a zone transfer or a meta type.
-fn is_transfer(qtype: Rtype) -> bool {
+fn is_meta_type(qtype: Rtype) -> bool {
     matches!(
         qtype,
         Rtype::AXFR | Rtype::IXFR | Rtype::TSIG | Rtype::TKEY | Rtype::OPT
@@ -107,8 +107,8 @@ fn is_transfer(qtype: Rtype) -> bool {
 
 /// Returns whether the answer section has records of the queried type at the end of the CNAME chain
 /// from the query name.
-pub(super) fn answers(message: &Message, question: &Question) -> bool {
-    let records = || section(message, Section::Answer);
+pub(super) fn has_queried_records(message: &Message, question: &Question) -> bool {
+    let records = || records_in(message, Section::Answer);
     let is_wanted = |rtype| question.qtype == Rtype::ANY || rtype == question.qtype;
     let mut name = question.qname.to_name();
     for _ in 0..MAX_CHAIN {
@@ -130,14 +130,14 @@ pub(super) fn answers(message: &Message, question: &Question) -> bool {
 }
 
 fn has_soa(message: &Message) -> bool {
-    soa(message).is_some()
+    find_soa(message).is_some()
 }
 
-fn soa(message: &Message) -> Option<Record<'_>> {
-    section(message, Section::Authority).find(|record| record.rtype == Rtype::SOA)
+fn find_soa(message: &Message) -> Option<Record<'_>> {
+    records_in(message, Section::Authority).find(|record| record.rtype == Rtype::SOA)
 }
 
-fn section(message: &Message, section: Section) -> impl Iterator<Item = Record<'_>> {
+fn records_in(message: &Message, section: Section) -> impl Iterator<Item = Record<'_>> {
     message
         .records()
         .filter(move |record| record.section == section)
@@ -146,11 +146,11 @@ fn section(message: &Message, section: Section) -> impl Iterator<Item = Record<'
 /// Returns whether a signature in the answer section has expired (RFC 4034 §3.1.5: serial number
 /// arithmetic).
 fn has_expired_signature(message: &Message, epoch: u32) -> bool {
-    section(message, Section::Answer)
+    records_in(message, Section::Answer)
         .filter(|record| record.rtype == Rtype::RRSIG)
         .filter_map(|record| record.rdata().get(8..12)?.first_chunk::<4>().copied())
         .any(|expiration| {
-            let left = u32::from_be_bytes(expiration).wrapping_sub(epoch);
-            left == 0 || left > 0x8000_0000
+            let remaining = u32::from_be_bytes(expiration).wrapping_sub(epoch);
+            remaining == 0 || remaining > 0x8000_0000
         })
 }

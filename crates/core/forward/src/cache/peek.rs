@@ -26,7 +26,7 @@ impl ResponseCache {
     pub(crate) fn peek(
         &self,
         question: &Question,
-        name: NameForwardingState,
+        forwarding: NameForwardingState,
         now: Instant,
     ) -> Option<PeekedCacheAnswer> {
         if !self.covers(&question.qname) {
@@ -46,8 +46,8 @@ impl ResponseCache {
                     self.fresh_hit(Arc::clone(&entry), remaining),
                 ))
             }
-            (None, Some(stale)) if !found.must_verify_now(stale, name, now) => {
-                let hit = self.expired_hit(&found.entry, found.expects_refresh(name, now));
+            (None, Some(stale)) if !found.must_verify_now(stale, forwarding, now) => {
+                let hit = self.expired_hit(&found.entry, found.expects_refresh(forwarding, now));
                 Some(peeked(&found.entry, hit))
             }
             (None, _) => None,

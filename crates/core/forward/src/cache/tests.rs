@@ -153,7 +153,7 @@ fn an_unvalidated_answer_to_cd_is_served_stale_during_an_outage() {
             matches!(lookup, CacheLookup::Verify),
             "{mode:?}: {lookup:?}"
         );
-        let entry = cache.0.stale(&disabled, cache.at(1.0)).unwrap();
+        let entry = cache.0.find_stale(&disabled, cache.at(1.0)).unwrap();
         let answer = cache.0.stale_answer(&entry);
         assert_eq!(answer.ede, Some(ExtendedDnsError::STALE_ANSWER));
         assert_eq!(answer.message.records().count(), 1);
@@ -594,7 +594,7 @@ fn verify_mode_queries_upstream_first_except_right_after_a_failure() {
     let question = question("a.example");
     cache.store(&question, reply(&question).a([192, 0, 2, 1], 60), 0.0);
     assert!(matches!(cache.lookup(&question, 61.0), CacheLookup::Verify));
-    let entry = cache.0.stale(&question, cache.at(61.0)).unwrap();
+    let entry = cache.0.find_stale(&question, cache.at(61.0)).unwrap();
     entry.end_refresh(false, cache.at(62.0), Duration::from_secs(5));
     assert!(matches!(
         cache.lookup(&question, 63.0),

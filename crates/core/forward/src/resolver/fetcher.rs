@@ -106,25 +106,24 @@ impl UpstreamFetcher {
         if let Err(failure) = &result {
             tracing::debug!(plugin = "cache", %failure, "refresh failed");
         }
-        self.refreshes(entry, &question, &result)
+        self.replaces_entry(entry, &question, &result)
     }
 
     /// Returns whether the result of an upstream query replaces `entry`.
-    pub(super) fn refreshes(
+    pub(super) fn replaces_entry(
         &self,
         entry: &CacheEntry,
         question: &Question,
         result: &UpstreamFetchResult,
     ) -> bool {
-        let cache = self.cache.as_ref();
-        let answer = result.as_ref().ok();
-        cache
-            .zip(answer)
-            .is_some_and(|(cache, answer)| cache.refreshes(entry, question, &answer.message))
+        match (&self.cache, result) {
+            (Some(cache), Ok(answer)) => cache.replaces_entry(entry, question, &answer.message),
+            _ => false,
+        }
     }
 
     /// Returns the delay between a failed refresh and the next attempt.
-    pub(super) fn recheck(&self) -> Duration {
+    pub(super) fn recheck_delay(&self) -> Duration {
         self.cache
             .as_ref()
             .and_then(|cache| cache.config().serve_stale.as_ref())
@@ -133,13 +132,13 @@ impl UpstreamFetcher {
 
     /// Returns what the stanzas that may be asked `question` know about its name.
     pub(super) fn forwarding_state(&self, question: &Question) -> NameForwardingState {
-        let mut name = NameForwardingState::default();
+        let mut state = NameForwardingState::default();
         for stanza in self.usable_stanzas(question) {
-            name.is_private |= stanza.is_private(&question.qname, question.qtype);
-            name.is_resolvable |=
+            state.is_private |= stanza.is_private(&question.qname, question.qtype);
+            state.is_resolvable |=
                 can_resolve(&stanza.upstreams_for(&question.qname, question.qtype));
         }
-        name
+        state
     }
 
     /// Returns the time to wait for upstreams before a stale answer is served.
@@ -169,10 +168,10 @@ impl UpstreamFetcher {
         let fetcher = Arc::clone(self);
         let shared_question = Arc::clone(question);
         let start = |timer: Arc<LoopCheckTimer>| async move {
-            let generation = fetcher.generation();
-            let answered = pin!(fetcher.query_stanzas(&shared_question, generation));
+            let generation = fetcher.cache_generation();
+            let query = pin!(fetcher.query_stanzas(&shared_question, generation));
             fetcher
-                .await_and_cache(&shared_question, &timer, generation, answered)
+                .await_and_cache(&shared_question, &timer, generation, query)
                 .await
         };
         let loop_check_delay = || self.loop_check_delay(question, origin);
@@ -198,14 +197,16 @@ impl UpstreamFetcher {
         }
     }
 
-    pub(super) fn generation(&self) -> Option<u64> {
+    /// Returns the cache's flush generation, or `None` without a cache.
+    pub(super) fn cache_generation(&self) -> Option<u64> {
         self.cache.as_ref().map(|cache| cache.generation())
     }
 
     /// Returns whether there is a stale answer to fall back on.
     pub(super) fn has_stale(&self, question: &Question) -> bool {
         self.cache.as_ref().is_some_and(|cache| {
-            cache.config().serve_stale.is_some() && cache.stale(question, clock::now()).is_some()
+            cache.config().serve_stale.is_some()
+                && cache.find_stale(question, clock::now()).is_some()
         })
     }
 
@@ -266,7 +267,7 @@ impl UpstreamFetcher {
         &self,
         question: &Question,
         generation: Option<u64>,
-        keep: impl FnOnce(&ResponseCache),
+        change: impl FnOnce(&ResponseCache),
     ) {
         let Some(cache) = &self.cache else {
             return;
@@ -275,7 +276,7 @@ impl UpstreamFetcher {
         if generation != Some(cache.generation()) {
             return;
         }
-        keep(cache);
+        change(cache);
         // A flush may have happened just before the entry was inserted.
         if generation != Some(cache.generation()) {
             cache.remove(question);
@@ -283,7 +284,7 @@ impl UpstreamFetcher {
     }
 
     /// Acquires a permit to wait for upstreams, or fails if the process-wide limit is reached.
-    pub(super) fn permit(&self) -> Result<SemaphorePermit<'_>, ForwardError> {
+    pub(super) fn acquire_permit(&self) -> Result<SemaphorePermit<'_>, ForwardError> {
         self.context.in_flight.try_acquire().map_err(|_| {
             self.context.families.rejected();
             ForwardError::overload(self.context.max_in_flight)
@@ -293,16 +294,23 @@ impl UpstreamFetcher {
     /// Completes if the query is found to be in a forwarding loop, and never otherwise.
     async fn detect_loop(&self, question: &Question, timer: &LoopCheckTimer) {
         timer.wait().await;
-        let first = self.usable_stanzas(question).next();
-        // Boxed, because the future is large and few queries get this far.
-        if let Ok(_permit) = self.context.loop_checks.try_acquire()
-            && let Some(stanza) = first
-            && let upstreams = stanza.upstreams_for(&question.qname, question.qtype)
-            && Box::pin(self.loops.detect(&upstreams, question)).await
-        {
-            return;
+        if !self.check_for_loop(question).await {
+            std::future::pending::<()>().await;
         }
-        std::future::pending::<()>().await;
+    }
+
+    /// Returns whether the upstreams for `question` send queries back to this server. Returns
+    /// `false` without asking them if too many such checks are running.
+    async fn check_for_loop(&self, question: &Question) -> bool {
+        let Some(stanza) = self.usable_stanzas(question).next() else {
+            return false;
+        };
+        let Ok(_permit) = self.context.loop_checks.try_acquire() else {
+            return false;
+        };
+        let upstreams = stanza.upstreams_for(&question.qname, question.qtype);
+        // Boxed, because the future is large and few queries get this far.
+        Box::pin(self.loops.detect(&upstreams, question)).await
     }
 
     /// Queries the upstreams of the first `forward` directive that matches the name, and then of
@@ -313,7 +321,7 @@ impl UpstreamFetcher {
         question: &Arc<Question>,
         generation: Option<u64>,
     ) -> UpstreamFetchResult {
-        let _permit = self.permit()?;
+        let _permit = self.acquire_permit()?;
         // One deadline for all stanzas, since clients do not wait any longer.
         let deadline = tokio::time::Instant::now() + TOTAL_BUDGET;
         let mut last_answer: Option<ForwardAnswer> = None;

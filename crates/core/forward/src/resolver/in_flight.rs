@@ -122,7 +122,7 @@ impl InFlightQueries {
     where
         A: Future<Output = UpstreamFetchResult> + Send + 'static,
     {
-        let key = key(question);
+        let key = key_for(question);
         let mut has_followed = false;
         let future = loop {
             let receiver = {
@@ -130,7 +130,7 @@ impl InFlightQueries {
                 let hash = table.hash(&key);
                 match table
                     .find(hash, &key)
-                    .and_then(|it| it.join(&loop_check_delay))
+                    .and_then(|entry| entry.join(&loop_check_delay))
                 {
                     Some(CoalescedQueryHandle::Shared(future)) => break future,
                     Some(CoalescedQueryHandle::Inline(receiver)) if !has_followed => receiver,
@@ -154,7 +154,7 @@ impl InFlightQueries {
         question: &Question,
         now: Instant,
     ) -> Option<InFlightQueryGuard> {
-        let key = key(question);
+        let key = key_for(question);
         let mut table = self.table.lock();
         let hash = table.hash(&key);
         let number = table.next_number();
@@ -162,33 +162,31 @@ impl InFlightQueries {
             since: now,
             followers: None,
         };
-        let future = match table.find(hash, &key) {
-            None => {
-                table.insert(InFlightQueryEntry {
-                    key,
-                    hash,
-                    number,
-                    driver,
-                });
-                None
-            }
+
+        match table.find(hash, &key) {
+            None => table.insert(InFlightQueryEntry {
+                key,
+                hash,
+                number,
+                driver,
+            }),
             Some(entry) => {
-                let future = match &entry.driver {
-                    InFlightQueryDriver::Inline { .. } => return None,
-                    InFlightQueryDriver::Shared { future, .. } => future.upgrade(),
+                let InFlightQueryDriver::Shared { future, .. } = &entry.driver else {
+                    return None;
                 };
-                if future.is_none() {
-                    entry.number = number;
-                    entry.driver = driver;
+                if let Some(running) = future.upgrade() {
+                    // This may be the last clone, so it is dropped after the lock is released.
+                    drop(table);
+                    drop(running);
+                    return None;
                 }
-                future
+                // All callers have left the earlier query, so this one takes its entry.
+                entry.number = number;
+                entry.driver = driver;
             }
-        };
-        drop(table);
-        // This may be the last clone, so it is dropped after the lock is released.
-        if future.is_some() {
-            return None;
         }
+        drop(table);
+
         Some(InFlightQueryGuard {
             in_flight: Arc::clone(self),
             hash,
@@ -228,6 +226,7 @@ impl InFlightQueryTable {
         // Not wrapped in an async block, which would store the future twice.
         let future = start(Arc::clone(&timer)).inspect(move |_| drop(guard));
         let shared = future.boxed().shared();
+
         if let Some(future) = shared.downgrade() {
             let entry = InFlightQueryEntry {
                 key,
@@ -237,7 +236,7 @@ impl InFlightQueryTable {
             };
             match self.find(hash, &entry.key) {
                 None => self.insert(entry),
-                Some(before) => *before = entry,
+                Some(replaced) => *replaced = entry,
             }
         }
         shared
@@ -248,7 +247,11 @@ impl InFlightQueryTable {
     }
 
     fn find(&mut self, hash: u64, key: &InFlightQueryKey) -> Option<&mut InFlightQueryEntry> {
-        let has_key = |&index: &usize| self.entries.get(index).is_some_and(|it| it.key == *key);
+        let has_key = |&index: &usize| {
+            self.entries
+                .get(index)
+                .is_some_and(|entry| entry.key == *key)
+        };
         let index = self.indexes.find(hash, has_key).copied()?;
         self.entries.get_mut(index)
     }
@@ -257,7 +260,7 @@ impl InFlightQueryTable {
     fn insert(&mut self, entry: InFlightQueryEntry) {
         let hash = entry.hash;
         let index = self.entries.insert(entry);
-        let hash_of = |&index: &usize| self.entries.get(index).map_or(0, |it| it.hash);
+        let hash_of = |&index: &usize| self.entries.get(index).map_or(0, |entry| entry.hash);
         self.indexes.insert_unique(hash, index, hash_of);
     }
 
@@ -282,7 +285,7 @@ impl InFlightQueryEntry {
     /// Joins this query, or returns `None` if it has been abandoned. `loop_check_delay` gives the
     /// query's age at which it is checked for a loop.
     fn join(&mut self, loop_check_delay: impl Fn() -> Duration) -> Option<CoalescedQueryHandle> {
-        let (wait, timer) = match &mut self.driver {
+        let (handle, timer) = match &mut self.driver {
             InFlightQueryDriver::Shared { future, timer } => {
                 (CoalescedQueryHandle::Shared(future.upgrade()?), &**timer)
             }
@@ -295,7 +298,7 @@ impl InFlightQueryEntry {
             }
         };
         timer.shorten(loop_check_delay());
-        Some(wait)
+        Some(handle)
     }
 }
 
@@ -334,7 +337,7 @@ impl InFlightQueryGuard {
         A: Future<Output = UpstreamFetchResult> + Send + 'static,
     {
         let in_flight = Arc::clone(&self.in_flight);
-        let future = {
+        let shared = {
             let mut table = in_flight.table.lock();
             match table.remove(self.hash, std::mem::take(&mut self.number)) {
                 Some(InFlightQueryEntry {
@@ -345,15 +348,14 @@ impl InFlightQueryGuard {
                     let followers =
                         followers.unwrap_or_else(|| CoalescedQueryWaiters::since(since));
                     let CoalescedQueryWaiters { senders, timer } = *followers;
-                    Ok((
-                        table.begin(&in_flight, self.hash, key, timer, start),
-                        senders,
-                    ))
+                    let future = table.begin(&in_flight, self.hash, key, timer, start);
+                    Ok((future, senders))
                 }
                 _ => Err(start),
             }
         };
-        match future {
+
+        match shared {
             Ok((future, senders)) => {
                 // Dropping the senders makes the followers retry and join the shared future.
                 drop(senders);
@@ -381,7 +383,7 @@ impl Drop for InFlightQueryGuard {
 }
 
 /// Builds the key from everything that shapes the upstream query.
-fn key(question: &Question) -> InFlightQueryKey {
+fn key_for(question: &Question) -> InFlightQueryKey {
     let flags = [
         question.dnssec_ok,
         question.checking_disabled,
@@ -480,7 +482,7 @@ mod tests {
     #[test]
     fn everything_sent_upstream_is_in_the_key() {
         let base = question("a.example");
-        let mut keys = vec![key(&base)];
+        let mut keys = vec![key_for(&base)];
         for change in [
             |q: &mut Question| q.qtype = Rtype::AAAA,
             |q: &mut Question| *q = question("b.example"),
@@ -491,13 +493,13 @@ mod tests {
         ] {
             let mut other = base.clone();
             change(&mut other);
-            keys.push(key(&other));
+            keys.push(key_for(&other));
         }
         let count = keys.len();
         keys.sort();
         keys.dedup();
         assert_eq!(keys.len(), count);
-        assert_eq!(key(&question("A.Example")), key(&base));
+        assert_eq!(key_for(&question("A.Example")), key_for(&base));
     }
 
     /// A loop check delay for callers where it does not matter.

@@ -134,7 +134,7 @@ impl UnfinishedQuery {
         let shared_question = Arc::clone(&question);
         let start = |timer: Arc<LoopCheckTimer>| async move {
             let answered = pin!(async {
-                let _permit = fetcher.permit()?;
+                let _permit = fetcher.acquire_permit()?;
                 let late = LateAnswerCacher::new(&fetcher, &shared_question, generation);
                 ForwardStanza::resume(&shared_question, first, exchange, late).await
             });

@@ -105,11 +105,21 @@ struct LoopMarker {
     returned: Arc<Notify>,
 }
 
+/// What became of the query for a marker.
+enum LoopMarkerOutcome {
+    /// It came back to this server.
+    Returned,
+    /// The upstream responded to it.
+    Answered,
+    /// It failed, or could not be sent.
+    Inconclusive,
+}
+
 impl LoopDetector {
     /// Creates a unique name for loop detection directly below `qname`, or below an ancestor if the
     /// name would be too long.
     fn new_marker(&self, qname: &Qname, nonce: u64) -> Option<LoopMarker> {
-        let name = prepend_label(qname.as_wire(), &self.label(nonce))?;
+        let name = prepend_label(qname.as_wire(), &self.marker_label(nonce))?;
         let returned = Arc::new(Notify::new());
         self.inner
             .sent
@@ -127,37 +137,53 @@ impl LoopDetector {
     pub(super) async fn detect(&self, upstreams: &[Arc<Upstream>], question: &Question) -> bool {
         let started = Instant::now();
         let deadline = started + MARKER_TIMEOUT;
-        let check = async |upstream: &Arc<Upstream>| {
-            let marker = self.new_marker(&question.qname, rand::random())?;
-            let marked = question.with_name(&marker.name);
-            tokio::select! {
-                biased;
-                () = marker.returned.notified() => {
-                    upstream.record_loop();
-                    Some(true)
-                }
-                response = upstream.query(&marked, deadline) => response.is_ok().then_some(false),
-            }
-        };
-        let mut checks: FuturesUnordered<_> = upstreams.iter().map(check).collect();
-        let mut found = false;
-        // Once a marker has come back, wait for silent upstreams only as long as answers usually
-        // take.
+        let mut checks: FuturesUnordered<_> = upstreams
+            .iter()
+            .map(|upstream| self.send_marker(upstream, question, deadline))
+            .collect();
+
+        let mut has_loop = false;
         let mut until = deadline;
-        while let Ok(Some(seen)) = timeout_at(until, checks.next()).await {
-            match seen {
-                Some(true) => {
-                    found = true;
+        while let Ok(Some(outcome)) = timeout_at(until, checks.next()).await {
+            match outcome {
+                LoopMarkerOutcome::Returned => {
+                    has_loop = true;
+                    // From now on, wait for silent upstreams only as long as answers usually take.
                     until = deadline.min(started + OTHER_UPSTREAMS_TIMEOUT);
                 }
-                Some(false) => return false,
-                None => {}
+                LoopMarkerOutcome::Answered => return false,
+                LoopMarkerOutcome::Inconclusive => {}
             }
         }
-        if found {
+
+        if has_loop {
             self.hold(question, Instant::now());
         }
-        found
+        has_loop
+    }
+
+    /// Queries one upstream for a new marker, and waits until that comes back or the query ends.
+    async fn send_marker(
+        &self,
+        upstream: &Arc<Upstream>,
+        question: &Question,
+        deadline: Instant,
+    ) -> LoopMarkerOutcome {
+        let Some(marker) = self.new_marker(&question.qname, rand::random()) else {
+            return LoopMarkerOutcome::Inconclusive;
+        };
+        let marked = question.with_name(&marker.name);
+        tokio::select! {
+            biased;
+            () = marker.returned.notified() => {
+                upstream.record_loop();
+                LoopMarkerOutcome::Returned
+            }
+            response = upstream.query(&marked, deadline) => match response {
+                Ok(_) => LoopMarkerOutcome::Answered,
+                Err(_) => LoopMarkerOutcome::Inconclusive,
+            },
+        }
     }
 
     /// Returns whether a query must not be forwarded, because it is one of this server's loop
@@ -172,7 +198,7 @@ impl LoopDetector {
         true
     }
 
-    fn label(&self, nonce: u64) -> String {
+    fn marker_label(&self, nonce: u64) -> String {
         format!("{nonce:016x}{:016x}", self.inner.key.hash_one(nonce))
     }
 
@@ -187,14 +213,14 @@ impl LoopDetector {
             let digits = std::str::from_utf8(label.get(..LABEL_LENGTH / 2)?).ok()?;
             u64::from_str_radix(digits, 16).ok()
         });
-        nonce.is_some_and(|nonce| label == Some(self.label(nonce).as_bytes()))
+        nonce.is_some_and(|nonce| label == Some(self.marker_label(nonce).as_bytes()))
     }
 
     fn hold(&self, question: &Question, now: Instant) {
         self.with_held(|held| {
             held.retain(|_, until| now < *until);
             if held.len() < MAX_HELD {
-                held.insert(held_key(question), now + HOLD_TIME);
+                held.insert(blocklist_key_for(question), now + HOLD_TIME);
             }
         });
     }
@@ -205,7 +231,7 @@ impl LoopDetector {
                 if held.values().all(|until| now >= *until) {
                     held.clear();
                 }
-                held.get(&held_key(question))
+                held.get(&blocklist_key_for(question))
                     .is_some_and(|until| now < *until)
             })
     }
@@ -237,7 +263,7 @@ impl Drop for LoopMarker {
 
 /// Returns the key under which a looped query is blocked: its name and type. The type is included
 /// because an upstream may send only some query types back to this server.
-fn held_key(question: &Question) -> (Box<[u8]>, Rtype) {
+fn blocklist_key_for(question: &Question) -> (Box<[u8]>, Rtype) {
     (question.qname.as_wire().into(), question.qtype)
 }
 

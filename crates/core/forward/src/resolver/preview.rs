@@ -37,8 +37,8 @@ impl Resolver {
 
     /// Returns the answer that the cache would serve, without side effects.
     pub fn peek(&self, question: &Question, now: Instant) -> Option<PeekedCacheAnswer> {
-        let name = self.fetcher.forwarding_state(question);
-        self.fetcher.cache.as_ref()?.peek(question, name, now)
+        let forwarding = self.fetcher.forwarding_state(question);
+        self.fetcher.cache.as_ref()?.peek(question, forwarding, now)
     }
 
     /// Returns up to `limit` names whose addresses are in the cache.
