@@ -15,8 +15,6 @@ mod readiness;
 mod socket;
 mod upstream;
 
-use std::collections::VecDeque;
-use std::hint::black_box;
 use std::io;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
@@ -28,15 +26,14 @@ use rustix::net::{RecvFlags, SendFlags};
 use slab::Slab;
 use socket::{IdleSocketRef, InlineUpstreamSocket, close};
 use tokio::time::Instant;
-use upstream::{SentQueryRef, WorkerUpstreamState};
+use upstream::WorkerUpstreamState;
 
-use crate::metrics::WorkerUpstreamMetrics;
 use crate::question::UpstreamProtocol;
 use crate::resolver::{InlineUpstreamQuery, UnfinishedQuery, UpstreamDatagramKind};
 use crate::upstream::Upstream;
 use crate::upstream::exchange::UDP_PAYLOAD;
 use crate::upstream::udp::StartedUdpExchange;
-use crate::upstream::udp::idle::{ChosenSocket, IdleSockets};
+use crate::upstream::udp::idle::ChosenSocket;
 use crate::{ForwardAnswer, Question, Resolver};
 
 /// Forwards queries over UDP for one worker thread, without tasks. `T` is the caller's state for
@@ -53,9 +50,9 @@ pub struct InlineUdpForwarder<T> {
     /// The sockets and queries of each upstream.
     upstreams: Vec<WorkerUpstreamState>,
     /// The serial number of the most recently opened socket.
-    number: u64,
+    last_socket_number: u64,
     /// The number of calls to [`Self::poll`] since the last one that blocked.
-    busy: u32,
+    busy_polls: u32,
     send_buffer: Vec<u8>,
     receive_buffer: Box<[u8; RECEIVE_BUFFER_SIZE]>,
     events: Box<[EpollEvent; MAX_EVENTS]>,
@@ -105,6 +102,15 @@ struct PendingUpstreamQuery<T> {
     refusals: u64,
 }
 
+/// Whether a query still waits on a socket after that has been read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SocketReadOutcome {
+    /// Nothing has arrived, or only a stray datagram.
+    StillWaiting,
+    /// The query was answered or handed over, or there was none.
+    Done,
+}
+
 impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     /// Creates a forwarder with no sockets.
     pub fn new() -> Self {
@@ -120,8 +126,8 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             sockets: Slab::new(),
             pending: Slab::new(),
             upstreams: Vec::new(),
-            number: 0,
-            busy: 0,
+            last_socket_number: 0,
+            busy_polls: 0,
             send_buffer: Vec::with_capacity(SEND_BUFFER_SIZE),
             receive_buffer: Box::new([0; RECEIVE_BUFFER_SIZE]),
             events: Box::new([EpollEvent::empty(); MAX_EVENTS]),
@@ -155,38 +161,27 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         debug_assert_eq!(question.octets(), item.octets());
         let now = Instant::now();
         let resolver = item.resolver();
-        let Some(inline_query) = resolver.and_then(|it| it.begin_inline(question, now)) else {
+        let Some(inline_query) = resolver.and_then(|resolver| resolver.begin_inline(question, now))
+        else {
             return Err(item);
         };
+
         let upstream = inline_query.first.upstream();
         let id = rand::random();
-        let edns = inline_query.first.edns;
-        self.send_buffer.clear();
-        question.write_query(
-            &mut self.send_buffer,
-            id,
-            edns.then_some(UDP_PAYLOAD),
-            UpstreamProtocol::Udp,
-        );
+        self.write_query(question, id, inline_query.first.edns);
         let refusals = upstream.refusals();
         let index = self.index_of(upstream);
-        let sent_from = self.send(index, upstream, now);
-        let socket = sent_from.and_then(|key| Some((key, self.sockets.get_mut(key)?)));
-        let Some(((key, socket), state)) = socket.zip(self.upstreams.get_mut(index)) else {
+        let Some(key) = self.send(index, upstream, now) else {
             return Err(item);
         };
-        inline_query.sent(question);
-        state.tally.sent();
-        let sent = SentQueryRef {
-            key,
-            number: socket.number,
-            uses: socket.connected.uses,
-            due: inline_query.first.due(now),
+        let Some((socket, state)) = self.sockets.get_mut(key).zip(self.upstreams.get_mut(index))
+        else {
+            return Err(item);
         };
-        state.sent.push_back(sent);
-        if !socket.is_watched {
-            state.unwatched.push_back(sent);
-        }
+
+        inline_query.record_sent(question);
+        state.tally.sent();
+        state.enqueue(key, socket, inline_query.first.due(now));
         socket.pending = Some(self.pending.insert(PendingUpstreamQuery {
             item,
             inline_query,
@@ -194,12 +189,7 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             started: now,
             refusals,
         }));
-        // Prefetches the next socket into the CPU cache.
-        let next = state
-            .idle
-            .peek_next()
-            .and_then(|idle| self.sockets.get(idle.key));
-        black_box(next.map(|socket| socket.number));
+        state.prefetch_next_socket(&self.sockets);
         Ok(())
     }
 
@@ -262,45 +252,32 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             .iter()
             .position(|state| Arc::ptr_eq(&state.upstream, upstream))
             .unwrap_or_else(|| {
-                self.upstreams.push(WorkerUpstreamState {
-                    upstream: Arc::clone(upstream),
-                    idle: IdleSockets::default(),
-                    invalidations: upstream.transports.invalidations(),
-                    sent: VecDeque::new(),
-                    unwatched: VecDeque::new(),
-                    tally: WorkerUpstreamMetrics::new(upstream.transports.metrics()),
-                });
+                self.upstreams.push(WorkerUpstreamState::new(upstream));
                 self.upstreams.len() - 1
             })
+    }
+
+    /// Replaces the content of the send buffer with the query for `question`.
+    #[inline]
+    fn write_query(&mut self, question: &Question, id: u16, edns: bool) {
+        self.send_buffer.clear();
+        let payload_size = edns.then_some(UDP_PAYLOAD);
+        question.write_query(
+            &mut self.send_buffer,
+            id,
+            payload_size,
+            UpstreamProtocol::Udp,
+        );
     }
 
     /// Sends the query in the send buffer to `upstream`, from an idle socket or a new one. Returns
     /// the slab key of the socket, or `None` if the query could not be sent.
     fn send(&mut self, index: usize, upstream: &Arc<Upstream>, now: Instant) -> Option<usize> {
-        let state = self.upstreams.get_mut(index)?;
-        if state.invalidations != upstream.transports.invalidations() {
-            state.invalidations = upstream.transports.invalidations();
-            state.idle.invalidate(now);
-        }
-        let chosen = state.idle.choose(now);
-        let reused = match chosen {
-            Some(ChosenSocket::Reusable(idle)) => self.check_idle_socket(idle),
-            Some(ChosenSocket::Invalid(idle)) => {
-                close(&mut self.sockets, idle);
-                None
-            }
-            None => None,
-        };
-        let key = match reused {
-            Some(key) => key,
-            // A new socket would exceed the budget; the query runtime uses single-use sockets
-            // instead.
-            None if !upstream.transports.has_room() => return None,
-            None => self.open(upstream)?,
-        };
+        let key = self.choose_socket(index, upstream, now)?;
         let socket = &mut self.sockets.get_mut(key)?.connected;
         socket.uses += 1;
         if rustix::net::send(&socket.io, &self.send_buffer, SendFlags::empty()).is_err() {
+            // The route of a reused socket may be gone, and with it that of the others.
             if socket.uses > 1 {
                 upstream.transports.invalidate();
             }
@@ -308,6 +285,33 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             return None;
         }
         Some(key)
+    }
+
+    /// Returns the slab key of an idle socket that is safe to reuse, or else of a new one. `index`
+    /// is that of the state for `upstream`.
+    #[inline]
+    fn choose_socket(&mut self, index: usize, upstream: &Upstream, now: Instant) -> Option<usize> {
+        let state = self.upstreams.get_mut(index)?;
+        if state.invalidations != upstream.transports.invalidations() {
+            state.invalidations = upstream.transports.invalidations();
+            state.idle.invalidate(now);
+        }
+
+        match state.idle.choose(now) {
+            Some(ChosenSocket::Reusable(idle)) => {
+                if let Some(key) = self.check_idle_socket(idle) {
+                    return Some(key);
+                }
+            }
+            Some(ChosenSocket::Invalid(idle)) => close(&mut self.sockets, idle),
+            None => {}
+        }
+
+        // A new socket would exceed the budget; the query runtime uses single-use sockets instead.
+        if !upstream.transports.has_room() {
+            return None;
+        }
+        self.open(upstream)
     }
 
     /// Returns the key of an idle socket, unless it received data while idle. That data may be a
@@ -334,30 +338,31 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         // Without an epoll, the socket could not be watched.
         self.epoll.as_ref()?;
         let connected = upstream.transports.connect().ok()?;
-        self.number += 1;
+        self.last_socket_number += 1;
         Some(self.sockets.insert(InlineUpstreamSocket {
             connected,
-            number: self.number,
+            number: self.last_socket_number,
             pending: None,
             is_watched: false,
         }))
     }
 
-    /// Reads one datagram from a socket. Returns `true` if no query waits on the socket any more.
+    /// Reads one datagram from a socket, and completes its query or hands it over if the datagram
+    /// is a response to it.
     fn read(
         &mut self,
         key: usize,
         now: Instant,
         each: &mut impl FnMut(T, InlineForwardOutcome),
-    ) -> bool {
+    ) -> SocketReadOutcome {
         let Some(socket) = self.sockets.get_mut(key) else {
-            return true;
+            return SocketReadOutcome::Done;
         };
         let pending = socket.pending.and_then(|index| self.pending.get(index));
         let Some(pending) = pending else {
             // No query is pending, so this may be a spoofing attempt with more guesses to come.
             self.sockets.remove(key);
-            return true;
+            return SocketReadOutcome::Done;
         };
 
         let received = rustix::net::recv(
@@ -365,34 +370,34 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             &mut self.receive_buffer[..],
             RecvFlags::empty(),
         );
-        let arrived = match received.map_err(io::Error::from) {
-            Ok((length, _)) => {
-                let datagram = self.receive_buffer.get(..length).unwrap_or_default();
-                match pending
-                    .inline_query
-                    .read(pending.item.octets(), datagram, pending.id)
-                {
-                    UpstreamDatagramKind::Answer(message) => {
-                        self.complete(key, message, now, each);
-                        return true;
-                    }
-                    UpstreamDatagramKind::Stray => return false,
-                    UpstreamDatagramKind::Other => Ok(datagram.to_vec()),
-                }
+        let datagram = match received.map_err(io::Error::from) {
+            Ok((length, _)) => self.receive_buffer.get(..length).unwrap_or_default(),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                return SocketReadOutcome::StillWaiting;
             }
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return false,
-            Err(error) => Err(error),
+            Err(error) => {
+                let upstream = Arc::clone(pending.inline_query.first.upstream());
+                self.hand_over(key, Some(Err(error)), each);
+                // Other queries to that upstream may have been refused as well.
+                let index = self.index_of(&upstream);
+                self.hand_over_sent(index, each);
+                return SocketReadOutcome::Done;
+            }
         };
 
-        let is_refusal = arrived.is_err();
-        let upstream = Arc::clone(pending.inline_query.first.upstream());
-        self.hand_over(key, Some(arrived), each);
-        // Other queries to that upstream may have been refused as well.
-        if is_refusal {
-            let index = self.index_of(&upstream);
-            self.hand_over_sent(index, each);
+        let question = pending.item.octets();
+        match pending
+            .inline_query
+            .classify(question, datagram, pending.id)
+        {
+            UpstreamDatagramKind::Stray => return SocketReadOutcome::StillWaiting,
+            UpstreamDatagramKind::Answer(message) => self.complete(key, message, now, each),
+            UpstreamDatagramKind::Other => {
+                let response = datagram.to_vec();
+                self.hand_over(key, Some(Ok(response)), each);
+            }
         }
-        true
+        SocketReadOutcome::Done
     }
 
     /// Completes a query with its answer and returns the socket to the idle pool.
@@ -410,14 +415,10 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         let Some(pending) = pending.and_then(|index| self.pending.try_remove(index)) else {
             return;
         };
-        let idle = IdleSocketRef {
-            key,
-            number: socket.number,
-            opened: socket.connected.opened,
-            uses: socket.connected.uses,
-        };
+        let idle = IdleSocketRef::new(key, socket);
         let elapsed = now.saturating_duration_since(pending.started);
         self.unwatch(key, elapsed);
+
         let upstream = pending.inline_query.first.upstream();
         let index = self.index_of(upstream);
         if let Some(state) = self.upstreams.get_mut(index) {
@@ -425,17 +426,15 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             state
                 .tally
                 .answered(metrics, message.rcode(), idle.uses > 1, elapsed);
-            if let Some(idle) = state
-                .idle
-                .put_back(idle, now, upstream.transports.has_room())
-            {
-                close(&mut self.sockets, idle);
+            let has_room = upstream.transports.has_room();
+            if let Some(discarded) = state.idle.put_back(idle, now, has_room) {
+                close(&mut self.sockets, discarded);
             }
         }
 
         let answer = pending
             .inline_query
-            .answered(|| pending.item.question(), message, elapsed);
+            .complete(|| pending.item.question(), message, elapsed);
         let at = now.into_std();
         each(pending.item, InlineForwardOutcome::Answer { answer, at });
     }
@@ -481,6 +480,7 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         for state in &mut self.upstreams {
             state.unwatched.retain(|sent| sent.number != socket.number);
         }
+
         let pending = socket
             .pending
             .and_then(|index| self.pending.try_remove(index));

@@ -14,7 +14,7 @@ use nix::sys::epoll::{EpollEvent, EpollFlags, EpollTimeout};
 use tokio::time::Instant;
 
 use super::upstream::SentQueryRef;
-use super::{InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder};
+use super::{InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder, SocketReadOutcome};
 
 impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     /// Blocks until `socket` or an upstream socket is readable, or a response is late.
@@ -29,8 +29,8 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         };
         let mut fds = [socket, epoll.0.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
         // An interruption by a signal is treated like a timeout.
-        let _: Result<_, _> = poll(&mut fds, self.timeout());
-        self.busy = 0;
+        let _: Result<_, _> = poll(&mut fds, self.poll_timeout());
+        self.busy_polls = 0;
     }
 
     /// Reads all responses that have arrived.
@@ -39,7 +39,7 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         now: Instant,
         each: &mut impl FnMut(T, InlineForwardOutcome),
     ) {
-        self.busy = self.busy.saturating_add(1);
+        self.busy_polls = self.busy_polls.saturating_add(1);
         for index in 0..self.upstreams.len() {
             self.read_unwatched(index, now, each);
         }
@@ -56,9 +56,10 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     /// Removes a socket from the epoll if the thread is busy and the response arrived quickly,
     /// after `elapsed`.
     pub(super) fn unwatch(&mut self, key: usize, elapsed: Duration) {
-        if self.busy > BUSY_POLLS
-            && elapsed < WATCH_DELAY / 2
-            && let Some(socket) = self.sockets.get_mut(key)
+        if self.busy_polls <= BUSY_POLLS || elapsed >= WATCH_DELAY / 2 {
+            return;
+        }
+        if let Some(socket) = self.sockets.get_mut(key)
             && socket.is_watched
             && let Some(epoll) = &self.epoll
         {
@@ -67,17 +68,17 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     }
 
     /// Returns how long `poll(2)` may block if no datagram arrives.
-    fn timeout(&self) -> PollTimeout {
+    fn poll_timeout(&self) -> PollTimeout {
         let now = Instant::now();
-        let least = self
+        let until_late = self
             .upstreams
             .iter()
             .filter_map(|state| state.sent.front())
             .map(|sent| sent.due.saturating_duration_since(now))
             .min()
-            .map_or(MAX_WAIT, |least| least.min(MAX_WAIT));
+            .map_or(MAX_WAIT, |until_late| until_late.min(MAX_WAIT));
         // Round up, so as not to wake before the response is late.
-        u16::try_from(least.as_millis() + 1).map_or(PollTimeout::ZERO, PollTimeout::from)
+        u16::try_from(until_late.as_millis() + 1).map_or(PollTimeout::ZERO, PollTimeout::from)
     }
 
     /// Adds all sockets with a pending query to the epoll.
@@ -125,21 +126,35 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         while empty_reads < MAX_EMPTY_READS
             && let Some(sent) = self.take_unwatched(index, empty_reads)
         {
-            if !sent.is_pending(&self.sockets) || self.read(sent.key, now, each) {
-                // The earlier queries were overtaken, unless their responses have only just
-                // arrived.
-                for _ in 0..std::mem::take(&mut empty_reads) {
-                    if let Some(sent) = self.take_unwatched(index, 0)
-                        && !self.read(sent.key, now, each)
-                    {
-                        self.watch(sent.key, each);
-                    }
-                }
+            if !sent.is_pending(&self.sockets)
+                || self.read(sent.key, now, each) == SocketReadOutcome::Done
+            {
+                self.watch_overtaken(index, empty_reads, now, each);
+                empty_reads = 0;
             } else if self.is_slow(sent.key, now) {
                 self.watch(sent.key, each);
             } else if let Some(state) = self.upstreams.get_mut(index) {
                 state.unwatched.insert(empty_reads, sent);
                 empty_reads += 1;
+            }
+        }
+    }
+
+    /// Adds the sockets of an upstream's first `count` unwatched queries to the epoll, because a
+    /// later query has overtaken them. Each is read first, in case its response has just arrived.
+    #[inline]
+    fn watch_overtaken(
+        &mut self,
+        index: usize,
+        count: usize,
+        now: Instant,
+        each: &mut impl FnMut(T, InlineForwardOutcome),
+    ) {
+        for _ in 0..count {
+            if let Some(sent) = self.take_unwatched(index, 0)
+                && self.read(sent.key, now, each) == SocketReadOutcome::StillWaiting
+            {
+                self.watch(sent.key, each);
             }
         }
     }
@@ -155,9 +170,12 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
 
     /// Reads the watched sockets that the epoll reports as readable.
     fn read_watched(&mut self, now: Instant, each: &mut impl FnMut(T, InlineForwardOutcome)) {
-        let epoll = self.epoll.as_ref();
-        let none = EpollTimeout::ZERO;
-        let count = epoll.map_or(0, |it| it.wait(&mut *self.events, none).unwrap_or(0));
+        let count = match &self.epoll {
+            Some(epoll) => epoll
+                .wait(&mut *self.events, EpollTimeout::ZERO)
+                .unwrap_or(0),
+            None => 0,
+        };
         self.prefetch(count);
         for index in 0..count {
             if let Some(event) = self.events.get(index) {

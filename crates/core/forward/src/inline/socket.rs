@@ -34,6 +34,16 @@ pub(super) struct IdleSocketRef {
 }
 
 impl IdleSocketRef {
+    #[inline]
+    pub(super) fn new(key: usize, socket: &InlineUpstreamSocket) -> Self {
+        Self {
+            key,
+            number: socket.number,
+            opened: socket.connected.opened,
+            uses: socket.connected.uses,
+        }
+    }
+
     /// Returns whether the socket is still open.
     pub(super) fn is_open(&self, sockets: &Slab<InlineUpstreamSocket>) -> bool {
         sockets

@@ -1,6 +1,7 @@
 //! An inline forwarder's state for one upstream: idle sockets and pending queries.
 
 use std::collections::VecDeque;
+use std::hint::black_box;
 use std::sync::Arc;
 
 use slab::Slab;
@@ -43,6 +44,39 @@ pub(super) struct SentQueryRef {
 }
 
 impl WorkerUpstreamState {
+    pub(super) fn new(upstream: &Arc<Upstream>) -> Self {
+        Self {
+            upstream: Arc::clone(upstream),
+            idle: IdleSockets::default(),
+            invalidations: upstream.transports.invalidations(),
+            sent: VecDeque::new(),
+            unwatched: VecDeque::new(),
+            tally: WorkerUpstreamMetrics::new(upstream.transports.metrics()),
+        }
+    }
+
+    /// Queues the query that was just sent from `socket`, whose response is late at `due`.
+    #[inline]
+    pub(super) fn enqueue(&mut self, key: usize, socket: &InlineUpstreamSocket, due: Instant) {
+        let sent = SentQueryRef {
+            key,
+            number: socket.number,
+            uses: socket.connected.uses,
+            due,
+        };
+        self.sent.push_back(sent);
+        if !socket.is_watched {
+            self.unwatched.push_back(sent);
+        }
+    }
+
+    /// Loads the idle socket that the next query will use into the CPU cache.
+    #[inline]
+    pub(super) fn prefetch_next_socket(&self, sockets: &Slab<InlineUpstreamSocket>) {
+        let next = self.idle.peek_next().and_then(|idle| sockets.get(idle.key));
+        black_box(next.map(|socket| socket.number));
+    }
+
     /// Drops the answered queries from the front of the queue.
     pub(super) fn forget_answered(&mut self, sockets: &Slab<InlineUpstreamSocket>) {
         let sent = &mut self.sent;

@@ -52,7 +52,12 @@ pub(crate) enum UpstreamDatagramKind {
 impl InlineUpstreamQuery {
     /// Classifies a datagram with respect to the query with this `question` section and message
     /// `id`.
-    pub(crate) fn read(&self, question: &[u8], datagram: &[u8], id: u16) -> UpstreamDatagramKind {
+    pub(crate) fn classify(
+        &self,
+        question: &[u8],
+        datagram: &[u8],
+        id: u16,
+    ) -> UpstreamDatagramKind {
         match question::match_response(question, datagram, id) {
             UdpResponseMatch::Answer(message) if self.first.is_final(message.rcode()) => {
                 UpstreamDatagramKind::Answer(message)
@@ -65,7 +70,7 @@ impl InlineUpstreamQuery {
     }
 
     /// Records that the query was sent.
-    pub(crate) fn sent(&self, question: &Question) {
+    pub(crate) fn record_sent(&self, question: &Question) {
         self.first.record_sent();
         if let Some(cache) = &self.fetcher.cache {
             cache.count_miss(question);
@@ -74,7 +79,7 @@ impl InlineUpstreamQuery {
 
     /// Handles the answer that arrived after `elapsed`: updates the upstream's statistics, caches
     /// the answer and passes it to the callers waiting with identical queries.
-    pub(crate) fn answered(
+    pub(crate) fn complete(
         self,
         question: impl FnOnce() -> Option<Question>,
         mut message: Message,
@@ -89,6 +94,7 @@ impl InlineUpstreamQuery {
         let upstream = first.upstream();
         upstream.on_inline_response(&mut message, elapsed);
         first.record_answered();
+
         let mut answer = ForwardAnswer::from_upstream(message, Arc::clone(upstream.label()));
         if generation.is_some()
             && let Some(question) = question()
@@ -133,13 +139,13 @@ impl UnfinishedQuery {
         } = inline_query;
         let shared_question = Arc::clone(&question);
         let start = |timer: Arc<LoopCheckTimer>| async move {
-            let answered = pin!(async {
+            let query = pin!(async {
                 let _permit = fetcher.acquire_permit()?;
                 let late = LateAnswerCacher::new(&fetcher, &shared_question, generation);
                 ForwardStanza::resume(&shared_question, first, exchange, late).await
             });
             fetcher
-                .await_and_cache(&shared_question, &timer, generation, answered)
+                .await_and_cache(&shared_question, &timer, generation, query)
                 .await
         };
         guard.hand_over(start).await
