@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portolan_corefile::source::NameSourceKind;
 use portolan_proto::Name;
 use portolan_server::{OtherZoneSources, ServedZones};
 use portolan_zone::{Zone, ZoneMap, ZoneUnavailable};
@@ -12,11 +13,18 @@ use tokio::sync::watch;
 pub struct ActiveZones {
     /// The merged zones that queries are answered from.
     pub served: ServedZones,
-    /// The zones of each directive, by its name. If several provide the same zone, the first one
-    /// wins.
-    pub directive_zones: Vec<(&'static str, watch::Receiver<ZoneMap>)>,
+    /// The directives that provide zones. If several provide the same zone, the first one wins.
+    pub(crate) directives: Vec<ActiveDirective>,
     /// The sources that take precedence over dynamic records, if the block has zones.
     pub other_sources: Option<Arc<dyn OtherZoneSources>>,
+}
+
+/// A directive and the zones that it currently provides.
+#[derive(Clone)]
+pub(crate) struct ActiveDirective {
+    pub(crate) name: &'static str,
+    pub(crate) kind: NameSourceKind,
+    pub(crate) zones: watch::Receiver<ZoneMap>,
 }
 
 /// A snapshot of one served zone and the directive that provides it.
@@ -25,6 +33,8 @@ pub struct ActiveZone {
     pub apex: Name,
     /// The name of the directive that provides the zone.
     pub plugin: &'static str,
+    /// The kind of that directive.
+    pub kind: NameSourceKind,
     /// The zone with the local names merged in, or the reason why it is unavailable.
     pub content: Result<Arc<Zone>, ZoneUnavailable>,
     /// The zone as its directive provides it, before local names are merged in.
@@ -45,23 +55,24 @@ impl ActiveZones {
 
     /// Returns the closest zone that contains `name`.
     pub fn enclosing(&self, name: &Name) -> Option<ActiveZone> {
-        if self.directive_zones.is_empty() {
+        if self.directives.is_empty() {
             return None;
         }
         let served = self.served.current();
         let apex = served.apex_of(name)?;
-        let (plugin, directive_zones) = self
-            .directive_zones
+        let directive = self
+            .directives
             .iter()
-            .find(|(_, zones)| zones.borrow().apex_of(apex) == Some(apex))?;
+            .find(|directive| directive.zones.borrow().apex_of(apex) == Some(apex))?;
         let content = match served.unavailable_reason(apex) {
             Some(unavailable) => Err(unavailable),
             None => Ok(Arc::clone(served.zone(apex)?)),
         };
-        let directive_zones = directive_zones.borrow();
+        let directive_zones = directive.zones.borrow();
         Some(ActiveZone {
             apex: apex.clone(),
-            plugin,
+            plugin: directive.name,
+            kind: directive.kind,
             content,
             own: directive_zones.zone(apex).cloned(),
             error: directive_zones.load_error(apex).map(str::to_owned),

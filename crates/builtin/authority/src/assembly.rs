@@ -342,7 +342,7 @@ impl ZoneAssembler {
                     .entry(apex.clone())
                     .or_insert_with(|| ZoneProvenance {
                         serial_source: directive.serial_source,
-                        plugin: directive.plugin,
+                        plugin: directive.source.name,
                         file_serial: zones.file_serial(apex),
                         takes_local_names: self.names.overlap(apex),
                         feeds: self.names.feeds.count(apex),

@@ -4,20 +4,19 @@ use std::any::Any;
 use std::sync::Arc;
 
 use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_proto::Name;
 use portolan_zone::ZoneMap;
 use tokio::sync::watch;
 
 /// The zones that one directive provides.
 pub(crate) struct DirectiveZones {
-    /// The name of the directive.
-    pub(crate) plugin: &'static str,
+    /// The directive, and the names for which it is responsible.
+    pub(crate) source: SourceDescription,
     /// The current state of the zones.
     pub(crate) zones: watch::Receiver<ZoneMap>,
     /// The source of the zones' serials.
     pub(crate) serial_source: SerialSource,
-    /// For each apex, the nonexistent names that fall through to the next stage.
-    pub(crate) fallthrough: Vec<(Name, Option<Fallthrough>)>,
     /// Keeps the task that loads the zones alive.
     pub(crate) _origin: Arc<dyn Any + Send + Sync>,
 }
@@ -38,14 +37,21 @@ pub(crate) enum SerialSource {
     Stored,
 }
 
-/// Pairs each zone of a directive with the directive's `fallthrough` property.
-pub(crate) fn fallthrough_by_zone(
-    zones: &[Name],
-    property: Option<&Fallthrough>,
-) -> Vec<(Name, Option<Fallthrough>)> {
-    let names = property.cloned();
-    zones
-        .iter()
-        .map(|zone| (zone.clone(), names.clone()))
-        .collect()
+impl DirectiveZones {
+    /// Pairs each zone of the directive with its `fallthrough` property. Returns nothing for a
+    /// directive that cannot have one, so that a later directive for the same zone decides.
+    pub(crate) fn fallthrough_by_zone(&self) -> Vec<(Name, Option<Fallthrough>)> {
+        let accepts_fallthrough = matches!(
+            self.source.kind,
+            NameSourceKind::ZoneFile | NameSourceKind::Secondary | NameSourceKind::Kubernetes
+        );
+        if !accepts_fallthrough {
+            return Vec::new();
+        }
+        self.source
+            .zones
+            .iter()
+            .map(|zone| (zone.clone(), self.source.fallthrough.clone()))
+            .collect()
+    }
 }

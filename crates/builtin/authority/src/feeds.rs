@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_proto::{
     DecodedReply, ExtendedDnsError, Name, Qname, Rcode, ReplyRecord, Rtype, Section,
 };
@@ -34,14 +35,22 @@ pub(crate) fn default_zones(feeds: &[Arc<ZoneFeed>]) -> anyhow::Result<Vec<Direc
             zones.insert(apex.clone(), Ok(Arc::new(loaded.zone)));
             let (zones_tx, zones) = watch::channel(zones);
             Ok(DirectiveZones {
-                plugin: feed.kind().plugin(),
+                source: describe_feed(feed),
                 zones,
                 serial_source: SerialSource::Clock,
-                fallthrough: Vec::new(),
                 _origin: Arc::new(zones_tx),
             })
         })
         .collect()
+}
+
+fn describe_feed(feed: &ZoneFeed) -> SourceDescription {
+    SourceDescription {
+        name: feed.kind().plugin(),
+        kind: NameSourceKind::Plugin,
+        zones: vec![feed.apex().clone()],
+        fallthrough: None,
+    }
 }
 
 /// A wrapper of the zone stage that answers SERVFAIL instead of an SOA record, a denial or a

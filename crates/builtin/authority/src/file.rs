@@ -11,6 +11,7 @@ use anyhow::Context as _;
 use parking_lot::Mutex;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::{Located, SourcePosition};
+use portolan_corefile::source::SourceDescription;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
 use portolan_zone::ZoneMap;
@@ -21,7 +22,7 @@ use self::auto::ZoneDirectory;
 pub use self::loader::ZoneFileDiagnostic;
 use self::loader::{ZoneFileConfig, ZoneFileMapping, ZoneFileTask, examine};
 pub use self::setup::{FORM, ZoneFile, setup};
-use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
+use crate::directive_zones::{DirectiveZones, SerialSource};
 
 /// The running `file` and `auto` directives. A reload keeps an unchanged directive running, with
 /// the zones that it last served.
@@ -55,6 +56,13 @@ enum ZoneFileDirective {
     Auto(ZoneDirectory),
 }
 
+/// A `file` or `auto` directive of a server block.
+struct ConfiguredZoneFiles<'a> {
+    directive: ZoneFileDirective,
+    source: SourceDescription,
+    position: &'a SourcePosition,
+}
+
 impl ZoneFileTasks {
     pub(crate) fn new(tasks: &Tasks) -> Self {
         Self {
@@ -70,22 +78,20 @@ impl ZoneFileTasks {
         directories: &[Located<ZoneDirectory>],
     ) -> anyhow::Result<Vec<DirectiveZones>> {
         let mut provided = Vec::new();
-        for (directive, position) in directives(files, directories) {
-            let plugin = directive.plugin();
+        for configured in directives(files, directories) {
+            let source = configured.source;
             let running = self
-                .reuse_or_start(directive)
+                .reuse_or_start(configured.directive)
                 .await
-                .with_context(|| ConfigLocation::at(plugin, position).to_string())?;
+                .with_context(|| {
+                    ConfigLocation::at(source.name, configured.position).to_string()
+                })?;
             provided.push(DirectiveZones {
-                plugin,
+                source,
                 zones: running.zones.clone(),
                 serial_source: SerialSource::Origin,
-                fallthrough: Vec::new(),
                 _origin: running,
             });
-        }
-        for (provided, file) in provided.iter_mut().zip(files) {
-            provided.fallthrough = fallthrough_by_zone(&file.zones, file.fallthrough.as_ref());
         }
         Ok(provided)
     }
@@ -149,8 +155,8 @@ impl ZoneFileIndex {
 impl ZoneFileDirective {
     fn plugin(&self) -> &'static str {
         match self {
-            Self::File(_) => "file",
-            Self::Auto(_) => "auto",
+            Self::File(_) => FORM.name(),
+            Self::Auto(_) => auto::FORM.name(),
         }
     }
 
@@ -180,22 +186,28 @@ impl ZoneFileDirective {
     }
 }
 
-/// Returns a block's `file` and `auto` directives with their positions, in order of precedence.
+/// Returns a block's `file` and `auto` directives, in order of precedence.
 fn directives<'a>(
     files: &'a [Located<ZoneFile>],
     directories: &'a [Located<ZoneDirectory>],
-) -> impl Iterator<Item = (ZoneFileDirective, &'a SourcePosition)> {
+) -> impl Iterator<Item = ConfiguredZoneFiles<'a>> {
     let files = files.iter().map(|file| {
         // Fallthrough is handled by the stage, so it must not distinguish directives here.
         let directive = ZoneFile {
             fallthrough: None,
             ..file.value.clone()
         };
-        (ZoneFileDirective::File(directive), &file.position)
+        ConfiguredZoneFiles {
+            directive: ZoneFileDirective::File(directive),
+            source: file.describe(),
+            position: &file.position,
+        }
     });
-    let directories = directories
-        .iter()
-        .map(|auto| (ZoneFileDirective::Auto(auto.value.clone()), &auto.position));
+    let directories = directories.iter().map(|auto| ConfiguredZoneFiles {
+        directive: ZoneFileDirective::Auto(auto.value.clone()),
+        source: auto.describe(),
+        position: &auto.position,
+    });
     files.chain(directories)
 }
 
@@ -206,9 +218,10 @@ pub fn check<'a>(
     directories: &'a [Located<ZoneDirectory>],
 ) -> Vec<(ZoneFileDiagnostic, &'a SourcePosition)> {
     let mut findings = Vec::new();
-    for (directive, position) in directives(files, directories) {
-        let found = examine(&directive.files());
-        findings.extend(found.into_iter().map(|it| (it, position)));
+    for configured in directives(files, directories) {
+        for diagnostic in examine(&configured.directive.files()) {
+            findings.push((diagnostic, configured.position));
+        }
     }
     findings
 }

@@ -13,7 +13,7 @@ use portolan_runtime::Tasks;
 use portolan_zone::{Zone, ZoneMap};
 use tokio::sync::watch;
 
-use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
+use crate::directive_zones::{DirectiveZones, SerialSource};
 use crate::zone;
 use crate::zone::{SoaTimerSettings, SynthesizedZone, ZoneNameServer};
 
@@ -32,10 +32,9 @@ pub(crate) fn for_block(
             .with_context(|| ConfigLocation::directive(PLUGIN, directive).to_string())?;
         let (zones_tx, zones) = watch::channel(first);
         directive_zones.push(DirectiveZones {
-            plugin: PLUGIN,
+            source: directive.describe(),
             zones,
             serial_source: SerialSource::Clock,
-            fallthrough: fallthrough_by_zone(&directive.zones, directive.fallthrough.as_ref()),
             _origin: Arc::new(zones_tx.clone()),
         });
         let directive = directive.value.clone();

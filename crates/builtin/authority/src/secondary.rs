@@ -25,7 +25,7 @@ pub use self::setup::{FORM, PrimaryServerSettings, SecondaryZones, setup};
 pub use self::store::ZoneStore;
 pub use self::store::separate::separate_stores;
 pub(crate) use self::zone_set::{SecondaryZoneSet, SharedSecondaryResources};
-use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
+use crate::directive_zones::{DirectiveZones, SerialSource};
 use crate::primary::PrimaryServer;
 
 /// The running `secondary` directives. A reload keeps the zones of an unchanged directive, and a
@@ -88,10 +88,9 @@ impl SecondaryTasks {
             running.blocks.lock().insert(block_id.clone());
             zone_sets.push(Arc::clone(&running.zone_set));
             directive_zones.push(DirectiveZones {
-                plugin: "secondary",
+                source: directive.describe(),
                 zones: running.zone_set.zones(),
                 serial_source: SerialSource::Primary,
-                fallthrough: fallthrough_by_zone(&directive.zones, directive.fallthrough.as_ref()),
                 _origin: running,
             });
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use portolan_cluster::ZoneVersionExchange;
 use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::Located;
-use portolan_corefile::source::NameSourceKind;
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_kubernetes::KubernetesHandle;
 use portolan_kubernetes::directive::K8sGateway;
 use portolan_proto::Name;
@@ -26,7 +26,7 @@ use portolan_tsig::TsigKeyring;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
-use crate::active_zones::ActiveZones;
+use crate::active_zones::{ActiveDirective, ActiveZones};
 use crate::assembly::metrics::ZoneMetrics;
 use crate::assembly::names::LocalNameTracker;
 use crate::assembly::serials::ZoneSerialRegistry;
@@ -188,13 +188,17 @@ impl ZoneServices {
             .directive_zones(&block, &local, secondary_zones, tasks)
             .await?;
 
-        let Some(plugin) = first_plugin_with_zone(&directive_zones) else {
+        let Some(first) = first_source_with_zone(&directive_zones) else {
             return Ok(None);
         };
-        let has_file_or_secondary = matches!(plugin, "file" | "auto" | "secondary");
+        let plugin = first.name;
+        let has_file_or_secondary = matches!(
+            first.kind,
+            NameSourceKind::ZoneFile | NameSourceKind::ZoneDirectory | NameSourceKind::Secondary
+        );
         let fallthrough = directive_zones
             .iter()
-            .flat_map(|directive| directive.fallthrough.clone())
+            .flat_map(DirectiveZones::fallthrough_by_zone)
             .collect();
         let served = ServedZones::default();
         let mut active = active_zones(&directive_zones, &served);
@@ -353,24 +357,28 @@ impl ZoneDirectives<'_> {
     }
 }
 
-/// Returns the name of the first directive that provides a zone. `k8s_gateway .` has none.
-fn first_plugin_with_zone(directives: &[DirectiveZones]) -> Option<&'static str> {
+/// Describes the first directive that provides a zone. `k8s_gateway .` has none.
+fn first_source_with_zone(directives: &[DirectiveZones]) -> Option<&SourceDescription> {
     directives
         .iter()
         .find(|directive| {
-            directive.plugin != portolan_kubernetes::PLUGIN
+            directive.source.kind != NameSourceKind::Kubernetes
                 || directive.zones.borrow().iter().next().is_some()
         })
-        .map(|directive| directive.plugin)
+        .map(|directive| &directive.source)
 }
 
 fn active_zones(directives: &[DirectiveZones], served: &ServedZones) -> ActiveZones {
     ActiveZones {
         served: served.clone(),
         other_sources: None,
-        directive_zones: directives
+        directives: directives
             .iter()
-            .map(|directive| (directive.plugin, directive.zones.clone()))
+            .map(|directive| ActiveDirective {
+                name: directive.source.name,
+                kind: directive.source.kind,
+                zones: directive.zones.clone(),
+            })
             .collect(),
     }
 }

@@ -33,10 +33,9 @@ pub(crate) fn for_block(
             }
             let (zones_tx, zones) = watch::channel(zones);
             Ok(DirectiveZones {
-                plugin: "zone",
+                source: directive.describe(),
                 zones,
                 serial_source: SerialSource::Clock,
-                fallthrough: Vec::new(),
                 _origin: Arc::new(zones_tx),
             })
         })

@@ -1,6 +1,8 @@
 //! Checks that the responses signed by a server block can be validated.
 
+use portolan_authority::dnssec::DnssecSettings;
 use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
+use portolan_corefile::source::{NameSourceKind, SourceDescription};
 use portolan_proto::Name;
 
 use crate::directive::ServerBlock;
@@ -49,30 +51,7 @@ pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
             sink.error(ConfigError::plugin("dnssec", &dnssec.position, message));
         }
     }
-    let files = block
-        .file
-        .iter()
-        .map(|it| (&it.zones, &it.fallthrough, &it.position));
-    let secondaries = block
-        .secondary
-        .iter()
-        .map(|it| (&it.zones, &it.fallthrough, &it.position));
-    let gateways = block
-        .answering_gateways()
-        .map(|it| (&it.zones, &it.fallthrough, &it.position));
-    for (zones, fallthrough, position) in files.chain(secondaries).chain(gateways) {
-        let is_open = |zone: &&Name| {
-            let mut passed = fallthrough.iter().flat_map(|it| &it.zones);
-            dnssec.covers(zone) && passed.any(|it| it.is_within(zone) || zone.is_within(it))
-        };
-        if let Some(zone) = zones.iter().find(is_open) {
-            let message = format!(
-                "{zone} is signed, but answers from later directives would be unsigned: remove \
-                 'fallthrough'"
-            );
-            sink.error(ConfigError::plugin("dnssec", position, message));
-        }
-    }
+    reject_fallthrough(block, dnssec, sink);
     for template in &block.basic.template {
         let mut signed = block.configured_zones().filter(|zone| dnssec.covers(zone));
         let overlaps = |zone: &&Name| {
@@ -89,4 +68,43 @@ pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
             sink.warn(&template.position, message);
         }
     }
+}
+
+/// Reports each zone directive from which names of a signed zone fall through.
+fn reject_fallthrough(block: &ServerBlock, dnssec: &DnssecSettings, sink: &mut Diagnostics) {
+    let sources = block.sources();
+    for kind in [
+        NameSourceKind::ZoneFile,
+        NameSourceKind::Secondary,
+        NameSourceKind::Kubernetes,
+    ] {
+        for source in sources.iter().filter(|source| source.kind == kind) {
+            let Some(zone) = signed_zone_with_fallthrough(source, dnssec) else {
+                continue;
+            };
+            let message = format!(
+                "{zone} is signed, but answers from later directives would be unsigned: remove \
+                 'fallthrough'"
+            );
+            sink.error(ConfigError::plugin("dnssec", &source.position, message));
+        }
+    }
+}
+
+/// Returns the first signed zone of a source that overlaps a zone of its `fallthrough`.
+fn signed_zone_with_fallthrough<'a>(
+    source: &'a SourceDescription,
+    dnssec: &DnssecSettings,
+) -> Option<&'a Name> {
+    let fallthrough = source.fallthrough.as_ref()?;
+    source
+        .zones
+        .iter()
+        .filter(|zone| dnssec.covers(zone))
+        .find(|zone| {
+            fallthrough
+                .zones
+                .iter()
+                .any(|passed| passed.is_within(zone) || zone.is_within(passed))
+        })
 }

@@ -64,17 +64,14 @@ fn report(reporter: &ProblemReporter, zones: &ActiveZones, now: u32) {
         let (rtype, time) = [Rtype::SOA, Rtype::DNSKEY]
             .into_iter()
             .find_map(|rtype| Some((rtype, expired_at(zone, rtype, now)?)))?;
-        let plugin = zones.enclosing(apex)?.plugin;
-        Some(problems::signatures_expired(apex, rtype, time, plugin))
+        let active = zones.enclosing(apex)?;
+        Some(problems::signatures_expired(apex, rtype, time, &active))
     });
     reporter.replace(problems::SIGNATURES_EXPIRED, expired.take(MAX_PER_KIND));
     let unusable = served.iter().filter_map(|(apex, zone)| {
         let error = zone.ok()?.check_nsec3().err()?;
-        Some(problems::bad_nsec3(
-            apex,
-            error,
-            zones.enclosing(apex)?.plugin,
-        ))
+        let active = zones.enclosing(apex)?;
+        Some(problems::bad_nsec3(apex, error, &active))
     });
     reporter.replace(problems::BAD_NSEC3, unusable.take(MAX_PER_KIND));
 }

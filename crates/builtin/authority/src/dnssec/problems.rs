@@ -2,11 +2,13 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use portolan_corefile::source::NameSourceKind;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::dnssec::{InactiveKeyDiagnostic, SignError};
 use portolan_zone::{MAX_NSEC3_ITERATIONS, Nsec3Error};
 
+use crate::active_zones::ActiveZone;
 use crate::problems::subject;
 
 pub(super) const CANNOT_SIGN: ProblemKind = ProblemKind::critical("cannot_sign");
@@ -41,11 +43,11 @@ pub(super) fn signatures_expired(
     apex: &Name,
     rtype: Rtype,
     time: u32,
-    plugin: &'static str,
+    active: &ActiveZone,
 ) -> Problem {
     let zone = subject(apex);
     let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(time.into()));
-    let action = sign_again(plugin);
+    let action = sign_again(active.kind);
     let title = format!("The signatures of the zone {zone} have expired.");
     Problem::new(SIGNATURES_EXPIRED, zone, title)
         .with_detail(format!(
@@ -55,13 +57,13 @@ pub(super) fn signatures_expired(
         .with_remedy(format!(
             "{action} If that time has not come yet, set the clock of this host instead."
         ))
-        .with_plugin(plugin)
+        .with_plugin(active.plugin)
         .with_zone(apex)
 }
 
 /// Builds the problem report for a zone that was signed elsewhere, and whose NSEC3 records cannot
 /// prove nonexistence.
-pub(super) fn bad_nsec3(apex: &Name, error: Nsec3Error, plugin: &'static str) -> Problem {
+pub(super) fn bad_nsec3(apex: &Name, error: Nsec3Error, active: &ActiveZone) -> Problem {
     let zone = subject(apex);
     let detail = match error {
         Nsec3Error::NoChain => "Its NSEC3 records are missing or do not match its NSEC3PARAM \
@@ -79,15 +81,15 @@ pub(super) fn bad_nsec3(apex: &Name, error: Nsec3Error, plugin: &'static str) ->
         .with_detail(detail)
         .with_remedy(format!(
             "{} Use NSEC3 with 0 iterations (RFC 9276), or NSEC.",
-            sign_again(plugin)
+            sign_again(active.kind)
         ))
-        .with_plugin(plugin)
+        .with_plugin(active.plugin)
         .with_zone(apex)
 }
 
-fn sign_again(plugin: &str) -> &'static str {
-    match plugin {
-        "secondary" => "Sign the zone again on its primary, with a higher serial.",
+fn sign_again(kind: NameSourceKind) -> &'static str {
+    match kind {
+        NameSourceKind::Secondary => "Sign the zone again on its primary, with a higher serial.",
         _ => "Sign the zone again, and replace its file.",
     }
 }
