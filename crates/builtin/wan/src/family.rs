@@ -1,5 +1,6 @@
 //! Derivation of one family's public address from the results of lookup rounds.
 
+use std::fmt;
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
@@ -27,10 +28,24 @@ pub struct PublicAddressState {
 pub struct WanLookupResult {
     /// The server's display name.
     pub server: String,
-    /// The reported address, or an error message.
-    pub address: Result<IpAddr, String>,
+    /// The reported address, or the reason why there is none to use.
+    pub address: Result<IpAddr, WanLookupError>,
     /// The duration of the lookup.
     pub took: Duration,
+}
+
+/// The reason why a lookup gave no usable address.
+#[derive(Clone, Debug)]
+pub enum WanLookupError {
+    /// No address was reported. The text describes the failure.
+    Failed(String),
+    /// The reported address was rejected.
+    Refused {
+        /// The reported address.
+        address: IpAddr,
+        /// The reason why it cannot be the public address.
+        reason: &'static str,
+    },
 }
 
 /// The time that a new address must persist before it is adopted.
@@ -74,20 +89,28 @@ impl PublicAddressState {
     /// Many hosts have only IPv4 or only IPv6, so unreachable servers are not an error if this
     /// address family never had an address and the `other` one has.
     pub fn lacks_quorum(&self, other: &Self) -> bool {
-        let is_seen = |it: &WanLookupResult| {
-            it.address
-                .as_ref()
-                .err()
-                .is_none_or(|why| why.contains(REFUSED))
-        };
+        let is_seen = |answer: &WanLookupResult| answer.address.is_ok() || answer.is_refused();
         let is_expected =
             self.address.is_some() || other.address.is_none() || self.answers.iter().any(is_seen);
         !self.has_quorum && !self.answers.is_empty() && is_expected
     }
 }
 
-/// The phrase in error messages for a reported address that was rejected.
-pub(crate) const REFUSED: &str = "is refused";
+impl WanLookupResult {
+    /// Returns whether the server reported an address that was rejected.
+    pub(crate) fn is_refused(&self) -> bool {
+        matches!(self.address, Err(WanLookupError::Refused { .. }))
+    }
+}
+
+impl fmt::Display for WanLookupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Failed(message) => f.write_str(message),
+            Self::Refused { address, reason } => write!(f, "{address} is refused: {reason}"),
+        }
+    }
+}
 
 /// Returns the most often reported address if at least `quorum` servers (by default a majority)
 /// reported it. Returns `None` if too few did, or in case of a tie.
@@ -154,7 +177,7 @@ mod tests {
             server: String::new(),
             address: format!("192.0.2.{digit}")
                 .parse()
-                .map_err(|_| String::new()),
+                .map_err(|_| WanLookupError::Failed(String::new())),
             took: Duration::ZERO,
         };
         rounds

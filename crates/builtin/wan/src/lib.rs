@@ -16,7 +16,7 @@ mod round;
 mod stun;
 mod task;
 
-pub use family::{PublicAddressState, WanLookupResult};
+pub use family::{PublicAddressState, WanLookupError, WanLookupResult};
 #[cfg(any(test, fuzzing))]
 pub use stun::fuzz::check as fuzz_stun;
 pub use task::WanMonitor;

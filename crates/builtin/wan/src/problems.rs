@@ -2,7 +2,7 @@
 
 use portolan_problems::{Problem, ProblemKind};
 
-use crate::family::{PublicAddressState, REFUSED, WanLookupResult};
+use crate::family::{PublicAddressState, WanLookupResult};
 
 pub(crate) const NO_PUBLIC_ADDRESS: ProblemKind = ProblemKind::warning("no_public_address");
 
@@ -10,11 +10,10 @@ pub(crate) const NO_PUBLIC_ADDRESS: ProblemKind = ProblemKind::warning("no_publi
 /// family. `name` is `wan4` or `wan6`.
 pub(crate) fn no_quorum(name: &str, family: &PublicAddressState) -> Problem {
     let version = name.trim_start_matches("wan");
-    let results = || family.answers.iter().map(|answer| &answer.address);
-    let remedy = if results().any(|it| it.as_ref().is_err_and(|why| why.contains(REFUSED))) {
+    let remedy = if family.answers.iter().any(WanLookupResult::is_refused) {
         "The address that the lookup servers report is not usable; portolan wan shows why. Set \
          allow_private if the address is right, or get a public address from your provider."
-    } else if results().all(Result::is_ok) {
+    } else if family.answers.iter().all(|answer| answer.address.is_ok()) {
         "The lookup servers report different addresses. Remove the servers that are wrong, or \
          adjust quorum; portolan wan shows each answer."
     } else {

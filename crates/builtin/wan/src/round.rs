@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use crate::accept::accept;
-use crate::family::{REFUSED, WanLookupResult};
+use crate::family::{WanLookupError, WanLookupResult};
 use crate::stun;
 
 /// Maximum size of an HTTP response body in bytes.
@@ -30,14 +30,15 @@ pub(crate) async fn query_all(
 ) -> Vec<WanLookupResult> {
     let began = Instant::now();
     let answer = |server: String, seen: io::Result<IpAddr>| {
-        let address = seen.map_err(|error| error.to_string()).and_then(|seen| {
-            let accepted = if seen.is_ipv6() == is_v6 {
-                accept(seen, settings, host)
-            } else {
-                Err("wrong address family")
-            };
-            accepted.map_err(|why| format!("{seen} {REFUSED}: {why}"))
-        });
+        let address = match seen {
+            Ok(address) if address.is_ipv6() == is_v6 => accept(address, settings, host)
+                .map_err(|reason| WanLookupError::Refused { address, reason }),
+            Ok(address) => Err(WanLookupError::Refused {
+                address,
+                reason: "wrong address family",
+            }),
+            Err(error) => Err(WanLookupError::Failed(error.to_string())),
+        };
         WanLookupResult {
             server,
             address,
