@@ -11,7 +11,8 @@ pub struct CatalogEntry {
     /// The name with which the list is added.
     pub name: &'static str,
     /// The topic: `ads`, `malware`, `adult`, `gambling`, `social` or `bypass`.
-    pub topic: &'static str,
+    #[schemars(with = "String")]
+    pub topic: ListTopic,
     /// The person or company that maintains it.
     pub publisher: &'static str,
     /// A sentence about its content.
@@ -20,74 +21,92 @@ pub struct CatalogEntry {
     pub url: &'static str,
 }
 
+/// What a list of the catalog blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ListTopic {
+    /// Ads and trackers.
+    Ads,
+    /// Malware, phishing and fraud.
+    Malware,
+    /// Adult content.
+    Adult,
+    /// Casinos and betting sites.
+    Gambling,
+    /// Social networks.
+    Social,
+    /// The services with which a device avoids this server.
+    Bypass,
+}
+
 /// The catalog. The first entry is the one for most households.
 pub const CATALOG: &[CatalogEntry] = &[
     CatalogEntry {
         name: "hagezi-normal",
-        topic: "ads",
+        topic: ListTopic::Ads,
         publisher: "HaGeZi",
         description: "Blocks ads, trackers and known malware, and rarely breaks a site.",
         url: "https://raw.githubusercontent.com/hagezi/dns-blocklists/main/adblock/multi.txt",
     },
     CatalogEntry {
         name: "hagezi-pro",
-        topic: "ads",
+        topic: ListTopic::Ads,
         publisher: "HaGeZi",
         description: "Blocks more trackers than hagezi-normal, and sometimes breaks a site.",
         url: "https://raw.githubusercontent.com/hagezi/dns-blocklists/main/adblock/pro.txt",
     },
     CatalogEntry {
         name: "adguard-dns",
-        topic: "ads",
+        topic: ListTopic::Ads,
         publisher: "AdGuard",
         description: "Blocks ads and trackers, as AdGuard Home does by default.",
         url: "https://adguardteam.github.io/AdGuardSDNSFilter/Filters/filter.txt",
     },
     CatalogEntry {
         name: "stevenblack",
-        topic: "ads",
+        topic: ListTopic::Ads,
         publisher: "Steven Black",
         description: "Blocks ads and malware, as Pi-hole does by default.",
         url: "https://raw.githubusercontent.com/StevenBlack/hosts/master/hosts",
     },
     CatalogEntry {
         name: "hagezi-threats",
-        topic: "malware",
+        topic: ListTopic::Malware,
         publisher: "HaGeZi",
         description: "Blocks sites that spread malware, phish or defraud.",
         url: "https://raw.githubusercontent.com/hagezi/dns-blocklists/main/adblock/tif.medium.txt",
     },
     CatalogEntry {
         name: "hagezi-adult",
-        topic: "adult",
+        topic: ListTopic::Adult,
         publisher: "HaGeZi",
         description: "Blocks sites with adult content.",
         url: "https://raw.githubusercontent.com/hagezi/dns-blocklists/main/adblock/nsfw.txt",
     },
     CatalogEntry {
         name: "stevenblack-adult",
-        topic: "adult",
+        topic: ListTopic::Adult,
         publisher: "Steven Black",
         description: "Blocks pornography, from other sources than hagezi-adult.",
         url: "https://raw.githubusercontent.com/StevenBlack/hosts/master/alternates/porn-only/hosts",
     },
     CatalogEntry {
         name: "hagezi-gambling",
-        topic: "gambling",
+        topic: ListTopic::Gambling,
         publisher: "HaGeZi",
         description: "Blocks casinos and betting sites.",
         url: "https://raw.githubusercontent.com/hagezi/dns-blocklists/main/adblock/gambling.medium.txt",
     },
     CatalogEntry {
         name: "hagezi-social",
-        topic: "social",
+        topic: ListTopic::Social,
         publisher: "HaGeZi",
         description: "Blocks social networks.",
         url: "https://raw.githubusercontent.com/hagezi/dns-blocklists/main/adblock/social.txt",
     },
     CatalogEntry {
         name: "hagezi-bypass",
-        topic: "bypass",
+        topic: ListTopic::Bypass,
         publisher: "HaGeZi",
         description: "Blocks the encrypted DNS servers, VPNs and proxies with which a device avoids this server. That includes Tailscale and VPNs for work, even during a pause.",
         url: "https://raw.githubusercontent.com/hagezi/dns-blocklists/main/adblock/doh-vpn-proxy-bypass.txt",
@@ -111,7 +130,10 @@ const HAGEZI_MIRRORS: [&str; 3] = [
 impl CatalogEntry {
     /// Returns whether the list protects people, so that a pause does not lift it.
     pub(crate) fn is_protection(&self) -> bool {
-        matches!(self.topic, "adult" | "gambling" | "malware" | "bypass")
+        match self.topic {
+            ListTopic::Adult | ListTopic::Gambling | ListTopic::Malware | ListTopic::Bypass => true,
+            ListTopic::Ads | ListTopic::Social => false,
+        }
     }
 }
 

@@ -164,12 +164,20 @@ impl Draft {
 
     /// Returns the group that `field` of the request names.
     fn existing_group(&self, name: ClientName, field: &'static str) -> Result<&Group, ChangeError> {
+        self.household
+            .group(name)
+            .ok_or_else(|| missing_group(name, field).with_remedy(Remedy::CreateGroup(name)))
+    }
+
+    /// Returns the group that is the subject of the request. If a client has that name instead, the
+    /// error suggests the command for clients.
+    fn subject_group(&self, name: ClientName) -> Result<&Group, ChangeError> {
         self.household.group(name).ok_or_else(|| {
             let remedy = match self.household.client(name) {
-                Some(_) if field == "name" => Remedy::UseClientCommand(name),
-                _ => Remedy::CreateGroup(name),
+                Some(_) => Remedy::UseClientCommand(name),
+                None => Remedy::CreateGroup(name),
             };
-            ChangeError::invalid(field, format!("there is no group {name}")).with_remedy(remedy)
+            missing_group(name, "name").with_remedy(remedy)
         })
     }
 
@@ -192,6 +200,10 @@ impl Draft {
         let cause = format!("{subject} lasts from 1s to {hours}h: write a duration such as 5m");
         Err(ChangeError::invalid(field, cause))
     }
+}
+
+fn missing_group(name: ClientName, field: &'static str) -> ChangeError {
+    ChangeError::invalid(field, format!("there is no group {name}"))
 }
 
 #[cfg(test)]

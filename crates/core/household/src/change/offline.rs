@@ -34,7 +34,7 @@ impl Draft {
         duration: Option<Duration>,
     ) -> Result<(), ChangeError> {
         let ends = self.end_of_offline_time(duration)?;
-        self.existing_group(name, "name")?;
+        self.subject_group(name)?;
         let household = &self.household;
         let ended: Vec<_> = household
             .exceptions
@@ -57,7 +57,7 @@ impl Draft {
     ///
     /// Fails if the group does not exist.
     pub fn bring_online(&mut self, name: ClientName) -> Result<(), ChangeError> {
-        match next_start_while_offline(self.existing_group(name, "name")?, self.now) {
+        match next_start_while_offline(self.subject_group(name)?, self.now) {
             Some(start) => self.set_override(name, false, Some(start)),
             None => self.end_override(name),
         }
@@ -209,7 +209,7 @@ impl Draft {
     fn periods_of(&self, group: ClientName) -> Result<OfflinePeriods, ChangeError> {
         Ok(self
             .household
-            .offline_periods(self.existing_group(group, "name")?, self.now))
+            .offline_periods(self.subject_group(group)?, self.now))
     }
 
     fn end_of_offline_time(
