@@ -44,8 +44,8 @@ pub(crate) struct EngineMirror {
     sharing: BTreeSet<ContainerId>,
     /// The times at which containers may need an inspection.
     deadlines: BTreeSet<(Instant, ContainerId)>,
-    /// The times of the first and the latest inspection that was deferred, while any is.
-    deferred: Option<(Instant, Instant)>,
+    /// The period in which inspections were deferred, while any is.
+    deferred: Option<DeferralPeriod>,
     refusals: RefusedInspectionBackoff,
     /// The number of events so far, including missed ones that a list has revealed.
     generation: u64,
@@ -55,6 +55,13 @@ pub(crate) struct EngineMirror {
     pub(crate) responded_at: BTreeMap<WorkloadKind, Instant>,
     /// The name of the first container, and of the first service, that exceeds the limit.
     pub(crate) first_ignored: BTreeMap<WorkloadKind, Arc<str>>,
+}
+
+/// The times at which the first and the latest inspection was deferred.
+#[derive(Clone, Copy, Debug)]
+struct DeferralPeriod {
+    first: Instant,
+    latest: Instant,
 }
 
 /// The facts that are worth a request, beyond those that the list of containers shows.
@@ -175,10 +182,13 @@ impl EngineMirror {
         change: impl FnOnce(&mut MirroredContainer, &mut ContainerFacts),
     ) {
         let is_new = !self.containers.contains_key(id);
-        let container = self.containers.entry(Arc::clone(id));
-        let container = container.or_insert_with(|| MirroredContainer::new(id));
+        let container = self
+            .containers
+            .entry(Arc::clone(id))
+            .or_insert_with(|| MirroredContainer::new(id));
         let mut facts = ContainerFacts::clone(&container.facts);
         change(container, &mut facts);
+
         if is_new && self.containers.len() > MAX_CONTAINERS {
             self.containers.remove(id);
             self.first_ignored
@@ -186,6 +196,7 @@ impl EngineMirror {
                 .or_insert(facts.name);
             return;
         }
+
         let Some(container) = self.containers.get_mut(id) else {
             return;
         };
@@ -194,12 +205,14 @@ impl EngineMirror {
         } else {
             self.sharing.remove(id);
         }
+
         let before = Arc::clone(&container.facts);
         update
             .inspect
             .extend(container.update(facts, self.needs, now));
         if container.inspection == InspectionState::Deferred {
-            self.deferred.get_or_insert((now, now)).1 = now;
+            let first = self.deferred.map_or(now, |period| period.first);
+            self.deferred = Some(DeferralPeriod { first, latest: now });
         }
         if is_new || !Arc::ptr_eq(&before, &container.facts) {
             update.changed.insert(Arc::clone(&before.id));
@@ -214,6 +227,8 @@ impl EngineMirror {
         }
     }
 
+    /// Returns the networks of the container at the end of a chain of shared networks. There are none
+    /// if a container in the chain does not run.
     fn shared_networks<'a>(&'a self, mut owner: &'a ContainerFacts) -> Option<ContainerNetworks> {
         for _ in 0..=MAX_SHARING_DEPTH {
             let Some(host) = owner.network_host.as_deref() else {

@@ -84,6 +84,11 @@ impl ContainerEvent {
 }
 
 impl ContainerEventAction {
+    /// Returns whether the container joined or left a network.
+    pub(crate) fn is_network_change(self) -> bool {
+        matches!(self, Self::Network | Self::PodmanNetwork)
+    }
+
     /// Parses a Docker or Podman action. Podman reports a health check's result separately, passed
     /// here as `health`.
     pub(crate) fn parse(text: &str, health: Option<&str>) -> Self {

@@ -46,6 +46,17 @@ pub(super) enum InspectionState {
     Waiting { failures: u32, at: Instant },
 }
 
+/// How soon a container must be inspected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum InspectionNeed {
+    None,
+    /// Only the ports of a stopped container are unknown, for which no name waits.
+    Background,
+    /// Only the networks and ports of a running container are unknown, which a list also shows.
+    Deferrable,
+    Urgent,
+}
+
 /// The number of consecutive failed inspections after which a problem is reported. With backoff,
 /// these attempts take 3 s.
 const MAX_FAILURES: u32 = 6;
@@ -121,6 +132,7 @@ impl MirroredContainer {
             }
         }
         facts.details.take_if(|_| !needs.details);
+
         let request = self.next_inspection(&facts, needs, now);
         facts.is_inspection_failing = self.inspection.failures() >= MAX_FAILURES;
         if *self.facts != facts {
@@ -129,45 +141,29 @@ impl MirroredContainer {
         request
     }
 
+    /// Advances the state of the container's inspection. Returns a request if one must be sent now.
     fn next_inspection(
         &mut self,
         facts: &ContainerFacts,
         needs: MirrorNeeds,
         now: Instant,
     ) -> Option<ContainerInspectRequest> {
-        let lacks_health = facts.health == HealthStatus::Unknown
-            || self
-                .pending_check
-                .as_ref()
-                .is_some_and(|check| check.due <= now);
-        let lacks_details = facts.details.is_none();
-        let (is_urgent, lacks_bindings) = match facts.process {
-            ProcessState::Running => (
-                (needs.details && lacks_details) || (needs.health && lacks_health),
-                false,
-            ),
-            ProcessState::Ended => (true, false),
-            ProcessState::Removed => (false, false),
-            ProcessState::Created | ProcessState::Restarting | ProcessState::Stopped => (
-                needs.stopped_details && lacks_details,
-                self.lacks_bindings(facts, needs),
-            ),
-        };
-        let is_background = !(is_urgent || self.is_stale || facts.lacks_listed_facts());
-        let can_wait = facts.is_running() && facts.labels.is_some() && !is_urgent && !self.is_stale;
-        let failures = match self.inspection {
-            _ if is_background && !lacks_bindings => {
+        let need = self.inspection_need(facts, needs, now);
+        let failures = match (need, self.inspection) {
+            (InspectionNeed::None, _) => {
                 self.inspection = InspectionState::Idle;
                 return None;
             }
-            InspectionState::Idle | InspectionState::Deferred if can_wait => {
+            (InspectionNeed::Deferrable, InspectionState::Idle | InspectionState::Deferred) => {
                 self.inspection = InspectionState::Deferred;
                 return None;
             }
-            InspectionState::Idle | InspectionState::Deferred => 0,
-            InspectionState::Waiting { failures, at } if at <= now => failures,
+            (_, InspectionState::Idle | InspectionState::Deferred) => 0,
+            (_, InspectionState::Waiting { failures, at }) if at <= now => failures,
             _ => return None,
         };
+
+        let is_background = need == InspectionNeed::Background;
         let generation = self.generation;
         self.inspection = InspectionState::InFlight {
             failures,
@@ -179,5 +175,56 @@ impl MirroredContainer {
             is_background,
             generation,
         })
+    }
+
+    /// Returns how soon the container must be inspected.
+    fn inspection_need(
+        &self,
+        facts: &ContainerFacts,
+        needs: MirrorNeeds,
+        now: Instant,
+    ) -> InspectionNeed {
+        if self.is_stale || self.lacks_inspected_facts(facts, needs, now) {
+            return InspectionNeed::Urgent;
+        }
+        if facts.lacks_listed_facts() {
+            return if facts.is_running() && facts.labels.is_some() {
+                InspectionNeed::Deferrable
+            } else {
+                InspectionNeed::Urgent
+            };
+        }
+        if self.lacks_bindings(facts, needs) {
+            return InspectionNeed::Background;
+        }
+        InspectionNeed::None
+    }
+
+    /// Returns whether names depend on something that an inspection must show: the container's
+    /// details, its health, or whether it restarts after its exit.
+    fn lacks_inspected_facts(
+        &self,
+        facts: &ContainerFacts,
+        needs: MirrorNeeds,
+        now: Instant,
+    ) -> bool {
+        let lacks_details = facts.details.is_none();
+        match facts.process {
+            ProcessState::Running if needs.details && lacks_details => true,
+            ProcessState::Running => needs.health && self.lacks_health(facts, now),
+            ProcessState::Ended => true,
+            ProcessState::Removed => false,
+            ProcessState::Created | ProcessState::Restarting | ProcessState::Stopped => {
+                needs.stopped_details && lacks_details
+            }
+        }
+    }
+
+    fn lacks_health(&self, facts: &ContainerFacts, now: Instant) -> bool {
+        let is_check_due = self
+            .pending_check
+            .as_ref()
+            .is_some_and(|check| check.due <= now);
+        facts.health == HealthStatus::Unknown || is_check_due
     }
 }

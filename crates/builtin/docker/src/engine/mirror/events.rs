@@ -14,23 +14,14 @@ use crate::facts::{ContainerFacts, HealthStatus, ProcessState};
 const REORDER_WINDOW: i64 = 10_000_000_000;
 
 impl EngineMirror {
+    /// Applies an event, unless it is outdated or does not affect the facts of a container.
     pub(crate) fn handle_event(&mut self, event: ContainerEvent, now: Instant) -> MirrorUpdate {
-        let id = Arc::clone(&event.id);
         let mut update = MirrorUpdate::default();
-        let known = self.containers.get(&id);
-        let is_network = matches!(
-            event.action,
-            ContainerEventAction::Network | ContainerEventAction::PodmanNetwork
-        );
-        // The events of networks are not in order with those of containers.
-        let time = if is_network { 0 } else { event.time };
-        let last_event = known.map_or(0, |container| container.last_event);
-        if time != 0
-            && last_event != 0
-            && (1..REORDER_WINDOW).contains(&last_event.saturating_sub(time))
-        {
+        let known = self.containers.get(&event.id);
+        if known.is_some_and(|container| container.has_later_event_than(&event)) {
             return update;
         }
+
         // Podman may list a container with shared addresses, and not name their owner.
         update.relist = event.action == ContainerEventAction::PodmanNetwork;
         let is_running = known.is_some_and(|container| container.facts.is_running());
@@ -38,7 +29,7 @@ impl EngineMirror {
             // Docker has sent `start` before this event, but a `die` may have come in between.
             ContainerEventAction::Restart => update.relist = !is_running,
             ContainerEventAction::LanNetwork if self.needs.lan_networks => {
-                self.lan_networks.add([id.to_string()]);
+                self.lan_networks.add([event.id.to_string()]);
             }
             ContainerEventAction::Kill
             | ContainerEventAction::LanNetwork
@@ -49,33 +40,51 @@ impl EngineMirror {
             | ContainerEventAction::Health(_)
             | ContainerEventAction::PodmanHealth(_)
                 if !is_running => {}
-            _ if is_network && !is_running => {}
+            ContainerEventAction::Network | ContainerEventAction::PodmanNetwork if !is_running => {}
             ContainerEventAction::Rename if known.is_none() => {}
-            action => {
-                self.generation += 1;
-                let needs = self.needs;
-                let generation = self.generation;
-                let is_new = known.is_none();
-                self.edit(&id, now, &mut update, |container, facts| {
-                    container.generation = generation;
-                    if !is_network {
-                        container.last_event = time;
-                    }
-                    if is_new && action != ContainerEventAction::Create {
-                        facts.process = ProcessState::Stopped;
-                    }
-                    container.apply(&event, facts, needs, now);
-                    event.fill_missing_facts(facts);
-                });
-                self.share_networks(now, &mut update);
-            }
+            _ => self.apply_event(event, now, &mut update),
         }
         update
+    }
+
+    /// Changes the facts of the event's container, which becomes known if it was not.
+    fn apply_event(&mut self, event: ContainerEvent, now: Instant, update: &mut MirrorUpdate) {
+        self.generation += 1;
+        let generation = self.generation;
+        let needs = self.needs;
+        let id = Arc::clone(&event.id);
+        let is_new = !self.containers.contains_key(&id);
+
+        self.edit(&id, now, update, |container, facts| {
+            container.generation = generation;
+            if !event.action.is_network_change() {
+                container.last_event = event.time;
+            }
+            if is_new && event.action != ContainerEventAction::Create {
+                facts.process = ProcessState::Stopped;
+            }
+            container.apply_action(&event, facts, needs, now);
+            event.fill_missing_facts(facts);
+        });
+        self.share_networks(now, update);
     }
 }
 
 impl MirroredContainer {
-    fn apply(
+    /// Returns whether `event` has arrived out of order, after a later one of this container.
+    fn has_later_event_than(&self, event: &ContainerEvent) -> bool {
+        // The events of networks are not in order with those of containers.
+        if event.action.is_network_change() {
+            return false;
+        }
+        if event.time == 0 || self.last_event == 0 {
+            return false;
+        }
+        (1..REORDER_WINDOW).contains(&self.last_event.saturating_sub(event.time))
+    }
+
+    /// Changes the container's `facts`, and its need for an inspection, as the event's action implies.
+    fn apply_action(
         &mut self,
         event: &ContainerEvent,
         facts: &mut ContainerFacts,

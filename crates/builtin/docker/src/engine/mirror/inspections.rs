@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::container::{InspectionState, MirroredContainer};
-use super::{ContainerInspectRequest, EngineMirror, MirrorUpdate};
-use crate::facts::{ContainerId, ContainerInspectResult, HealthStatus, ProcessState, WorkloadKind};
+use super::{ContainerInspectRequest, DeferralPeriod, EngineMirror, MirrorUpdate};
+use crate::facts::{
+    ContainerFacts, ContainerId, ContainerInspectResult, HealthStatus, ProcessState, WorkloadKind,
+};
 
 /// The delay before the first retry of a failed inspection. It doubles with each failure.
 const INITIAL_INSPECT_BACKOFF: Duration = Duration::from_millis(100);
@@ -22,15 +24,20 @@ const MAX_DEFERRAL: Duration = Duration::from_secs(2);
 /// The number of containers in a list that cost as much as one inspection.
 const LISTED_PER_INSPECTION: usize = 8;
 
+/// The requests that the outcome of an inspection calls for.
+#[derive(Default)]
+struct InspectionFollowUp {
+    /// Whether to fetch the container list as soon as possible.
+    relist: bool,
+    /// The time at which to inspect the container again.
+    inspect_at: Option<Instant>,
+}
+
 impl EngineMirror {
     /// Requests the deferred inspection of a container at once, because a name waits for it.
     pub(crate) fn hurry(&mut self, id: &ContainerId, now: Instant) -> MirrorUpdate {
         let mut update = MirrorUpdate::default();
-        if self
-            .containers
-            .get(id)
-            .is_some_and(|container| container.inspection == InspectionState::Deferred)
-        {
+        if self.inspection_state(id) == Some(InspectionState::Deferred) {
             self.edit(id, now, &mut update, |container, _| container.hurry(now));
         }
         update
@@ -50,6 +57,8 @@ impl EngineMirror {
         }
     }
 
+    /// Applies the outcome of an inspection, unless a later request has replaced it, and schedules a
+    /// retry if one is needed.
     pub(crate) fn handle_inspect(
         &mut self,
         request: &ContainerInspectRequest,
@@ -58,90 +67,39 @@ impl EngineMirror {
     ) -> MirrorUpdate {
         let id = &request.id;
         let mut update = MirrorUpdate::default();
-        let state = self
-            .containers
-            .get(id)
-            .map(|container| container.inspection);
-        let Some(InspectionState::InFlight {
-            failures,
-            generation,
-            ..
-        }) = state
-        else {
-            return update;
+        let failures = match self.inspection_state(id) {
+            Some(InspectionState::InFlight {
+                failures,
+                generation,
+                ..
+            }) if generation == request.generation => failures,
+            _ => return update,
         };
-        if generation != request.generation {
-            return update;
-        }
 
         let is_found = matches!(outcome, ContainerInspectResult::Found(_));
         if outcome.is_response() {
             self.responded_at.insert(WorkloadKind::Container, now);
         }
-        let mut relist = false;
-        let mut due = None;
+        let mut follow_up = InspectionFollowUp::default();
         self.edit(id, now, &mut update, |container, facts| {
-            let is_current = generation == container.generation;
-            container.inspection = InspectionState::Idle;
-            match outcome {
-                ContainerInspectResult::Found(found) => {
-                    if is_current && let Some(mut check) = container.pending_check.take() {
-                        due = check.handle_inspection(found.checked_at, now);
-                        container.pending_check = due.map(|_| check);
-                    }
-                    facts.merge(found, is_current);
-                    // No check has a result yet, and none has failed.
-                    if is_current && facts.is_running() && facts.health == HealthStatus::Unknown {
-                        facts.health = HealthStatus::Healthy;
-                    }
-                }
-                // Some proxies answer 404 too, so only an event or a list removes a container.
-                ContainerInspectResult::Gone if !request.is_background => {
-                    if is_current && facts.process == ProcessState::Ended {
-                        facts.process = ProcessState::Stopped;
-                    }
-                    relist = is_current && facts.lacks_listed_facts();
-                    container.inspection = after_failure(&outcome, failures, now);
-                }
-                // An engine may never be able to inspect a broken container that has stopped.
-                failure
-                    if request.is_background
-                        && (failures >= MAX_BACKGROUND_RETRIES
-                            || !matches!(failure, ContainerInspectResult::Failed)) =>
-                {
-                    facts.bindings = Some(Vec::new());
-                    return;
-                }
-                failure => {
-                    // A proxy may still allow the list.
-                    relist = container.is_stale || facts.lacks_listed_facts();
-                    container.inspection = after_failure(&failure, failures, now);
-                    return;
-                }
-            }
-            container.is_stale &= !is_current;
+            follow_up = container.apply_inspection(facts, request, outcome, failures, now);
         });
 
-        match self
-            .containers
-            .get(id)
-            .map(|container| container.inspection)
-        {
+        match self.inspection_state(id) {
             Some(InspectionState::Refused) => self.refusals.note(now),
-            Some(InspectionState::Waiting { at, .. }) => due = Some(at),
+            Some(InspectionState::Waiting { at, .. }) => follow_up.inspect_at = Some(at),
             _ => {}
         }
-        self.deadlines.extend(due.map(|at| (at, Arc::clone(id))));
-        if is_found && self.refusals.on_success(id) {
-            let refused: Vec<_> = in_state(&self.containers, InspectionState::Refused)
-                .cloned()
-                .collect();
-            for id in refused {
-                self.retry_refused(&id, now, &mut update);
-            }
+        if let Some(at) = follow_up.inspect_at {
+            self.deadlines.insert((at, Arc::clone(id)));
         }
+        if is_found && self.refusals.on_success(id) {
+            self.retry_all_refused(now, &mut update);
+        }
+
         self.share_networks(now, &mut update);
-        MirrorUpdate { relist, ..update }
+        update.relist = follow_up.relist;
+        update
     }
 
     /// Returns the time at which [`EngineMirror::handle_timeout`] must be called next.
@@ -161,25 +119,33 @@ impl EngineMirror {
         {
             self.edit(&id, now, &mut update, |_, _| {});
         }
+
         if self.deferred_until().is_some_and(|at| at <= now) {
-            self.deferred = None;
-            let deferred: Vec<_> = in_state(&self.containers, InspectionState::Deferred)
-                .cloned()
-                .collect();
-            update.relist = deferred.len()
-                > LISTED_PER_INSPECTION.max(self.containers.len() / LISTED_PER_INSPECTION);
-            let inspected = if update.relist { Vec::new() } else { deferred };
-            for id in &inspected {
-                update.inspect.extend(self.hurry(id, now).inspect);
-            }
+            self.request_deferred(now, &mut update);
         }
-        if let Some(id) = self
-            .refusals
-            .retry(now, in_state(&self.containers, InspectionState::Refused))
-        {
+
+        let refused = in_state(&self.containers, InspectionState::Refused);
+        if let Some(id) = self.refusals.retry(now, refused) {
             self.retry_refused(&id, now, &mut update);
         }
         update
+    }
+
+    /// Requests the deferred inspections, or one list in their place if that costs less.
+    fn request_deferred(&mut self, now: Instant, update: &mut MirrorUpdate) {
+        self.deferred = None;
+        let deferred: Vec<_> = in_state(&self.containers, InspectionState::Deferred)
+            .cloned()
+            .collect();
+
+        let list_cost = LISTED_PER_INSPECTION.max(self.containers.len() / LISTED_PER_INSPECTION);
+        update.relist = deferred.len() > list_cost;
+        if update.relist {
+            return;
+        }
+        for id in &deferred {
+            update.inspect.extend(self.hurry(id, now).inspect);
+        }
     }
 
     /// Returns whether an inspection is in flight that a name may wait for.
@@ -196,7 +162,22 @@ impl EngineMirror {
 
     fn deferred_until(&self) -> Option<Instant> {
         self.deferred
-            .map(|(first, latest)| (latest + QUIET_TIME).min(first + MAX_DEFERRAL))
+            .map(|DeferralPeriod { first, latest }| (latest + QUIET_TIME).min(first + MAX_DEFERRAL))
+    }
+
+    fn inspection_state(&self, id: &ContainerId) -> Option<InspectionState> {
+        self.containers
+            .get(id)
+            .map(|container| container.inspection)
+    }
+
+    fn retry_all_refused(&mut self, now: Instant, update: &mut MirrorUpdate) {
+        let refused: Vec<_> = in_state(&self.containers, InspectionState::Refused)
+            .cloned()
+            .collect();
+        for id in refused {
+            self.retry_refused(&id, now, update);
+        }
     }
 
     fn retry_refused(&mut self, id: &ContainerId, now: Instant, update: &mut MirrorUpdate) {
@@ -209,7 +190,67 @@ impl EngineMirror {
     }
 }
 
-fn after_failure(outcome: &ContainerInspectResult, failures: u32, now: Instant) -> InspectionState {
+impl MirroredContainer {
+    /// Takes over the outcome of an inspection that `failures` failed ones have preceded.
+    fn apply_inspection(
+        &mut self,
+        facts: &mut ContainerFacts,
+        request: &ContainerInspectRequest,
+        outcome: ContainerInspectResult,
+        failures: u32,
+        now: Instant,
+    ) -> InspectionFollowUp {
+        // An event that has arrived since the request is newer than the response.
+        let is_current = request.generation == self.generation;
+        let mut follow_up = InspectionFollowUp::default();
+        self.inspection = InspectionState::Idle;
+
+        match outcome {
+            ContainerInspectResult::Found(found) => {
+                if is_current && let Some(mut check) = self.pending_check.take() {
+                    follow_up.inspect_at = check.handle_inspection(found.checked_at, now);
+                    self.pending_check = follow_up.inspect_at.map(|_| check);
+                }
+                facts.merge(found, is_current);
+                // No check has a result yet, and none has failed.
+                if is_current && facts.is_running() && facts.health == HealthStatus::Unknown {
+                    facts.health = HealthStatus::Healthy;
+                }
+                self.is_stale &= !is_current;
+            }
+            // Some proxies answer 404 too, so only an event or a list removes a container.
+            ContainerInspectResult::Gone if !request.is_background => {
+                if is_current && facts.process == ProcessState::Ended {
+                    facts.process = ProcessState::Stopped;
+                }
+                follow_up.relist = is_current && facts.lacks_listed_facts();
+                self.inspection = state_after_failure(&outcome, failures, now);
+                self.is_stale &= !is_current;
+            }
+            failure if request.is_background && !is_retried_in_background(&failure, failures) => {
+                facts.bindings = Some(Vec::new());
+            }
+            failure => {
+                // A proxy may still allow the list.
+                follow_up.relist = self.is_stale || facts.lacks_listed_facts();
+                self.inspection = state_after_failure(&failure, failures, now);
+            }
+        }
+        follow_up
+    }
+}
+
+/// Returns whether to keep asking for the ports of a stopped container. An engine may never be able
+/// to inspect a broken one.
+fn is_retried_in_background(failure: &ContainerInspectResult, failures: u32) -> bool {
+    matches!(failure, ContainerInspectResult::Failed) && failures < MAX_BACKGROUND_RETRIES
+}
+
+fn state_after_failure(
+    outcome: &ContainerInspectResult,
+    failures: u32,
+    now: Instant,
+) -> InspectionState {
     let factor = 1_u32.checked_shl(failures).unwrap_or(u32::MAX);
     let delay = INITIAL_INSPECT_BACKOFF
         .saturating_mul(factor)

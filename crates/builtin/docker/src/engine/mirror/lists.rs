@@ -119,19 +119,15 @@ impl EngineMirror {
         let mut before = std::mem::take(&mut self.services);
         self.responded_at.insert(WorkloadKind::Service, now);
         self.first_ignored.remove(&WorkloadKind::Service);
-        let ignored = list.get(MAX_SERVICES);
-        self.first_ignored
-            .extend(ignored.map(|facts| (WorkloadKind::Service, Arc::clone(&facts.name))));
+        if let Some(ignored) = list.get(MAX_SERVICES) {
+            self.first_ignored
+                .insert(WorkloadKind::Service, Arc::clone(&ignored.name));
+        }
+
         for mut facts in list.into_iter().take(MAX_SERVICES) {
             let known = before.remove(&facts.id);
-            // Only tasks reveal that a service uses the network of their nodes.
-            if let (Some(service), Some(known)) = (&mut facts.service, &known)
-                && facts.process != ProcessState::Running
-            {
-                service.is_bound_to_nodes |= known
-                    .service
-                    .as_ref()
-                    .is_some_and(|known| known.is_bound_to_nodes);
+            if let Some(known) = &known {
+                keep_binding_to_nodes(&mut facts, known);
             }
             let unchanged = known.filter(|known| **known == facts);
             if unchanged.is_none() {
@@ -180,5 +176,15 @@ impl MirroredContainer {
         if self.inspection.has_failed() {
             facts.networks.get_or_insert_default();
         }
+    }
+}
+
+/// Remembers that a service without tasks uses the network of their nodes, which only tasks reveal.
+fn keep_binding_to_nodes(facts: &mut ContainerFacts, known: &ContainerFacts) {
+    if facts.process == ProcessState::Running {
+        return;
+    }
+    if let (Some(service), Some(known)) = (&mut facts.service, &known.service) {
+        service.is_bound_to_nodes |= known.is_bound_to_nodes;
     }
 }
