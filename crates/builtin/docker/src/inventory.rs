@@ -7,10 +7,12 @@
 pub(crate) mod actions;
 mod clashes;
 pub(crate) mod faults;
+mod index;
 mod judging;
 mod stopped;
 #[cfg(test)]
 mod tests;
+mod totals;
 mod unused_networks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +24,8 @@ use portolan_table::{LoadState, RecordSource};
 
 use self::actions::ContainerInventoryActions;
 use self::clashes::NameClashDetector;
+use self::index::VerdictIndex;
+use self::totals::InventoryTotals;
 use self::unused_networks::UnusedNetworks;
 use crate::config::DockerConfig;
 use crate::engine::endpoint::EngineEndpoint;
@@ -52,28 +56,10 @@ pub(crate) struct ContainerInventory {
     /// The best outcome that a list of stopped containers has had.
     best_stopped_list: StoppedListState,
     is_away: bool,
-    deadlines: BTreeSet<(Instant, ContainerId)>,
-    /// The containers that have a problem.
-    faulty: BTreeSet<ContainerId>,
-    /// The containers that have exited, and whose names still point to their own addresses.
-    released: BTreeSet<ContainerId>,
-    exited_without_rows: BTreeSet<ContainerId>,
+    index: VerdictIndex,
     pub(crate) totals: InventoryTotals,
     clashes: NameClashDetector,
     unused_networks: UnusedNetworks,
-}
-
-/// The sums over all verdicts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct InventoryTotals {
-    /// The containers that are served.
-    pub(crate) containers: usize,
-    /// The names of served containers and services.
-    pub(crate) names: usize,
-    /// The running containers and services with invalid labels.
-    pub(crate) mislabeled: usize,
-    /// The containers and services that are served with the addresses of this host.
-    pub(crate) host_users: usize,
 }
 
 impl ContainerInventory {
@@ -93,10 +79,7 @@ impl ContainerInventory {
             listed: BTreeSet::new(),
             best_stopped_list: StoppedListState::default(),
             is_away: false,
-            deadlines: BTreeSet::new(),
-            faulty: BTreeSet::new(),
-            released: BTreeSet::new(),
-            exited_without_rows: BTreeSet::new(),
+            index: VerdictIndex::default(),
             totals: InventoryTotals::default(),
             clashes: NameClashDetector::default(),
         }
@@ -133,20 +116,21 @@ impl ContainerInventory {
             .filter(|(_, verdict)| is_stored(verdict))
             .map(|(id, verdict)| (Arc::clone(id), verdict.without_rows()))
             .collect();
+
         for ((layer, source), rows) in stored {
             let (kind, id, name) = match source {
                 RecordSource::Container { id, name, .. } => (WorkloadKind::Container, id, name),
                 RecordSource::Service { id, name, .. } => (WorkloadKind::Service, id, name),
                 _ => continue,
             };
-            if rows.is_empty()
-                || self
-                    .verdicts
-                    .get(&id)
-                    .is_some_and(|known| known.served.is_some() && !is_stored(known))
-            {
+            let has_newer_rows = self
+                .verdicts
+                .get(&id)
+                .is_some_and(|known| known.served.is_some() && !is_stored(known));
+            if rows.is_empty() || has_newer_rows {
                 continue;
             }
+
             let verdict = restored.entry(Arc::clone(&id)).or_insert_with(|| Verdict {
                 kind,
                 id,
@@ -161,6 +145,7 @@ impl ContainerInventory {
                 RowKind::Derived => served.rows.derived.extend(rows),
             }
         }
+
         let mut actions = ContainerInventoryActions::default();
         for verdict in restored.values() {
             self.judge_after(verdict, now, &mut actions);
@@ -174,9 +159,10 @@ impl ContainerInventory {
         now: Instant,
     ) -> ContainerInventoryActions {
         let update = self.mirror.handle_event(event, now);
-        self.apply(update, now)
+        self.judge_changed(update, now)
     }
 
+    /// Applies the result of an inspection. A response also ends the hold that was waiting for one.
     pub(crate) fn handle_inspect(
         &mut self,
         request: &ContainerInspectRequest,
@@ -185,15 +171,15 @@ impl ContainerInventory {
     ) -> ContainerInventoryActions {
         let has_responded = outcome.is_response();
         let mut update = self.mirror.handle_inspect(request, outcome, now);
-        if has_responded
-            && self
-                .verdicts
-                .get(&request.id)
-                .is_some_and(|verdict| verdict.is_overdue)
-        {
+        let is_overdue = self
+            .verdicts
+            .get(&request.id)
+            .is_some_and(|verdict| verdict.is_overdue);
+        if has_responded && is_overdue {
             update.changed.insert(Arc::clone(&request.id));
         }
-        let actions = self.apply(update, now);
+
+        let actions = self.judge_changed(update, now);
         // The first list may contain more containers.
         if self.listed.contains(&WorkloadKind::Container) {
             self.unused_networks.review();
@@ -212,7 +198,7 @@ impl ContainerInventory {
         update
             .changed
             .extend(self.ids_where(|verdict| was_away || verdict.is_overdue));
-        let actions = self.apply(update, now);
+        let actions = self.judge_changed(update, now);
         self.unused_networks.review();
         actions
     }
@@ -229,7 +215,7 @@ impl ContainerInventory {
             verdict.kind == WorkloadKind::Service && (is_first || verdict.is_overdue)
         };
         update.changed.extend(self.ids_where(is_due));
-        self.apply(update, now)
+        self.judge_changed(update, now)
     }
 
     /// Ends the first sync of containers, and with it the wait of inherited rows. Those of stopped
@@ -292,7 +278,7 @@ impl ContainerInventory {
 
     /// Returns the time at which [`ContainerInventory::handle_timeout`] must be called next.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let next = self.deadlines.first().map(|(at, _)| *at);
+        let next = self.index.next_deadline();
         [next, self.clashes.due(), self.mirror.poll_timeout()]
             .into_iter()
             .flatten()
@@ -301,9 +287,8 @@ impl ContainerInventory {
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> ContainerInventoryActions {
         let mut update = self.mirror.handle_timeout(now);
-        let due = self.deadlines.iter().take_while(|(at, _)| *at <= now);
-        update.changed.extend(due.map(|(_, id)| Arc::clone(id)));
-        let actions = self.apply(update, now);
+        update.changed.extend(self.index.due(now).cloned());
+        let actions = self.judge_changed(update, now);
         if let Some(derived) = &self.config.derived {
             self.clashes.find(now, derived, self.verdicts.values());
         }
@@ -381,7 +366,7 @@ impl ContainerInventory {
         now: Instant,
     ) -> ContainerInventoryActions {
         let changed = self.ids_where(is_affected).into_iter().collect();
-        self.apply(
+        self.judge_changed(
             MirrorUpdate {
                 changed,
                 ..MirrorUpdate::default()

@@ -10,6 +10,7 @@ use super::ContainerInventory;
 use crate::config::DockerConfig;
 use crate::engine::mirror::ContainerInspectRequest;
 use crate::facts::WorkloadKind;
+use crate::naming::labels::HealthCheckLabel;
 use crate::naming::names::PackedNames;
 use crate::verdict::Verdict;
 
@@ -55,14 +56,24 @@ impl ContainerInventoryActions {
         next: &Verdict,
         config: &DockerConfig,
     ) -> bool {
+        let count = self.changes.len();
+        self.add_row_changes(before, next, config);
+        self.add_expected_names(before, next, config);
+        self.add_desired_changes(before, next, config);
+        self.notices.extend(NameChangeNotice::between(before, next));
+        self.changes.len() > count
+    }
+
+    /// Adds the updates for the table: first those that remove rows, then those with new rows.
+    fn add_row_changes(&mut self, before: &Verdict, next: &Verdict, config: &DockerConfig) {
         let old = before.updates(config);
         let new = next.updates(config);
-        let count = self.changes.len();
+
         for (_, update) in &old {
-            if !new
+            let is_replaced = new
                 .iter()
-                .any(|(_, other)| (other.layer, &other.source) == (update.layer, &update.source))
-            {
+                .any(|(_, other)| other.layer == update.layer && other.source == update.source);
+            if !is_replaced {
                 self.changes.push(SourceRecordsUpdate {
                     rows: Vec::new(),
                     source: update.source.clone(),
@@ -70,60 +81,68 @@ impl ContainerInventoryActions {
                 });
             }
         }
-        // Health checks and the report about missing addresses learn of containers from their changes.
-        let check = |verdict: &Verdict| {
-            verdict
-                .records
-                .as_ref()
-                .and_then(|records| records.check().cloned())
-        };
-        let is_new_check = check(before) != check(next);
-        let differing = new.into_iter().filter(|update| {
-            is_new_check
-                || !old.contains(update)
-                || update.1.rows.iter().any(RecordRow::is_placeholder)
-        });
-        self.changes.extend(differing.map(|(_, update)| update));
 
-        if next.served.is_none() && before.records != next.records {
-            let names = next
-                .records
-                .iter()
-                .flat_map(|records| records.names().iter());
-            self.expected.extend(names.map(|name| (config.layer, name)));
+        // Health checks and the report about missing addresses learn of containers from their changes.
+        let is_new_check = health_check_of(before) != health_check_of(next);
+        for entry in new {
+            let is_unchanged = old.contains(&entry);
+            let (_, update) = entry;
+            let lacks_address = update.rows.iter().any(RecordRow::is_placeholder);
+            if !is_unchanged || is_new_check || lacks_address {
+                self.changes.push(update);
+            }
         }
+    }
+
+    /// Adds the names of a container without rows, if it has changed what it asks for.
+    fn add_expected_names(&mut self, before: &Verdict, next: &Verdict, config: &DockerConfig) {
+        if next.served.is_some() || before.records == next.records {
+            return;
+        }
+        let names = next
+            .records
+            .iter()
+            .flat_map(|records| records.names().iter());
+        self.expected.extend(names.map(|name| (config.layer, name)));
+    }
+
+    /// Adds the changes for publishers. A renamed container is a new source, so the old one withdraws
+    /// its records.
+    fn add_desired_changes(&mut self, before: &Verdict, next: &Verdict, config: &DockerConfig) {
         let mut old = before.desired(config);
         let new = next.desired(config);
-        if before.name != next.name && !std::mem::take(&mut old).is_empty() {
+        if before.name != next.name && !old.is_empty() {
             self.desired.push((before.source(config), Vec::new()));
+            old.clear();
         }
         if old != new {
             self.desired.push((next.source(config), new));
         }
+    }
+}
 
-        let names = |verdict: &Verdict| {
-            verdict
-                .own_rows()
-                .map(|(records, _)| records.names().clone())
-        };
-        let notice = match (names(before), names(next)) {
-            (Some(old), None) => Some((old, false)),
-            (None, Some(new)) => Some((new, true)),
+impl NameChangeNotice {
+    /// Returns a notice if names are newly or no longer served, or if a service has changed its names.
+    fn between(before: &Verdict, next: &Verdict) -> Option<Self> {
+        let (hostnames, has_started) = match (served_names_of(before), served_names_of(next)) {
+            (Some(old), None) => (old, false),
+            (None, Some(new)) => (new, true),
             (Some(old), Some(new)) if next.kind == WorkloadKind::Service && old != new => {
-                Some((new, true))
+                (new, true)
             }
-            _ => None,
+            _ => return None,
         };
-        if let Some((hostnames, has_started)) = notice.filter(|(names, _)| names.len() > 0) {
-            self.notices.push(NameChangeNotice {
-                kind: next.kind,
-                name: Arc::clone(&next.name),
-                hostnames,
-                has_started,
-                has_exited: next.has_exited(),
-            });
+        if hostnames.len() == 0 {
+            return None;
         }
-        self.changes.len() > count
+
+        Some(Self {
+            kind: next.kind,
+            name: Arc::clone(&next.name),
+            hostnames: hostnames.clone(),
+            has_started,
+            has_exited: next.has_exited(),
+        })
     }
 }
 
@@ -134,32 +153,43 @@ impl ContainerInventory {
         &self,
         mut notices: Vec<NameChangeNotice>,
     ) -> Vec<NameChangeNotice> {
-        let mut gone: BTreeSet<Name> = notices
+        let mut unserved: BTreeSet<Name> = notices
             .iter()
             .filter(|notice| !notice.has_started)
             .flat_map(|notice| notice.hostnames.iter())
             .collect();
-        if gone.is_empty() {
+        if unserved.is_empty() {
             return notices;
         }
+
         for (records, _) in self
             .verdicts
             .values()
             .filter_map(|verdict| verdict.own_rows())
         {
             for name in records.names().wires() {
-                gone.remove(name);
+                unserved.remove(name);
             }
         }
+
         notices.retain_mut(|notice| {
-            let left: Vec<_> = notice
+            let logged: Vec<_> = notice
                 .hostnames
                 .iter()
-                .filter(|name| notice.has_started || gone.contains(name))
+                .filter(|name| notice.has_started || unserved.contains(name))
                 .collect();
-            notice.hostnames = PackedNames::new(&left);
+            notice.hostnames = PackedNames::new(&logged);
             notice.hostnames.len() > 0
         });
         notices
     }
+}
+
+fn health_check_of(verdict: &Verdict) -> Option<&HealthCheckLabel> {
+    verdict.records.as_ref()?.check()
+}
+
+fn served_names_of(verdict: &Verdict) -> Option<&PackedNames> {
+    let (records, _) = verdict.own_rows()?;
+    Some(records.names())
 }

@@ -68,6 +68,7 @@ impl ContainerInventory {
     /// problems, not on that of containers.
     pub(crate) fn faults(&self) -> BTreeSet<ContainerProblem> {
         let faulty = self
+            .index
             .faulty
             .iter()
             .take(MAX_FAULTY)

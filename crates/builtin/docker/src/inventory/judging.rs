@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use portolan_proto::Name;
 
+use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
-use super::{ContainerInventory, InventoryTotals, faults};
 use crate::engine::mirror::{MAX_CONTAINERS, MirrorUpdate};
 use crate::facts::ports::PublishedPorts;
 use crate::facts::{ContainerId, WorkloadKind};
@@ -16,7 +16,7 @@ use crate::verdict::{EngineState, Reason, Verdict, VerdictContext};
 
 impl ContainerInventory {
     /// Judges the containers that have changed in the mirror.
-    pub(super) fn apply(
+    pub(super) fn judge_changed(
         &mut self,
         mut update: MirrorUpdate,
         now: Instant,
@@ -32,6 +32,7 @@ impl ContainerInventory {
             has_changed: !update.changed.is_empty(),
             ..ContainerInventoryActions::default()
         };
+
         // A container that has ended may find its replacement among the new ones.
         let (served, unserved): (Vec<_>, Vec<_>) = update.changed.iter().partition(|id| {
             self.verdicts
@@ -41,6 +42,7 @@ impl ContainerInventory {
         for id in unserved.into_iter().chain(served) {
             self.judge(id, now, &mut actions);
         }
+
         for id in &update.changed {
             self.end_reassigned(id, now, &mut actions);
         }
@@ -48,23 +50,25 @@ impl ContainerInventory {
         actions
     }
 
+    /// Makes a new verdict for a container that has one, or that the mirror knows.
     pub(super) fn judge(
         &mut self,
         id: &ContainerId,
         now: Instant,
         actions: &mut ContainerInventoryActions,
     ) {
-        let first = || {
-            let facts = self.mirror.get(id)?;
-            Some(Arc::new(Verdict {
+        let last = if let Some(verdict) = self.verdicts.get(id) {
+            Arc::clone(verdict)
+        } else if let Some(facts) = self.mirror.get(id) {
+            Arc::new(Verdict {
                 kind: facts.kind(),
                 id: Arc::clone(&facts.id),
                 ..Verdict::default()
-            }))
+            })
+        } else {
+            return;
         };
-        if let Some(last) = self.verdicts.get(id).cloned().or_else(first) {
-            self.judge_after(&last, now, actions);
-        }
+        self.judge_after(&last, now, actions);
     }
 
     /// Stores the verdict that follows `last`, and adds what differs from the stored one to `actions`.
@@ -75,19 +79,47 @@ impl ContainerInventory {
         actions: &mut ContainerInventoryActions,
     ) {
         let id = &last.id;
-        let kind = last.kind;
-        let config = match kind {
+        let Some(next) = self.next_verdict(last, now) else {
+            return;
+        };
+
+        let before = self.verdicts.remove(id).unwrap_or_default();
+        let have_rows_changed = actions.add_difference(&before, &next, &self.config);
+        if have_rows_changed && self.config.derived.is_some() {
+            self.clashes.note_change(now);
+        }
+        self.index.replace(&before, &next);
+        self.totals.replace(&before, &next);
+        self.unused_networks.note(&next, &self.config);
+
+        let is_overdue = next.is_overdue;
+        let claim = self.names_at_second_address(&next);
+        if self.needs_address_at_once(&next) {
+            actions.inspect.extend(self.mirror.hurry(id, now).inspect);
+        }
+        if next.facts.is_some() || next.served.is_some() {
+            self.verdicts.insert(Arc::clone(id), Arc::new(next));
+        }
+        if is_overdue {
+            self.request_sign_of_life(last.kind, id, now, actions);
+        }
+        self.update_claim(id, claim, now, actions);
+    }
+
+    /// Returns the verdict that follows `last`, or `None` for a service if services are not followed.
+    fn next_verdict(&self, last: &Verdict, now: Instant) -> Option<Verdict> {
+        let config = match last.kind {
             WorkloadKind::Container => &*self.config,
             WorkloadKind::Service if self.config.settings.swarm => &self.service_config,
-            WorkloadKind::Service => return,
+            WorkloadKind::Service => return None,
         };
         let context = VerdictContext {
             config,
             host: &self.host,
             engine: EngineState {
-                is_listed: self.has_reported(kind, id),
+                is_listed: self.has_reported(last.kind, &last.id),
                 is_away: self.is_away,
-                responded_at: self.mirror.responded_at.get(&kind).copied(),
+                responded_at: self.mirror.responded_at.get(&last.kind).copied(),
             },
             has_replacement: &|held| {
                 self.verdicts
@@ -96,67 +128,43 @@ impl ContainerInventory {
             },
             now,
         };
-        let mut next = last.next(self.mirror.get(id), &context);
+        let next = last.next(self.mirror.get(&last.id), &context);
+
         // The mirror's limit does not count the containers that are gone.
         if next.facts.is_none() && self.verdicts.len() > 2 * MAX_CONTAINERS {
-            next = next.without_rows();
+            return Some(next.without_rows());
         }
-        let before = self.verdicts.remove(id).unwrap_or_default();
-        if actions.add_difference(&before, &next, &self.config) && self.config.derived.is_some() {
-            self.clashes.note_change(now);
+        Some(next)
+    }
+
+    /// Returns whether names wait for the container's address, or may point to it although they belong
+    /// to another container.
+    fn needs_address_at_once(&self, verdict: &Verdict) -> bool {
+        if verdict.reason == Reason::Pending || !self.index.released.is_empty() {
+            return true;
         }
-        self.index(&before, &next);
-        let is_overdue = next.is_overdue;
-        let claim = self.claim(&next);
-        // Names wait for its address, or may point to it although they belong to another container.
-        let is_awaited = next.reason == Reason::Pending
-            || !self.released.is_empty()
-            || next
-                .served
-                .as_ref()
-                .is_some_and(|served| served.location.is_stale || served.location.own.is_some());
-        if is_awaited {
-            actions.inspect.extend(self.mirror.hurry(id, now).inspect);
-        }
-        if next.facts.is_some() || next.served.is_some() {
-            self.verdicts.insert(Arc::clone(id), Arc::new(next));
-        }
+        verdict
+            .served
+            .as_ref()
+            .is_some_and(|served| served.location.is_stale || served.location.own.is_some())
+    }
+
+    /// Asks the engine about a container or service whose hold ends as soon as the engine responds.
+    fn request_sign_of_life(
+        &mut self,
+        kind: WorkloadKind,
+        id: &ContainerId,
+        now: Instant,
+        actions: &mut ContainerInventoryActions,
+    ) {
         match kind {
-            WorkloadKind::Container if is_overdue => {
+            WorkloadKind::Container => {
                 let request = self.mirror.confirm(id, now);
                 actions.inspect.extend(request.inspect);
                 actions.relist |= request.relist;
             }
-            WorkloadKind::Container => {}
-            WorkloadKind::Service => actions.relist_services |= is_overdue,
+            WorkloadKind::Service => actions.relist_services = true,
         }
-        self.update_claim(id, claim, now, actions);
-    }
-
-    /// Updates everything that saves a search through all verdicts.
-    fn index(&mut self, before: &Verdict, next: &Verdict) {
-        let entry = |at| (at, Arc::clone(&next.id));
-        if let Some(at) = before.deadline {
-            self.deadlines.remove(&entry(at));
-        }
-        self.deadlines.extend(next.deadline.map(entry));
-        let has_released = next.kind == WorkloadKind::Container
-            && next.served.as_ref().is_some_and(|served| {
-                served.state.is_standby() && !served.location.own_addresses().is_empty()
-            });
-        let is_faulty = !faults::of_workload(next).is_empty();
-        let is_exited_without_rows = next.has_exited() && next.served.is_none();
-        for (set, is_member) in [
-            (&mut self.released, has_released),
-            (&mut self.faulty, is_faulty),
-            (&mut self.exited_without_rows, is_exited_without_rows),
-        ] {
-            set.remove(&next.id);
-            set.extend(is_member.then(|| Arc::clone(&next.id)));
-        }
-        self.totals
-            .replace(InventoryTotals::of(before), InventoryTotals::of(next));
-        self.unused_networks.note(next, &self.config);
     }
 
     /// Ends the names that still point to an address that the container `id` has now. A restarted
@@ -167,7 +175,7 @@ impl ContainerInventory {
         now: Instant,
         actions: &mut ContainerInventoryActions,
     ) {
-        if self.released.is_empty() {
+        if self.index.released.is_empty() {
             return;
         }
         let taken = self
@@ -180,6 +188,7 @@ impl ContainerInventory {
         }
 
         let lost: Vec<_> = self
+            .index
             .released
             .iter()
             .filter(|other| *other != id)
@@ -199,7 +208,7 @@ impl ContainerInventory {
     }
 
     /// Returns the names of a container that point to a second address of the host.
-    fn claim(&self, verdict: &Verdict) -> BTreeSet<Name> {
+    fn names_at_second_address(&self, verdict: &Verdict) -> BTreeSet<Name> {
         match (&verdict.records, &verdict.served) {
             (Some(records), Some(served))
                 if !served.state.is_standby()
@@ -223,56 +232,28 @@ impl ContainerInventory {
         now: Instant,
         actions: &mut ContainerInventoryActions,
     ) {
-        let changed = &self.host.claims.remove(id).unwrap_or_default() ^ &claim;
+        let last_claim = self.host.claims.remove(id).unwrap_or_default();
+        let changed_names = &last_claim ^ &claim;
         if !claim.is_empty() {
             self.host.claims.insert(Arc::clone(id), claim);
         }
-        if changed.is_empty() {
+        if changed_names.is_empty() {
             return;
         }
-        for id in self.ids_where(|verdict| {
-            verdict
+
+        let is_affected = |verdict: &Verdict| {
+            let has_no_port = verdict
                 .served
                 .as_ref()
-                .is_some_and(|served| served.location.ports == Some(PublishedPorts::None))
-                && verdict
-                    .records
-                    .iter()
-                    .flat_map(|records| records.names().iter())
-                    .any(|name| changed.contains(&name))
-        }) {
+                .is_some_and(|served| served.location.ports == Some(PublishedPorts::None));
+            let mut names = verdict
+                .records
+                .iter()
+                .flat_map(|records| records.names().iter());
+            has_no_port && names.any(|name| changed_names.contains(&name))
+        };
+        for id in self.ids_where(is_affected) {
             self.judge(&id, now, actions);
         }
-    }
-}
-
-impl InventoryTotals {
-    fn of(verdict: &Verdict) -> Self {
-        let own = verdict.own_rows();
-        let is_running = verdict
-            .facts
-            .as_ref()
-            .is_some_and(|facts| facts.is_running());
-        Self {
-            containers: usize::from(own.is_some() && verdict.kind == WorkloadKind::Container),
-            names: own.map_or(0, |(records, _)| records.names().len()),
-            mislabeled: usize::from(
-                is_running
-                    && verdict
-                        .diagnostics
-                        .as_ref()
-                        .is_some_and(|faults| faults.ignored.count > 0),
-            ),
-            host_users: usize::from(
-                own.is_some_and(|(records, served)| records.uses_host(served.location.own())),
-            ),
-        }
-    }
-
-    fn replace(&mut self, before: Self, next: Self) {
-        self.containers = self.containers + next.containers - before.containers;
-        self.names = self.names + next.names - before.names;
-        self.mislabeled = self.mislabeled + next.mislabeled - before.mislabeled;
-        self.host_users = self.host_users + next.host_users - before.host_users;
     }
 }

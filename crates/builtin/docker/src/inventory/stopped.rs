@@ -33,7 +33,7 @@ impl ContainerInventory {
         now: Instant,
     ) -> ContainerInventoryActions {
         let update = self.mirror.handle_stopped_batch(batch, now);
-        self.apply(update, now)
+        self.judge_changed(update, now)
     }
 
     /// Ends a list of stopped containers, and with it the wait of their inherited rows.
@@ -43,7 +43,7 @@ impl ContainerInventory {
         self.best_stopped_list = StoppedListState::Listed;
         ContainerInventoryActions {
             has_changed: true,
-            ..self.apply(update, now)
+            ..self.judge_changed(update, now)
         }
     }
 
@@ -74,11 +74,16 @@ impl ContainerInventory {
 
     /// Forgets the exited containers without rows that exceed the limit.
     pub(super) fn forget_excess_exited(&mut self) {
-        let excess = self.exited_without_rows.len().saturating_sub(MAX_DESCRIBED);
+        let excess = self
+            .index
+            .exited_without_rows
+            .len()
+            .saturating_sub(MAX_DESCRIBED);
         if excess == 0 {
             return;
         }
         let mut ranked: Vec<_> = self
+            .index
             .exited_without_rows
             .iter()
             .map(|id| (self.mirror.retention_rank(id), Arc::clone(id)))
@@ -87,7 +92,7 @@ impl ContainerInventory {
         for (_, id) in ranked.into_iter().take(excess) {
             if self.mirror.try_forget(&id) {
                 self.verdicts.remove(&id);
-                self.exited_without_rows.remove(&id);
+                self.index.exited_without_rows.remove(&id);
             }
         }
     }

@@ -116,7 +116,7 @@ fn rows_outlive_their_container_by_the_linger_time() {
             ),
             (0, 0)
         );
-        assert!(world.inventory.deadlines.is_empty());
+        assert!(world.inventory.index.deadlines.is_empty());
         assert_eq!(
             world.inventory.verdicts.is_empty(),
             end == ContainerEventAction::Destroy

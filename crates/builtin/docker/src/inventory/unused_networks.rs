@@ -48,8 +48,9 @@ impl UnusedNetworks {
             return self.forget(id);
         };
         self.networks.retain(|network| !networks.has(network));
+
         let has_other = !wanted.is_empty() && networks.expects_address(&[]);
-        let is_elsewhere = has_other && !wanted.iter().any(|it| networks.has(it));
+        let is_elsewhere = has_other && !wanted.iter().any(|network| networks.has(network));
         if !is_elsewhere {
             self.forget(id);
         } else if self.example.is_none() {

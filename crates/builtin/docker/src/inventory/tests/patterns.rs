@@ -40,7 +40,7 @@ fn a_name_that_comes_back_is_not_withdrawn() {
     table.event("a", ContainerEventAction::Destroy);
     table.advance(5_000);
     assert!(table.rows.is_empty());
-    assert!(table.inventory.verdicts.is_empty() && table.inventory.deadlines.is_empty());
+    assert!(table.inventory.verdicts.is_empty() && table.inventory.index.deadlines.is_empty());
 }
 
 #[test]
