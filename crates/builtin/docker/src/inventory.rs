@@ -246,7 +246,7 @@ impl ContainerInventory {
             .filter(|verdict| verdict.hold().is_some())
         {
             if let Some(served) = &mut Arc::make_mut(verdict).served
-                && let RowState::Held { hold, .. } = &mut served.state
+                && let RowState::Held(hold) | RowState::HeldOnStandby(hold) = &mut served.state
             {
                 hold.postpone(absence, &self.config, now);
             }

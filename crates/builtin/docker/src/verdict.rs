@@ -6,6 +6,7 @@
 pub(crate) mod hold;
 pub(crate) mod location;
 pub(crate) mod rows;
+mod serving;
 pub(crate) mod state;
 
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use std::time::{Duration, Instant};
 use portolan_proto::Name;
 use portolan_table::{HoldReason, RecordPriority};
 
-use self::hold::{Hold, may_return};
+use self::hold::Hold;
 use self::location::{ContainerAddressProblem, HostState, Location};
 use self::rows::WorkloadRows;
 use self::state::{Entitlement, RowState};
@@ -132,27 +133,53 @@ impl Verdict {
             && facts.is_some_and(|facts| !facts.is_running())
     }
 
+    /// Makes one decision: which names the container asks for, where they point, and which rows it has.
     fn decide(&self, facts: Option<&Arc<ContainerFacts>>, context: &VerdictContext<'_>) -> Self {
-        let VerdictContext {
-            config,
-            host,
-            engine,
-            now,
-            ..
-        } = *context;
+        let config = context.config;
+        let last = self.served.as_deref();
+        let mut next = self.read_names(facts, config);
+
+        let last_location = last.map(|served| &served.location);
+        let location = Location::find(&next, last_location, context.host, config);
+        next.address_fault = location
+            .as_ref()
+            .and_then(|location| location.fault.clone());
+        next.reason = next.decide_reason(location.as_ref(), context);
+        next.entitlement = next.decide_entitlement(location.as_ref(), config);
+        next.expected_until = next.decide_expected_until(self, context.now);
+
+        let mut served = if self.is_inherited() && !next.may_replace_inherited_rows(context) {
+            last.cloned()
+        } else {
+            next.serve(self, location, context)
+        };
+        if let Some(served) = &mut served {
+            served.mark = hold::mark(served.state.hold(), context);
+            served.priority = next.decide_priority(served, last);
+        }
+        next.served = served.map(Box::new);
+
+        let awaited_until = next.decide_awaited_until(self, context);
+        next.is_awaited = awaited_until.is_some();
+        next.deadline = next.deadline.or(awaited_until);
+        next
+    }
+
+    /// Begins the next verdict, with the container's `facts` and the records that it asks for.
+    fn read_names(&self, facts: Option<&Arc<ContainerFacts>>, config: &DockerConfig) -> Self {
+        let name = facts
+            .map(|facts| &facts.name)
+            .filter(|name| !name.is_empty())
+            .unwrap_or(&self.name);
         let mut next = Self {
             kind: self.kind,
             id: Arc::clone(&self.id),
-            name: Arc::clone(
-                facts
-                    .map(|facts| &facts.name)
-                    .filter(|name| !name.is_empty())
-                    .unwrap_or(&self.name),
-            ),
+            name: Arc::clone(name),
             facts: facts.cloned(),
             records: self.records.clone(),
             ..Self::default()
         };
+
         if self.keeps_last_names(facts) {
             next.diagnostics.clone_from(&self.diagnostics);
         } else if let Some(inputs) = facts.and_then(|facts| facts.naming_inputs()) {
@@ -160,39 +187,38 @@ impl Verdict {
             next.records = Some(ContainerRecords::new(&request));
             next.diagnostics = LabelDiagnostics::from_request(request);
         }
-
-        let last = self.served.as_deref();
-        let location = Location::find(&next, last.map(|served| &served.location), host, config);
-        next.address_fault = location
-            .as_ref()
-            .and_then(|location| location.fault.clone());
-        next.reason = next.reason(location.as_ref(), context);
-        next.entitlement = next.entitlement(location.as_ref(), config);
-        next.expected_until = match (next.process(), next.reason) {
-            (ProcessState::Created, _) => Some(self.expected_until.unwrap_or(now + START_TIMEOUT)),
-            (ProcessState::Running, Reason::Pending | Reason::Unhealthy) => self.expected_until,
-            _ => None,
-        };
-
-        // The rows of the previous watcher or run stay until the engine has said enough to replace them.
-        let is_complete = next.is_eligible() && !next.lacks_details(config);
-        let kept = last.filter(|last| last.is_inherited && !engine.is_listed && !is_complete);
-        let mut served = kept
-            .cloned()
-            .or_else(|| next.serve(self, location, context));
-        if let Some(served) = &mut served {
-            served.mark = hold::mark(served.state.hold(), context);
-            served.priority = next.priority(served, last);
-        }
-
-        let may_be_awaited = served.is_none() && (self.is_awaited || !engine.is_listed);
-        let awaited_until = next
-            .expected_until
-            .filter(|until| may_be_awaited && *until > now);
-        next.is_awaited = awaited_until.is_some();
-        next.deadline = next.deadline.or(awaited_until);
-        next.served = served.map(Box::new);
         next
+    }
+
+    /// Returns the time until which a container that was created is expected to get its names.
+    fn decide_expected_until(&self, before: &Self, now: Instant) -> Option<Instant> {
+        match (self.process(), self.reason) {
+            (ProcessState::Created, _) => {
+                Some(before.expected_until.unwrap_or(now + START_TIMEOUT))
+            }
+            (ProcessState::Running, Reason::Pending | Reason::Unhealthy) => before.expected_until,
+            _ => None,
+        }
+    }
+
+    /// Returns the time until which a container without rows is awaited. Only one that was expected
+    /// before the engine's first list is.
+    fn decide_awaited_until(&self, before: &Self, context: &VerdictContext<'_>) -> Option<Instant> {
+        if self.served.is_some() {
+            return None;
+        }
+        if context.engine.is_listed && !before.is_awaited {
+            return None;
+        }
+        self.expected_until.filter(|until| *until > context.now)
+    }
+
+    /// Returns whether the engine has said enough to replace the rows of the previous watcher or run.
+    fn may_replace_inherited_rows(&self, context: &VerdictContext<'_>) -> bool {
+        if context.engine.is_listed {
+            return true;
+        }
+        self.is_eligible() && !self.lacks_details(context.config)
     }
 
     /// Returns whether the container earns its names, rather than just keeping them.
@@ -263,40 +289,17 @@ impl Verdict {
         if self.kind == WorkloadKind::Service {
             return self.id == held.id;
         }
+        if self.id == held.id {
+            return false;
+        }
+
         let mut rows = held
             .served
             .iter()
             .flat_map(|served| served.rows.explicit.iter().chain(&served.rows.derived));
         let shares_name =
             |records: &ContainerRecords| rows.any(|row| records.names().contains(&row.owner));
-        self.id != held.id
-            && (self.name == held.name || self.records.as_ref().is_some_and(shares_name))
-    }
-
-    /// Returns the table's rank of the rows, unless the container may be restarting. A provider is not
-    /// written to twice for that.
-    fn priority(&self, served: &Served, last: Option<&Served>) -> RecordPriority {
-        let may_restart = self.process() == ProcessState::Restarting
-            || served
-                .state
-                .hold()
-                .is_some_and(|hold| hold.reason == HoldReason::Stopped);
-        match last {
-            Some(last) if may_restart && served.mark != Some(HoldReason::EngineAway) => {
-                last.priority
-            }
-            _ => RecordPriority::of(self.yields(served), served.mark),
-        }
-    }
-
-    /// Returns whether its rows are on standby. A container of `docker compose run` has the names of its
-    /// service, but does not serve them.
-    fn yields(&self, served: &Served) -> bool {
-        served.state.is_standby()
-            || self
-                .records
-                .as_ref()
-                .is_some_and(ContainerRecords::is_one_off)
+        self.name == held.name || self.records.as_ref().is_some_and(shares_name)
     }
 
     fn lacks_details(&self, config: &DockerConfig) -> bool {
@@ -307,160 +310,45 @@ impl Verdict {
                 .is_none_or(|facts| facts.details.is_none())
     }
 
-    fn reason(&self, location: Option<&Location>, context: &VerdictContext<'_>) -> Reason {
-        let settings = &context.config.settings;
+    /// Returns why the container has its names or not. `location` is `None` while it is unknown where
+    /// they point.
+    fn decide_reason(&self, location: Option<&Location>, context: &VerdictContext<'_>) -> Reason {
+        let config = context.config;
         let running = self.facts.as_ref().filter(|facts| facts.is_running());
-        let (facts, records) = match (running, &self.records) {
-            (Some(_), None) => return Reason::Pending,
-            (Some(_), Some(records))
-                if !records.has_rows() && self.lacks_details(context.config) =>
-            {
-                return Reason::Pending;
+        let Some(facts) = running else {
+            return match &self.records {
+                Some(records) if !records.has_rows() => Reason::Unnamed,
+                _ => Reason::NotRunning,
+            };
+        };
+
+        let Some(records) = &self.records else {
+            return Reason::Pending;
+        };
+        if !records.has_rows() {
+            // An inspection may still show a name.
+            return if self.lacks_details(config) {
+                Reason::Pending
+            } else {
+                Reason::Unnamed
+            };
+        }
+
+        if config.settings.healthy_only {
+            match facts.health {
+                HealthStatus::Starting | HealthStatus::Unhealthy => return Reason::Unhealthy,
+                HealthStatus::Unknown => return Reason::Pending,
+                HealthStatus::Healthy | HealthStatus::Unchecked => {}
             }
-            (_, Some(records)) if !records.has_rows() => return Reason::Unnamed,
-            (Some(facts), Some(records)) => (facts, records),
-            (None, _) => return Reason::NotRunning,
-        };
-        match (facts.health, location) {
-            (HealthStatus::Starting | HealthStatus::Unhealthy, _) if settings.healthy_only => {
-                Reason::Unhealthy
-            }
-            (HealthStatus::Unknown, _) if settings.healthy_only => Reason::Pending,
-            (_, None) => Reason::Pending,
-            (_, Some(location))
-                if context.host.lacks_address(context.config)
-                    && records.uses_host(location.own()) =>
-            {
-                Reason::NoHostAddress
-            }
-            (_, Some(_)) => Reason::Running,
-        }
-    }
-
-    /// Returns the container's rows, or the last ones while it is unknown where its names point.
-    fn build_rows(
-        &self,
-        before: &Self,
-        location: Option<Location>,
-        context: &VerdictContext<'_>,
-    ) -> Option<Served> {
-        let (Some(records), Some(location)) = (&self.records, location) else {
-            return Some(Served {
-                former_names: Vec::new(),
-                ..before.served.as_deref()?.clone()
-            });
-        };
-        let former_names = self.former_names(before, context);
-        Some(Served {
-            rows: WorkloadRows::new(records, &former_names, &location, context),
-            location,
-            former_names,
-            ..Served::default()
-        })
-    }
-
-    /// Decides the state of the container's rows, builds them if it has any, and sets the deadline.
-    fn serve(
-        &mut self,
-        before: &Self,
-        location: Option<Location>,
-        context: &VerdictContext<'_>,
-    ) -> Option<Served> {
-        let last = before.served.as_deref();
-        let health = match &self.facts {
-            Some(facts) => facts.health,
-            None => last?.health,
-        };
-        let known_location = location
-            .as_ref()
-            .or_else(|| last.map(|last| &last.location))?;
-        let has_replacement =
-            || self.replaces(before, context.now) || (context.has_replacement)(before);
-        let state = before.state().next(
-            self.entitlement,
-            self.may_lose_address(known_location),
-            |hold| hold::decide(hold, health, has_replacement, context),
-        );
-        if matches!(state, RowState::Absent) {
-            return None;
         }
 
-        // The hold of a container that runs again waits for its address, and not for a time.
-        let timed_hold = match self.entitlement {
-            Entitlement::Unconfirmed => None,
-            _ => state.hold(),
+        let Some(location) = location else {
+            return Reason::Pending;
         };
-        let served = Served {
-            state,
-            health,
-            is_inherited: timed_hold.is_some() && last.is_some_and(|last| last.is_inherited),
-            ..self.build_rows(before, location, context)?
-        };
-        self.is_overdue = timed_hold.is_some_and(|hold| hold.until <= context.now);
-        self.deadline = served
-            .former_names
-            .iter()
-            .map(|(_, until)| *until)
-            .chain(timed_hold.map(|hold| hold.until))
-            .filter(|at| *at > context.now)
-            .min();
-        Some(served)
-    }
-
-    /// Returns whether the container may have rows, and why. `location` is `None` while it is unknown
-    /// where its names point.
-    fn entitlement(&self, location: Option<&Location>, config: &DockerConfig) -> Entitlement {
-        match location {
-            _ if self.reason == Reason::Unnamed => Entitlement::Unnamed,
-            Some(location) if self.is_eligible() && location.is_stale => Entitlement::Unconfirmed,
-            Some(_) if self.is_eligible() => Entitlement::Earned,
-            Some(location) if self.stays_on_standby(location, config) => Entitlement::MayReturn,
-            _ => Entitlement::Lost,
+        if context.host.lacks_address(config) && records.uses_host(location.own()) {
+            return Reason::NoHostAddress;
         }
-    }
-
-    /// Returns whether the engine may give the addresses of the container's names to another one.
-    fn may_lose_address(&self, location: &Location) -> bool {
-        self.process() != ProcessState::Running
-            && (self.kind == WorkloadKind::Service || !location.own_addresses().is_empty())
-    }
-
-    /// Returns whether a container that does not run has its rows on standby.
-    fn stays_on_standby(&self, location: &Location, config: &DockerConfig) -> bool {
-        if self.reason != Reason::NotRunning {
-            return false;
-        }
-        match self.facts.as_deref() {
-            Some(facts) if facts.process == ProcessState::Restarting => {
-                may_return(facts.health, config)
-            }
-            Some(_) => config.settings.keeps_stopped && location.own.is_none(),
-            None => false,
-        }
-    }
-
-    /// Returns the names from patterns that the container has lost by a rename within the linger time.
-    fn former_names(&self, before: &Self, context: &VerdictContext<'_>) -> Vec<(Name, Instant)> {
-        let (Some(last), Some(records)) = (&before.served, &self.records) else {
-            return Vec::new();
-        };
-        let renamed = if before.name == self.name {
-            None
-        } else {
-            before.records.as_ref()
-        };
-        let until = context.now + context.config.linger();
-        let lost = renamed
-            .into_iter()
-            .flat_map(ContainerRecords::derived)
-            .map(|name| (name, until));
-        let is_former = |(name, until): &(Name, Instant)| {
-            *until > context.now && !records.names().contains(name)
-        };
-        lost.chain(last.former_names.iter().cloned())
-            .filter(is_former)
-            .take(MAX_FORMER_NAMES)
-            .collect()
+        Reason::Running
     }
 }
 
@@ -468,10 +356,7 @@ impl Served {
     /// Returns the state of rows from the store, which have yet to be added.
     pub(crate) fn stored(now: Instant) -> Self {
         Self {
-            state: RowState::Held {
-                hold: Hold::stored(now),
-                is_standby: false,
-            },
+            state: RowState::Held(Hold::stored(now)),
             is_inherited: true,
             ..Self::default()
         }

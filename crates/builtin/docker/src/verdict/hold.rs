@@ -100,10 +100,13 @@ impl Hold {
     /// Gives the container time to start, because the engine is back. After a mere reconnect its
     /// linger time only resumes, or frequent reconnects would keep that from ending.
     pub(crate) fn postpone(&mut self, absence: EngineAbsence, config: &DockerConfig, now: Instant) {
-        self.until = match absence.has_failed || self.until <= absence.since {
-            _ if self.is_stored() => self.until,
-            true => now + config.linger(),
-            false => self.until + now.saturating_duration_since(absence.since),
-        };
+        if self.is_stored() {
+            return;
+        }
+        if absence.has_failed || self.until <= absence.since {
+            self.until = now + config.linger();
+        } else {
+            self.until += now.saturating_duration_since(absence.since);
+        }
     }
 }

@@ -83,45 +83,30 @@ impl Location {
         let follows_nodes =
             service.is_some_and(|service| service.is_bound_to_nodes) && records.may_follow_nodes();
         let needs_own = wanted.is_some() || follows_nodes;
+
         let mut location = last.cloned().unwrap_or_default();
         location.is_stale = !location.own_addresses().is_empty();
-        match (running, service) {
-            (Some(_), Some(service)) => {
+
+        if let Some(facts) = running {
+            if let Some(service) = service {
                 let own = needs_own.then(|| service_addresses(service, wanted, follows_nodes));
                 return Some(Self {
                     own,
                     ..Self::default()
                 });
             }
-            (
-                Some(
-                    facts @ ContainerFacts {
-                        networks: Some(networks),
-                        ..
-                    },
-                ),
-                None,
-            ) => {
-                let own = wanted.map(|wanted| networks.addresses(wanted));
-                let fault = match wanted {
-                    Some(wanted) if own.as_ref().is_some_and(Vec::is_empty) => {
-                        address_fault(facts, networks, wanted, records)
-                    }
-                    _ => None,
-                };
+            if let Some(networks) = &facts.networks {
                 let ports = records
                     .follows_ports(config)
                     .then(|| current_ports(networks, location.ports, host, config));
                 return Some(Self {
-                    own,
                     ports,
-                    is_stale: false,
-                    fault: fault.map(Box::new),
+                    ..Self::in_networks(facts, networks, wanted, records)
                 });
             }
-            _ => {}
         }
 
+        // The last location stays, provided that it has all that the names depend on.
         let needs_ports =
             running.is_some() && records.follows_ports(config) && host.depends_on_ports(config);
         if needs_own && location.own.is_none() {
@@ -131,6 +116,29 @@ impl Location {
             return None;
         }
         Some(location)
+    }
+
+    /// Returns the location of a running container in the `wanted` networks, without its ports.
+    fn in_networks(
+        facts: &ContainerFacts,
+        networks: &ContainerNetworks,
+        wanted: Option<&[String]>,
+        records: &ContainerRecords,
+    ) -> Self {
+        let Some(wanted) = wanted else {
+            return Self::default();
+        };
+        let own = networks.addresses(wanted);
+        let fault = if own.is_empty() {
+            address_fault(facts, networks, wanted, records)
+        } else {
+            None
+        };
+        Self {
+            own: Some(own),
+            fault: fault.map(Box::new),
+            ..Self::default()
+        }
     }
 
     /// Returns the addresses that the container's target asks for.
@@ -184,8 +192,11 @@ impl HostState {
 
     /// Returns whether the ports or networks of a container can make a difference on this host.
     fn depends_on_ports(&self, config: &DockerConfig) -> bool {
+        if !self.lan_networks.is_empty() {
+            return true;
+        }
         let has_choice = !self.second.is_empty() || self.is_dual_stack();
-        has_choice && config.follows_ports() || !self.lan_networks.is_empty()
+        has_choice && config.follows_ports()
     }
 
     fn is_dual_stack(&self) -> bool {

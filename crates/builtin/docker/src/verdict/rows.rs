@@ -43,6 +43,7 @@ struct Targets<'a> {
 }
 
 impl WorkloadRows {
+    /// Builds the rows of the container's current and former names, and its records for publishers.
     pub(super) fn new(
         records: &ContainerRecords,
         former_names: &[(Name, Instant)],
@@ -60,11 +61,13 @@ impl WorkloadRows {
             usual: public.as_deref().or(own).unwrap_or(&host.addresses),
             placement: host.placement(location),
         };
+
         let mut rows = Self {
             explicit: targets.place(|addresses| all.rows(config, addresses), served_name),
             derived: targets.place(|addresses| all.derived_rows(config, addresses), served_name),
             desired: Vec::new(),
         };
+
         if config.desired.is_some() {
             rows.desired = targets.place(
                 |addresses| records.desired_records(config, addresses),
@@ -77,14 +80,19 @@ impl WorkloadRows {
                 }
             }
         }
+
         if config.is_host_named {
-            let of_host: Vec<_> = host.addresses.iter().copied().map(Name::reverse).collect();
-            rows.explicit.retain(|row| !of_host.contains(&row.owner));
-            rows.derived.retain(|row| !of_host.contains(&row.owner));
+            rows.remove_reverse_names_of(&host.addresses);
         }
         rows.explicit.shrink_to_fit();
         rows.derived.shrink_to_fit();
         rows
+    }
+
+    fn remove_reverse_names_of(&mut self, addresses: &[IpAddr]) {
+        let names: Vec<_> = addresses.iter().copied().map(Name::reverse).collect();
+        self.explicit.retain(|row| !names.contains(&row.owner));
+        self.derived.retain(|row| !names.contains(&row.owner));
     }
 }
 
@@ -146,21 +154,21 @@ impl Verdict {
                 &served.rows.derived,
             ),
         ];
-        let updates = layers.into_iter().filter_map(|(kind, layer, rows)| {
-            if rows.is_empty() {
-                return None;
-            }
-            let layer = layer?;
-            Some((
-                kind,
-                SourceRecordsUpdate {
+
+        let mut updates = Vec::new();
+        for (kind, layer, rows) in layers {
+            if let Some(layer) = layer
+                && !rows.is_empty()
+            {
+                let update = SourceRecordsUpdate {
                     layer,
                     source: self.source(config),
                     rows: rows.iter().map(mark).collect(),
-                },
-            ))
-        });
-        updates.collect()
+                };
+                updates.push((kind, update));
+            }
+        }
+        updates
     }
 }
 
@@ -181,17 +189,22 @@ impl Targets<'_> {
             Placement::At(addresses) | Placement::Own(addresses) => addresses.clone(),
             Placement::Ipv4Only => self.usual.iter().copied().filter(IpAddr::is_ipv4).collect(),
         };
-        let is_moved = |record: &T| {
-            let is_derived = || {
-                self.records
-                    .derived()
-                    .any(|derived| derived == *name(record))
-            };
-            !is_proxied(record) && (!matches!(self.placement, Placement::Own(_)) || is_derived())
-        };
+
+        let is_moved = |record: &T| self.is_moved(name(record));
         usual.retain(|record| !is_moved(record));
         usual.extend(build(&addresses).into_iter().filter(is_moved));
         usual
+    }
+
+    /// Returns whether the placement takes `name` away from the usual addresses.
+    fn is_moved(&self, name: &Name) -> bool {
+        if self.records.is_proxied(name) {
+            return false;
+        }
+        match self.placement {
+            Placement::Own(_) => self.records.derived().any(|derived| derived == *name),
+            _ => true,
+        }
     }
 }
 

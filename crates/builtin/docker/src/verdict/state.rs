@@ -12,9 +12,10 @@
 //!                                           it may return
 //! ```
 //!
-//! The diagram leaves out four transitions:
+//! The diagram leaves out these transitions. [`RowState::next`] lists them all.
 //!
-//! - Rows on standby are held again when their container may no longer return.
+//! - Rows on standby are held again when their container may no longer return. They stay on standby
+//!   during that hold, and so do held rows whose address may go to another container.
 //! - If it may return, rows that already yield or may lose their address go to standby without a hold.
 //! - A container that has restarted keeps its state until its address is confirmed.
 //! - A container that asks for no name is absent, whatever it was before.
@@ -30,11 +31,10 @@ pub(crate) enum RowState {
     /// The container earns its rows.
     Served,
     /// The container keeps its last rows until the hold is over.
-    Held {
-        hold: Hold,
-        /// Whether the rows also yield, as they do on standby.
-        is_standby: bool,
-    },
+    Held(Hold),
+    /// The container keeps its last rows until the hold is over, but they yield to those of any
+    /// other container.
+    HeldOnStandby(Hold),
     /// The container does not run, and its rows yield to those of any other container.
     Standby,
 }
@@ -55,41 +55,61 @@ pub(crate) enum Entitlement {
     Lost,
 }
 
+/// What may become of the addresses that a container's names point to.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum AddressTenure {
+    /// The container runs, or has no addresses of its own.
+    Kept,
+    /// The engine may give them to another container, so the rows must yield at once.
+    AtRisk,
+}
+
 impl RowState {
     /// Returns the state that follows this one. `decide_hold` begins or continues a hold, and returns
-    /// `None` once that is over. Rows yield at once if their container may lose its address.
+    /// `None` once that is over.
     pub(super) fn next(
         self,
         entitlement: Entitlement,
-        may_lose_address: bool,
+        address: AddressTenure,
         decide_hold: impl FnOnce(Option<Hold>) -> Option<Hold>,
     ) -> Self {
-        let is_standby = self.is_standby() || may_lose_address;
-        let held = || decide_hold(self.hold()).map(|hold| Self::Held { hold, is_standby });
-        match (self, entitlement) {
-            (_, Entitlement::Unnamed) => Self::Absent,
-            (_, Entitlement::Earned) => Self::Served,
-            (_, Entitlement::Unconfirmed) => self,
-            (Self::Absent, Entitlement::MayReturn) => Self::Standby,
-            (_, Entitlement::MayReturn) if is_standby => Self::Standby,
-            (_, Entitlement::MayReturn) => held().unwrap_or(Self::Standby),
-            (Self::Absent, Entitlement::Lost) => Self::Absent,
-            (_, Entitlement::Lost) => held().unwrap_or(Self::Absent),
+        use AddressTenure::{AtRisk, Kept};
+
+        match entitlement {
+            Entitlement::Unnamed => Self::Absent,
+            Entitlement::Earned => Self::Served,
+            Entitlement::Unconfirmed => self,
+            Entitlement::MayReturn => match (self, address) {
+                (Self::Served | Self::Held(_), Kept) => {
+                    decide_hold(self.hold()).map_or(Self::Standby, Self::Held)
+                }
+                (Self::Served | Self::Held(_), AtRisk) => Self::Standby,
+                (Self::Absent | Self::HeldOnStandby(_) | Self::Standby, _) => Self::Standby,
+            },
+            Entitlement::Lost => match (self, address) {
+                (Self::Absent, _) => Self::Absent,
+                (Self::Served | Self::Held(_), Kept) => {
+                    decide_hold(self.hold()).map_or(Self::Absent, Self::Held)
+                }
+                (Self::Served | Self::Held(_), AtRisk)
+                | (Self::HeldOnStandby(_) | Self::Standby, _) => {
+                    decide_hold(self.hold()).map_or(Self::Absent, Self::HeldOnStandby)
+                }
+            },
         }
     }
 
     /// Returns whether the rows yield to those of any other container.
     pub(crate) fn is_standby(self) -> bool {
         match self {
-            Self::Absent | Self::Served => false,
-            Self::Held { is_standby, .. } => is_standby,
-            Self::Standby => true,
+            Self::Absent | Self::Served | Self::Held(_) => false,
+            Self::HeldOnStandby(_) | Self::Standby => true,
         }
     }
 
     pub(crate) fn hold(self) -> Option<Hold> {
         match self {
-            Self::Held { hold, .. } => Some(hold),
+            Self::Held(hold) | Self::HeldOnStandby(hold) => Some(hold),
             Self::Absent | Self::Served | Self::Standby => None,
         }
     }
