@@ -22,12 +22,12 @@ use crate::engine::endpoint::EngineEndpoint;
 use crate::engine::error::EngineError;
 use crate::engine::requests::EngineRequests;
 use crate::engine::requests::inspections::{CompletedInspection, ContainerInspectQueue};
-use crate::engine::requests::lists::{ContainerListScheduler, EngineList, RELIST_DELAY};
+use crate::engine::requests::lists::{ContainerListScheduler, EngineList};
 use crate::engine::requests::service_lists::ServiceListScheduler;
 use crate::engine::requests::stopped_lists::StoppedListScheduler;
 use crate::engine::socket_watch::SocketWatch;
 use crate::facts::event::{ContainerEvent, ContainerEventAction};
-use crate::facts::short_id;
+use crate::facts::{ContainerId, short_id};
 use crate::inventory::actions::ContainerInventoryActions;
 use crate::reports::problems::{
     PLUGIN, {self},
@@ -55,34 +55,28 @@ const LIST_RETRY_DELAY: Duration = Duration::from_secs(1);
 impl EngineWatcher {
     /// Tracks the engine's containers over one connection until it is lost. Stops watching the
     /// socket file once a container list has arrived.
-    pub(crate) async fn session(
+    pub(crate) async fn run_session(
         &mut self,
-        watch: &mut Option<SocketWatch>,
+        socket_watch: &mut Option<SocketWatch>,
     ) -> Result<Infallible, EngineDisconnectReason> {
         let client = EngineClient::new(&self.config.endpoint, &self.tasks)?;
-        self.await_answer(&client).await?;
-        self.version = self.drive(client.version()).await?;
+        self.wait_for_ping(&client).await?;
+        self.sync.engine_version = self.drive(client.version()).await?;
+
         let since = events_since(&self.config.endpoint);
         let mut events = pin!(client.events(since, self.config.settings.swarm));
-        let first = self.subscribe(&client, &mut events).await?;
+        let first_event = self.subscribe(&client, &mut events).await?;
 
         // Over SSH, the event stream occupies the connection that is already logged in, so a slow
         // login cannot delay the subscription. Lists and inspections get one more each, and the list
         // of all containers another while it lasts.
         let client = client.independent();
-        self.inventory.mirror.forget_requests();
-        self.awaits_inspections = false;
-        let requests = &mut EngineRequests {
-            lists: ContainerListScheduler::new(self.config.follows_lan_networks()),
-            stopped: StoppedListScheduler::new(client.clone()),
-            inspections: ContainerInspectQueue::new(client.independent()),
-            services: ServiceListScheduler::new(now()),
-        };
-        requests.lists.begin(&client);
-        self.inventory.mirror.begin_list(now());
-        if let Some(event) = first {
+        let requests = &mut self.reset_requests(&client);
+        self.begin_list(&client, &mut requests.lists);
+        if let Some(event) = first_event {
             self.on_event(event, requests).await?;
         }
+
         loop {
             let wake = self
                 .inventory
@@ -90,7 +84,7 @@ impl EngineWatcher {
                 .into_iter()
                 .chain(requests.lists.due())
                 .min();
-            let reads_services = self.config.settings.swarm && self.was_synced;
+            let reads_services = self.config.settings.swarm && self.sync.was_synced;
             let reads_stopped = self.is_ready_for_stopped(&requests.stopped);
             tokio::select! {
                 biased;
@@ -102,8 +96,7 @@ impl EngineWatcher {
                         return Err(EngineError::ClockSetBack.into());
                     }
                     if requests.lists.due().is_some_and(|due| due <= now()) {
-                        requests.lists.begin(&client);
-                        self.inventory.mirror.begin_list(now());
+                        self.begin_list(&client, &mut requests.lists);
                     }
                     let actions = self.inventory.handle_timeout(now());
                     self.apply_actions(actions, requests).await?;
@@ -120,7 +113,7 @@ impl EngineWatcher {
                 Some(request) = self.requests.recv() => self.answer(request).await?,
                 list = requests.lists.next() => {
                     self.on_list(list, requests).await?;
-                    *watch = None;
+                    *socket_watch = None;
                 }
                 list = requests.services.next(&client), if reads_services => {
                     let actions = self.on_services(list, &mut requests.services);
@@ -139,8 +132,26 @@ impl EngineWatcher {
         }
     }
 
+    /// Forgets the requests of the previous connection, and returns the schedulers for a new one.
+    fn reset_requests(&mut self, client: &EngineClient) -> EngineRequests {
+        self.inventory.mirror.forget_requests();
+        self.sync.awaits_inspections = false;
+        EngineRequests {
+            lists: ContainerListScheduler::new(self.config.follows_lan_networks()),
+            stopped: StoppedListScheduler::new(client.clone()),
+            inspections: ContainerInspectQueue::new(client.independent()),
+            services: ServiceListScheduler::new(now()),
+        }
+    }
+
+    /// Requests the list of running and created containers.
+    fn begin_list(&mut self, client: &EngineClient, lists: &mut ContainerListScheduler) {
+        lists.begin(client);
+        self.inventory.mirror.begin_list(now());
+    }
+
     /// Waits until the engine responds to a ping.
-    async fn await_answer(&mut self, client: &EngineClient) -> Result<(), EngineDisconnectReason> {
+    async fn wait_for_ping(&mut self, client: &EngineClient) -> Result<(), EngineDisconnectReason> {
         let mut ping = Box::pin(client.connection().ping());
         if let Ok(answer) = self.drive(timeout(UNRESPONSIVE_TIMEOUT, &mut ping)).await? {
             return Ok(answer?);
@@ -172,14 +183,18 @@ impl EngineWatcher {
         }
     }
 
+    /// Applies an event to the inventory, and sends the resulting changes to the table.
     async fn on_event(
         &mut self,
         event: ContainerEvent,
         requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
         if std::mem::take(&mut requests.lists.unannounced_changes) > 0 {
-            self.reporter.retain(problems::EVENTS_MISSING, |_| false);
+            self.reporters
+                .connection
+                .retain(problems::EVENTS_MISSING, |_| false);
         }
+
         let action = event.action;
         // An unknown container that is removed may be the one that the engine could not list.
         if action == ContainerEventAction::Destroy
@@ -189,116 +204,144 @@ impl EngineWatcher {
             requests.lists.schedule_soon(now());
         }
         requests.services.handle_event(&event, now());
+
         let actions = self.inventory.handle_event(event, now());
         self.apply_actions(actions, requests).await?;
-        // The metrics count the events that can add or remove a name.
-        let follows_networks =
-            self.config.settings.own_networks.is_some() || self.config.mirror_needs().aliases;
-        let is_move = matches!(
-            action,
-            ContainerEventAction::Network | ContainerEventAction::PodmanNetwork
-        );
-        if action != ContainerEventAction::Create && (follows_networks || !is_move) {
+        if self.is_counted_in_metrics(action) {
             self.sink.count_event(action);
         }
         Ok(())
     }
 
+    /// Returns whether an event can add or remove a name. The metrics count only those.
+    fn is_counted_in_metrics(&self, action: ContainerEventAction) -> bool {
+        if action.is_network_change() {
+            return self.config.settings.own_networks.is_some()
+                || self.config.mirror_needs().aliases;
+        }
+        action != ContainerEventAction::Create
+    }
+
+    /// Applies the result of an inspection, which completes the first sync if it was the last one.
     async fn on_inspected(
         &mut self,
-        (ticket, outcome, error): CompletedInspection,
+        (request, outcome, error): CompletedInspection,
         requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
         if let Some(error) = error
-            && !ticket.is_background
+            && !request.is_background
         {
-            self.sink.count_error();
-            let config = &self.config;
-            // A list provides everything else that an inspection would.
-            if error.status() == Some(403)
-                && (config.needs_details() || config.settings.healthy_only)
-            {
-                let problem = problems::inspections_refused(&config.endpoint);
-                self.reporter.raise_with(problem, |problem| {
-                    tracing::warn!(
-                        plugin = PLUGIN, endpoint = %config.endpoint,
-                        problem = problem.kind.code, hint = problem.remedy,
-                        "containers cannot be inspected, and have only the names that a list \
-                         tells: let the proxy pass /containers/ID/json"
-                    );
-                });
-            }
-            let id = short_id(&ticket.id);
-            tracing::debug!(
-                plugin = "docker-cluster", endpoint = %self.config.endpoint, id, %error,
-                "cannot inspect container, retrying"
-            );
+            self.report_failed_inspection(&request.id, &error);
         }
-        let actions = self.inventory.handle_inspect(&ticket, outcome, now());
-        if self.awaits_inspections && !self.inventory.mirror.is_inspecting() {
-            self.awaits_inspections = false;
+
+        let actions = self.inventory.handle_inspect(&request, outcome, now());
+        if self.sync.awaits_inspections && !self.inventory.mirror.is_inspecting() {
+            self.sync.awaits_inspections = false;
             return self.complete_sync(actions, requests).await;
         }
         self.apply_actions(actions, requests).await
     }
 
+    /// Counts and logs a failed inspection. Raises a problem if it was refused and names depend on it.
+    fn report_failed_inspection(&self, id: &ContainerId, error: &EngineError) {
+        self.sink.count_error();
+
+        let config = &self.config;
+        // A list provides everything else that an inspection would.
+        let needs_inspections = config.needs_details() || config.settings.healthy_only;
+        if error.status() == Some(403) && needs_inspections {
+            let problem = problems::inspections_refused(&config.endpoint);
+            self.reporters.connection.raise_with(problem, |problem| {
+                tracing::warn!(
+                    plugin = PLUGIN, endpoint = %config.endpoint,
+                    problem = problem.kind.code, hint = problem.remedy,
+                    "containers cannot be inspected, and have only the names that a list \
+                     tells: let the proxy pass /containers/ID/json"
+                );
+            });
+        }
+
+        let id = short_id(id);
+        tracing::debug!(
+            plugin = "docker-cluster", endpoint = %config.endpoint, id, %error,
+            "cannot inspect container, retrying"
+        );
+    }
+
+    /// Applies the list of running and created containers, and schedules the next one.
     async fn on_list(
         &mut self,
         list: Result<EngineList, EngineError>,
         requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
-        let lists = &mut requests.lists;
         let list = match list {
             Ok(list) => list,
-            Err(error) => {
-                self.note_absence(true);
-                lists.failures += 1;
-                if self.synced_at.is_none() || lists.failures >= MAX_LIST_FAILURES {
-                    return Err(EngineDisconnectReason::Lost(error));
-                }
-                self.sink.count_error();
-                lists.due = now() + LIST_RETRY_DELAY;
-                return Ok(());
-            }
+            Err(error) => return self.on_list_failure(error, &mut requests.lists),
         };
-        self.is_missing = false;
-        self.outage.ended();
-        lists.failures = 0;
-        lists.due = now()
-            + if lists.needs_another {
-                RELIST_DELAY
-            } else {
-                self.config.reconcile
-            };
-        lists.needs_another = false;
-        if let Some(absence) = self.absence.take() {
+
+        self.reporters.outage.ended();
+        requests
+            .lists
+            .schedule_after_success(self.config.reconcile, now());
+        if let Some(absence) = self.availability.end_absence() {
             self.inventory.handle_reconnect(absence, now());
         }
-        let is_refused = list
-            .lan_networks
-            .as_ref()
-            .is_err_and(|error| error.status() == Some(403));
-        let problem = is_refused.then(|| problems::networks_refused(&self.config.endpoint));
-        self.reporter.replace(problems::NETWORKS_REFUSED, problem);
-        self.inventory
-            .mirror
-            .lan_networks
-            .add(list.lan_networks.unwrap_or_default());
+
+        self.on_lan_networks(list.lan_networks);
         let mut actions = self.inventory.handle_list(list.containers, now());
         actions.has_changed = true;
-        if self.synced_at.is_some() && actions.has_missed_start {
-            lists.unannounced_changes += 1;
-            if lists.unannounced_changes == MAX_UNANNOUNCED_CHANGES {
-                let problem = problems::events_missing(&self.config.endpoint);
-                self.reporter.raise(problem);
-            }
+        if self.sync.is_connection_synced() && actions.has_missed_start {
+            self.on_missed_start(&mut requests.lists);
         }
+
         // The first sync is complete only after its inspections, such as for health, have finished.
-        self.awaits_inspections = !self.was_synced && self.inventory.mirror.is_inspecting();
-        if self.awaits_inspections {
+        self.sync.awaits_inspections =
+            !self.sync.was_synced && self.inventory.mirror.is_inspecting();
+        if self.sync.awaits_inspections {
             return self.apply_actions(actions, requests).await;
         }
         self.complete_sync(actions, requests).await
+    }
+
+    /// Schedules another attempt, or gives up the connection if it has not synced or keeps failing.
+    fn on_list_failure(
+        &mut self,
+        error: EngineError,
+        lists: &mut ContainerListScheduler,
+    ) -> Result<(), EngineDisconnectReason> {
+        self.availability.note_failure();
+        lists.failures += 1;
+        if !self.sync.is_connection_synced() || lists.failures >= MAX_LIST_FAILURES {
+            return Err(EngineDisconnectReason::Lost(error));
+        }
+
+        self.sink.count_error();
+        lists.due = now() + LIST_RETRY_DELAY;
+        Ok(())
+    }
+
+    /// Adds the macvlan and ipvlan networks to the mirror, or reports that their list was refused.
+    fn on_lan_networks(&mut self, networks: Result<Vec<String>, EngineError>) {
+        let is_refused = networks
+            .as_ref()
+            .is_err_and(|error| error.status() == Some(403));
+        let problem = is_refused.then(|| problems::networks_refused(&self.config.endpoint));
+        self.reporters
+            .connection
+            .replace(problems::NETWORKS_REFUSED, problem);
+        self.inventory
+            .mirror
+            .lan_networks
+            .add(networks.unwrap_or_default());
+    }
+
+    /// Counts a list that has shown a start without an event, and reports it if that recurs.
+    fn on_missed_start(&self, lists: &mut ContainerListScheduler) {
+        lists.unannounced_changes += 1;
+        if lists.unannounced_changes == MAX_UNANNOUNCED_CHANGES {
+            let problem = problems::events_missing(&self.config.endpoint);
+            self.reporters.connection.raise(problem);
+        }
     }
 
     /// Completes a synchronization with the engine's container list, and carries out the resulting
@@ -308,15 +351,17 @@ impl EngineWatcher {
         mut actions: ContainerInventoryActions,
         requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
-        if !self.was_synced {
+        if !self.sync.was_synced {
             self.inventory.complete_first_sync(now(), &mut actions);
         }
-        let is_first = self.synced_at.is_none();
-        self.synced_at.get_or_insert_with(now);
+
+        let is_first_on_connection = !self.sync.is_connection_synced();
+        self.sync.synced_at.get_or_insert_with(now);
         self.apply_actions(actions, requests).await?;
+
         self.list_stopped(&mut requests.stopped);
         self.sink.set_last_sync(unix_time().as_secs_f64());
-        if is_first {
+        if is_first_on_connection {
             self.on_synced();
         }
         Ok(())
@@ -324,12 +369,12 @@ impl EngineWatcher {
 
     /// Logs that this connection has synced.
     fn on_synced(&mut self) {
-        if std::mem::replace(&mut self.was_synced, true) {
+        if std::mem::replace(&mut self.sync.was_synced, true) {
             self.sink.count_reconnect();
         }
         let plugin = "docker-cluster";
         let endpoint = &self.config.endpoint;
-        let version = self.version.as_deref();
+        let version = self.sync.engine_version.as_deref();
         tracing::info!(plugin, %endpoint, version, "connected to Docker daemon");
         let containers = self.inventory.totals.containers;
         tracing::info!(plugin, %endpoint, "synced {containers} containers with DNS records");
@@ -342,11 +387,11 @@ impl EngineWatcher {
         requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
         let progress = self.inventory.load_state();
-        if progress > self.announced {
-            self.announced = progress;
+        if self.sync.advance_to(progress) {
             self.announce(progress, &mut actions).await?;
         }
         self.carry_out(&mut actions).await?;
+
         requests.inspections.add(actions.inspect);
         if actions.relist {
             requests.lists.schedule_soon(now());

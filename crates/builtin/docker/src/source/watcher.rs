@@ -3,49 +3,37 @@
 //! A failed connection is retried after 1 s, doubling up to 10 s, or as soon as the engine's socket
 //! is recreated. Meanwhile all records are held, also those of stopped containers.
 
+mod addresses;
+mod availability;
+mod progress;
+mod reconnect;
+mod reporters;
+
 use std::convert::Infallible;
 use std::future::Future;
-use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
-use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
+use portolan_runtime::Tasks;
 use portolan_runtime::clock::{now, sleep_until};
-use portolan_runtime::{Backoff, Tasks};
 use portolan_table::{LoadState, SourceRecordsUpdate, TableLayerId};
-use portolan_targets::PublicAddresses;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use self::addresses::HostAddressWatch;
+use self::availability::EngineAvailability;
+use self::progress::SyncProgress;
+use self::reconnect::{LostConnection, ReconnectSchedule};
+use self::reporters::EngineReporters;
 use crate::config::DockerConfig;
 use crate::engine::error::EngineError;
 use crate::engine::socket_watch::SocketWatch;
 use crate::inventory::ContainerInventory;
 use crate::inventory::actions::ContainerInventoryActions;
-use crate::reports::outage::EngineOutageReporter;
-use crate::reports::problems::{
-    EVENTS_MISSING, INSPECTION_FAILS, REMOTE_ENGINE, SWARM_FAILS, remote_engine,
-};
 use crate::snapshot::EngineSnapshot;
 use crate::source::checks::ContainerHealthChecks;
 use crate::source::sink::{DockerRecordSink, RecordTableClosed};
-use crate::verdict::hold::EngineAbsence;
 use crate::verdict::rows::RowsBySource;
-
-const MIN_RECONNECT_DELAY: Duration = Duration::from_secs(1);
-
-const MAX_RECONNECT_DELAY: Duration = Duration::from_secs(10);
-
-/// The reconnect delay while the engine is probably starting.
-const QUICK_RETRY_DELAY: Duration = Duration::from_millis(100);
-
-/// The time for which the engine is assumed to be starting after a new socket appears or a
-/// connection is lost.
-const QUICK_RETRY_WINDOW: Duration = Duration::from_secs(2);
-
-/// The time that a connection must have lasted for its loss to suggest an engine restart.
-const MIN_STABLE_DURATION: Duration = Duration::from_secs(10);
 
 /// The state of the task that tracks one Docker engine's containers across reconnects.
 pub(crate) struct EngineWatcher {
@@ -55,37 +43,15 @@ pub(crate) struct EngineWatcher {
     pub(crate) checks: ContainerHealthChecks,
     pub(crate) inventory: ContainerInventory,
     pub(crate) sink: DockerRecordSink,
-    /// Reports that the engine is unreachable.
-    pub(crate) outage: EngineOutageReporter,
-    /// Reports the requests that fail on a connection that otherwise works.
-    pub(crate) reporter: ProblemReporter,
-    /// Reports that the stopped containers cannot be listed.
-    pub(crate) stopped_reporter: ProblemReporter,
-    /// The problem to raise while names point to this host, if the engine is on another one.
-    pub(crate) remote_engine: Option<Problem>,
+    pub(crate) reporters: EngineReporters,
     pub(crate) requests: mpsc::Receiver<WatcherRequest>,
     /// The signal that a snapshot may differ from the last one.
     pub(crate) changes: watch::Sender<()>,
     /// The tasks of the connections, whose cancellation stops the watcher.
     pub(crate) tasks: Tasks,
-    /// The time at which the current connection first synced.
-    pub(crate) synced_at: Option<Instant>,
-    /// The gap since the engine stopped responding, until it sends a list again.
-    pub(crate) absence: Option<EngineAbsence>,
-    /// Whether the last attempt to reach the engine has failed, other than by a timeout.
-    pub(crate) is_missing: bool,
-    /// Whether the containers have been synchronized with the engine at least once, on any
-    /// connection.
-    pub(crate) was_synced: bool,
-    /// Whether the first sync waits for inspections.
-    pub(crate) awaits_inspections: bool,
-    /// The inventory's progress, as far as it has been announced.
-    pub(crate) announced: LoadState,
-    /// The engine's version, if it reports one.
-    pub(crate) version: Option<String>,
-    backoff: Backoff,
-    /// The time until which reconnects use the short delay.
-    quick_until: Option<Instant>,
+    pub(crate) sync: SyncProgress,
+    pub(crate) availability: EngineAvailability,
+    reconnect: ReconnectSchedule,
 }
 
 /// A request from another task, with the channel for the reply.
@@ -94,13 +60,6 @@ pub(crate) enum WatcherRequest {
     Snapshot(oneshot::Sender<EngineSnapshot>),
     /// Passes stored rows, and requests a reply when queries see them.
     Restore(RowsBySource, oneshot::Sender<()>),
-}
-
-/// The addresses of this host on which names depend.
-pub(crate) struct HostAddressWatch {
-    host_ips: watch::Receiver<Vec<IpAddr>>,
-    second_ips: watch::Receiver<Vec<IpAddr>>,
-    public: watch::Receiver<PublicAddresses>,
 }
 
 /// The reason why a connection to the engine ended.
@@ -119,54 +78,43 @@ impl EngineWatcher {
         requests: mpsc::Receiver<WatcherRequest>,
         tasks: Tasks,
     ) -> Self {
-        let is_misdirected =
-            config.settings.is_host_detected() && config.endpoint.is_on_another_host();
         Self {
-            requests,
-            changes: watch::Sender::default(),
-            remote_engine: is_misdirected.then(|| remote_engine(&config.endpoint)),
-            announced: LoadState::Starting,
-            addresses: HostAddressWatch {
-                host_ips: config.host_ips.clone(),
-                second_ips: config.second_ips.clone(),
-                public: config.public.clone(),
-            },
+            addresses: HostAddressWatch::new(&config),
             checks: ContainerHealthChecks::new(&config),
             inventory: ContainerInventory::new(Arc::clone(&config)),
-            config,
             sink,
-            outage: EngineOutageReporter::default(),
-            reporter: ProblemReporter::new(),
-            stopped_reporter: ProblemReporter::new(),
+            reporters: EngineReporters::new(&config),
+            requests,
+            changes: watch::Sender::default(),
             tasks,
-            synced_at: None,
-            absence: None,
-            is_missing: false,
-            was_synced: false,
-            awaits_inspections: false,
-            version: None,
-            backoff: Backoff::new(MIN_RECONNECT_DELAY, MAX_RECONNECT_DELAY),
-            quick_until: None,
+            sync: SyncProgress::new(),
+            availability: EngineAvailability::default(),
+            reconnect: ReconnectSchedule::new(),
+            config,
         }
     }
 
-    /// Runs until shutdown.
+    /// Serves the rows of the `previous` watcher, and then follows the engine until shutdown.
     pub(crate) async fn run(mut self, previous: Option<EngineSnapshot>) {
         let config = Arc::clone(&self.config);
+
         // A reload switches to this watcher after its first attempt, so the rows must be there by then.
         let inherited = previous.map(|previous| self.inventory.inherit(&previous, now()));
         let changes = self.take_changes(&mut inherited.unwrap_or_default());
-        let served = self.sink.send_and_wait(changes).await;
-        if served.is_err() || self.drive(config.wait_until_may_connect()).await.is_err() {
+        if self.sink.send_and_wait(changes).await.is_err() {
             return;
         }
-        let mut watch = None;
+        if self.drive(config.wait_until_may_connect()).await.is_err() {
+            return;
+        }
+
+        let mut socket_watch = None;
         loop {
-            if let Some(watch) = &mut watch {
-                SocketWatch::mark_seen(watch);
+            if let Some(socket_watch) = &mut socket_watch {
+                SocketWatch::mark_seen(socket_watch);
             }
             let result: Result<Infallible, EngineDisconnectReason> =
-                Box::pin(self.session(&mut watch)).await;
+                Box::pin(self.run_session(&mut socket_watch)).await;
             let error = match result {
                 Err(EngineDisconnectReason::Lost(error)) => error,
                 Err(EngineDisconnectReason::Stopped) => return,
@@ -175,13 +123,14 @@ impl EngineWatcher {
             if self.on_connection_lost(&error).await.is_err() {
                 return;
             }
-            if let (None, Some(path)) = (&watch, config.endpoint.socket_path()) {
+
+            if let (None, Some(path)) = (&socket_watch, config.endpoint.socket_path()) {
                 let Ok(started) = self.drive(SocketWatch::new(path)).await else {
                     return;
                 };
-                watch = Some(started);
+                socket_watch = Some(started);
             }
-            if self.wait_to_retry(watch.as_mut()).await.is_err() {
+            if self.wait_to_retry(socket_watch.as_mut()).await.is_err() {
                 return;
             }
         }
@@ -192,36 +141,22 @@ impl EngineWatcher {
         &mut self,
         error: &EngineError,
     ) -> Result<(), EngineDisconnectReason> {
-        self.note_absence(self.synced_at.is_none());
-        let mut was_stable = false;
-        if let Some(since) = self.synced_at.take() {
-            self.backoff.reset();
-            was_stable = now().saturating_duration_since(since) >= MIN_STABLE_DURATION;
-        }
-        if was_stable {
-            self.quick_until = Some(now() + QUICK_RETRY_WINDOW);
-        }
-        self.sink.update_gauges(false, &self.inventory);
-        // Proxies close idle connections. The next attempt shows whether the engine is away.
-        if was_stable {
-            self.sink.count_error();
+        if self.sync.is_connection_synced() {
+            self.availability.note_silence();
         } else {
-            self.report_failure(error).await?;
+            self.availability.note_failure();
         }
-        for kind in [INSPECTION_FAILS, SWARM_FAILS, EVENTS_MISSING] {
-            self.reporter.retain(kind, |_| false);
-        }
-        self.stopped_reporter.retain(INSPECTION_FAILS, |_| false);
-        Ok(())
-    }
+        let lost = LostConnection::new(self.sync.synced_at.take());
+        self.reconnect.note_loss(lost);
 
-    /// Records that the engine is not responding. `has_failed` is set if a request has failed.
-    pub(crate) fn note_absence(&mut self, has_failed: bool) {
-        let absence = self.absence.get_or_insert_with(|| EngineAbsence {
-            since: now(),
-            has_failed,
-        });
-        absence.has_failed |= has_failed;
+        self.sink.update_gauges(false, &self.inventory);
+        match lost {
+            // Proxies close idle connections. The next attempt shows whether the engine is away.
+            LostConnection::Stable => self.sink.count_error(),
+            LostConnection::Unsynced | LostConnection::Brief => self.report_failure(error).await?,
+        }
+        self.reporters.clear_request_problems();
+        Ok(())
     }
 
     /// Counts a failure, and reports it unless it is already reported. Holds all rows, unless a proxy
@@ -230,18 +165,19 @@ impl EngineWatcher {
         &mut self,
         error: &EngineError,
     ) -> Result<(), EngineDisconnectReason> {
-        self.note_absence(false);
-        if matches!(error, EngineError::Timeout)
-            || self.absence.is_some_and(|absence| absence.has_failed)
-        {
+        let is_timeout = matches!(error, EngineError::Timeout);
+        self.availability.note_silence();
+        if is_timeout || self.availability.has_failed() {
             let mut actions = self.inventory.handle_absence(now());
             self.carry_out(&mut actions).await?;
         }
-        self.is_missing = !matches!(error, EngineError::Timeout);
+        self.availability.is_missing = !is_timeout;
         self.changes.send_replace(());
+
         self.sink.count_error();
-        let has_records = self.was_synced || self.inventory.has_rows();
-        self.outage
+        let has_records = self.sync.was_synced || self.inventory.has_rows();
+        self.reporters
+            .outage
             .failed(error, &self.config.endpoint, has_records, now());
         self.sink.first_attempt_failed();
         Ok(())
@@ -255,7 +191,7 @@ impl EngineWatcher {
         match request {
             WatcherRequest::Snapshot(reply) => {
                 drop(reply.send(EngineSnapshot {
-                    is_missing: self.is_missing,
+                    is_missing: self.availability.is_missing,
                     ..self.inventory.snapshot()
                 }));
             }
@@ -274,30 +210,29 @@ impl EngineWatcher {
         &mut self,
         watch: Option<&mut SocketWatch>,
     ) -> Result<(), EngineDisconnectReason> {
-        // Quick retries are pointless without a socket file.
         let socket_exists = watch.as_ref().is_some_and(|watch| watch.exists());
         let is_socket_missing = watch.is_some() && !socket_exists;
-        let is_quick = socket_exists && self.quick_until.is_some_and(|until| now() < until);
-        let delay = if is_quick {
-            QUICK_RETRY_DELAY
-        } else {
-            self.backoff.next(rand::random::<f64>())
-        };
-        let appeared = async {
+        let delay = self.reconnect.next_delay(socket_exists);
+
+        let new_socket = async {
             match watch {
                 Some(watch) => watch.appeared().await,
                 None => std::future::pending().await,
             }
         };
-        let appeared = self
-            .drive(tokio::time::timeout(delay, appeared))
+        let has_new_socket = self
+            .drive(tokio::time::timeout(delay, new_socket))
             .await?
             .is_ok();
+
         // A missing or new socket shows an outage, even if no attempt falls into it.
-        self.note_absence(is_socket_missing || appeared);
-        if appeared {
-            self.quick_until = Some(now() + QUICK_RETRY_WINDOW);
-            self.backoff.reset();
+        if is_socket_missing || has_new_socket {
+            self.availability.note_failure();
+        } else {
+            self.availability.note_silence();
+        }
+        if has_new_socket {
+            self.reconnect.expect_engine_start();
         }
         Ok(())
     }
@@ -339,21 +274,15 @@ impl EngineWatcher {
         if actions.has_changed {
             self.changes.send_replace(());
         }
-        if !self.inventory.mirror.has_refusals() {
-            self.reporter.retain(INSPECTION_FAILS, |_| false);
-        }
-        if let Some(problem) = &self.remote_engine {
-            let is_used = self.inventory.totals.host_users > 0;
-            self.reporter
-                .replace(REMOTE_ENGINE, is_used.then(|| problem.clone()));
-        }
+
+        self.reporters.update(&self.inventory);
         // The containers of the first sync are logged as a summary.
         let notices = self
             .inventory
             .filter_notices(std::mem::take(&mut actions.notices));
-        self.sink.log_notices(notices, !self.was_synced);
+        self.sink.log_notices(notices, !self.sync.was_synced);
         self.sink
-            .update_gauges(self.synced_at.is_some(), &self.inventory);
+            .update_gauges(self.sync.is_connection_synced(), &self.inventory);
         Ok(())
     }
 
@@ -405,19 +334,5 @@ impl From<RecordTableClosed> for EngineDisconnectReason {
 impl From<EngineError> for EngineDisconnectReason {
     fn from(error: EngineError) -> Self {
         Self::Lost(error)
-    }
-}
-
-impl HostAddressWatch {
-    /// Waits until any of the addresses change, and returns those that names point to by default.
-    /// Never returns if all senders are gone. Cancel safe.
-    pub(crate) async fn changed(&mut self) -> Vec<IpAddr> {
-        tokio::select! {
-            Ok(()) = self.host_ips.changed() => {}
-            Ok(()) = self.second_ips.changed() => {}
-            Ok(()) = self.public.changed() => {}
-            else => std::future::pending().await,
-        }
-        self.host_ips.borrow_and_update().clone()
     }
 }

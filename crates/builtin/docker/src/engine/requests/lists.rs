@@ -21,7 +21,7 @@ pub(crate) struct ContainerListScheduler {
     /// The time of the next request.
     pub(crate) due: Instant,
     /// Whether the container list must be fetched again right after the request in flight.
-    pub(crate) needs_another: bool,
+    needs_another: bool,
     /// The number of consecutive failures.
     pub(crate) failures: u32,
     /// The number of lists that have shown a new running container since the last event.
@@ -35,7 +35,7 @@ pub(crate) struct EngineList {
 }
 
 /// The delay between an event that requires a new container list and the request for it.
-pub(crate) const RELIST_DELAY: Duration = Duration::from_millis(100);
+pub(super) const RELIST_DELAY: Duration = Duration::from_millis(100);
 
 /// The time after which an engine that has not sent its list is reported. The wait continues.
 pub(super) const LIST_OVERDUE_AFTER: Duration = Duration::from_secs(10);
@@ -82,6 +82,19 @@ impl ContainerListScheduler {
     pub(crate) fn schedule_soon(&mut self, now: Instant) {
         self.needs_another = self.pending.is_some();
         self.due = self.due.min(now + RELIST_DELAY);
+    }
+
+    /// Schedules the next request after the regular `interval`, or soon if an event has required
+    /// another list while this one was in flight.
+    pub(crate) fn schedule_after_success(&mut self, interval: Duration, now: Instant) {
+        let delay = if self.needs_another {
+            RELIST_DELAY
+        } else {
+            interval
+        };
+        self.due = now + delay;
+        self.needs_another = false;
+        self.failures = 0;
     }
 
     /// Waits for the list in flight, or forever if there is none. Cancel safe.

@@ -37,19 +37,19 @@ impl EngineWatcher {
             self.sink.first_attempt_failed();
         }
         let is_new = lists.handle_outcome(outcome, !actions.changes.is_empty(), now());
-        self.report(error.as_ref(), is_new);
+        self.report_service_list(error.as_ref(), is_new);
         actions
     }
 
     /// Reports the outcome of a request for the Swarm service list. `is_new` is set if it differs
     /// from the previous outcome.
-    fn report(&self, error: Option<&EngineError>, is_new: bool) {
+    fn report_service_list(&self, error: Option<&EngineError>, is_new: bool) {
         let plugin = PLUGIN;
         let endpoint = &self.config.endpoint;
         match error {
             Some(error) if !error.is_not_swarm_manager() => {
                 let problem = problems::swarm_fails(endpoint, error);
-                self.reporter.raise_with(problem, |problem| {
+                self.reporters.connection.raise_with(problem, |problem| {
                     tracing::warn!(
                         plugin, %endpoint, %error, problem = problem.kind.code,
                         hint = problem.remedy,
@@ -63,6 +63,6 @@ impl EngineWatcher {
                 "the engine is no swarm manager and knows no services, asking again each minute"),
             None => tracing::info!(plugin, %endpoint, "following the services of the swarm"),
         }
-        self.reporter.retain(SWARM_FAILS, |_| false);
+        self.reporters.connection.retain(SWARM_FAILS, |_| false);
     }
 }

@@ -35,7 +35,9 @@ impl EngineWatcher {
         match progress {
             ListProgress::Batch(batch) => self.inventory.handle_stopped_batch(batch, now()),
             ListProgress::Ended => {
-                self.stopped_reporter.retain(INSPECTION_FAILS, |_| false);
+                self.reporters
+                    .stopped_list
+                    .retain(INSPECTION_FAILS, |_| false);
                 self.inventory.handle_stopped_list_end(now())
             }
             ListProgress::Overdue => {
@@ -55,7 +57,7 @@ impl EngineWatcher {
     fn report_stopped_failure(&self, error: &EngineError) {
         let lacks_names = self.inventory.lacks_stopped_names();
         let problem = problems::stopped_list_fails(&self.config.endpoint, error, lacks_names);
-        self.stopped_reporter.raise(problem);
+        self.reporters.stopped_list.raise(problem);
         self.sink.count_error();
     }
 }
