@@ -332,7 +332,7 @@ pub(crate) fn bounded_labels(mut labels: Labels) -> Arc<Labels> {
     let length = |key: &String, value: &String| key.len() + value.len();
     let full_length: usize = labels.iter().map(|(key, value)| length(key, value)).sum();
     if full_length > MAX_LABELS_LEN {
-        let mut sorted = Vec::from_iter(labels);
+        let mut sorted: Vec<_> = labels.into_iter().collect();
         sorted.sort_by_cached_key(|(key, value)| (length(key, value), key.clone()));
         let mut total = 0;
         labels = sorted

@@ -62,9 +62,9 @@ pub fn by_engine(
         Reverse(is_local)
     });
 
-    if let [only] = &sets[..]
-        && !only.is_empty()
-        && !is_here(only)
+    let watches_only_other_hosts =
+        matches!(&sets[..], [only] if !only.is_empty() && !is_here(only));
+    if watches_only_other_hosts
         && let Some((shared, _)) = directives().find(|(_, own)| own.is_empty())
     {
         let message = format!(

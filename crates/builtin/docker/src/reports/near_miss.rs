@@ -72,12 +72,9 @@ pub(super) fn near_misses(
     let mut others: Vec<_> = inputs
         .labels
         .iter()
-        .filter(|(key, text)| {
-            text.len() <= MAX_SEARCHED_LEN
-                && !keys.contains(key)
-                && !key.starts_with("portolan.")
-                && is_searched(key)
-        })
+        .filter(|(_, text)| text.len() <= MAX_SEARCHED_LEN)
+        .filter(|(key, _)| !keys.contains(key) && !key.starts_with("portolan."))
+        .filter(|(key, _)| is_searched(key))
         .collect();
     others.sort_unstable();
     for (key, text) in others {

@@ -265,7 +265,7 @@ fn describe_ports(ports: &[PortMapping]) -> Vec<String> {
             )
         })
         .collect();
-    let sorted = Vec::from_iter(distinct);
+    let sorted: Vec<_> = distinct.into_iter().collect();
     sorted
         .chunk_by(|(kind, numbers), (next_kind, next)| {
             kind == next_kind && numbers.map(|number| number + 1) == *next

@@ -93,31 +93,29 @@ impl ContainerHealthChecks {
             else {
                 continue;
             };
+
             let key = (change.source.clone(), change.layer);
-            if change.rows.first().is_some_and(RecordRow::is_placeholder)
-                && !inventory.lacks_host_address()
-            {
+            let lacks_address = change.rows.first().is_some_and(RecordRow::is_placeholder);
+            if lacks_address && !inventory.lacks_host_address() {
                 self.placeholders.insert(key, Arc::clone(name));
             } else {
                 self.placeholders.remove(&key);
             }
+
             let mut checked = self.containers.remove(&change.source).unwrap_or_default();
             let Some((label, probe_policy)) = inventory.requested_check(id) else {
                 continue;
             };
             checked.name = escape_for_log(name);
-            if checked.label.replace(label.clone()).as_ref() != Some(label) {
-                checked.targets.clear();
-            }
-            let interfaces = interfaces
-                .get_or_insert_with(|| host_addresses().iter().map(|it| it.address).collect());
-            let others = self.containers.values().flat_map(|it| &it.targets);
-            let room = MAX_PROBES.saturating_sub(others.filter(|it| it.probe.is_ok()).count());
-            checked.update_layer(change, room, &|address| {
+            checked.set_label(label);
+
+            let interfaces = interfaces.get_or_insert_with(interface_addresses);
+            let max_probes = MAX_PROBES.saturating_sub(self.count_probes());
+            checked.update_layer(change, max_probes, &|address| {
                 permit(address, &probe_policy, interfaces)?;
                 Ok(prober.probe(address, &label.check, label.timing))
             });
-            checked.mark(change);
+            checked.mark_down_rows(change);
             if !checked.targets.is_empty() {
                 self.containers.insert(change.source.clone(), checked);
             }
@@ -136,7 +134,7 @@ impl ContainerHealthChecks {
         for checked in self.containers.values_mut() {
             if checked.refresh_health() {
                 for mut change in checked.layers.iter().cloned() {
-                    checked.mark(&mut change);
+                    checked.mark_down_rows(&mut change);
                     changes.push(change);
                 }
             }
@@ -147,26 +145,31 @@ impl ContainerHealthChecks {
         changes
     }
 
+    fn count_probes(&self) -> usize {
+        self.containers
+            .values()
+            .flat_map(|checked| &checked.targets)
+            .filter(|target| target.probe.is_ok())
+            .count()
+    }
+
     /// Publishes the failing checks, and raises or clears their problems.
     fn publish_failing(&self) {
         let mut failing = Vec::new();
         for (source, checked) in &self.containers {
-            for target in checked.targets.iter().filter(|it| it.is_down) {
-                failing.extend(
-                    target
-                        .probe
-                        .as_ref()
-                        .ok()
-                        .map(|probe| FailingContainerCheck {
-                            source: source.clone(),
-                            name: checked.name.clone(),
-                            address: target.address,
-                            probe: Arc::downgrade(probe),
-                        }),
-                );
+            for target in checked.targets.iter().filter(|target| target.is_down) {
+                if let Ok(probe) = &target.probe {
+                    failing.push(FailingContainerCheck {
+                        source: source.clone(),
+                        name: checked.name.clone(),
+                        address: target.address,
+                        probe: Arc::downgrade(probe),
+                    });
+                }
             }
         }
         self.failing.send_replace(failing);
+
         let mut subjects = BTreeSet::new();
         for (source, checked) in &self.containers {
             checked.report(source, &self.reporter, &mut subjects);
@@ -194,6 +197,14 @@ impl ContainerHealthChecks {
 }
 
 impl HealthCheckedContainer {
+    /// Stores the requested check, and drops the probes of the last one if it differs.
+    fn set_label(&mut self, label: &HealthCheckLabel) {
+        if self.label.as_ref() != Some(label) {
+            self.targets.clear();
+        }
+        self.label = Some(label.clone());
+    }
+
     /// Replaces the container's records in one record table layer and updates the addresses to
     /// check, probing at most `max_probes` of them.
     fn update_layer(
@@ -202,18 +213,19 @@ impl HealthCheckedContainer {
         max_probes: usize,
         probe: &dyn Fn(IpAddr) -> Result<Arc<HealthProbe>, HealthProbeRefusal>,
     ) {
-        self.layers.retain(|it| it.layer != change.layer);
+        self.layers.retain(|update| update.layer != change.layer);
         self.layers.push(change.clone());
+
         let addresses = || {
             self.layers
                 .iter()
-                .flat_map(|it| &it.rows)
+                .flat_map(|update| &update.rows)
                 .filter_map(address_of)
         };
         self.targets
-            .retain(|it| addresses().any(|address| address == it.address));
+            .retain(|target| addresses().any(|address| address == target.address));
         for address in addresses() {
-            if self.targets.iter().all(|it| it.address != address) {
+            if self.targets.iter().all(|target| target.address != address) {
                 let probe = if self.targets.len() < max_probes {
                     probe(address)
                 } else {
@@ -221,7 +233,7 @@ impl HealthCheckedContainer {
                 };
                 let is_down = probe
                     .as_ref()
-                    .is_ok_and(|it| it.health().is_up == Some(false));
+                    .is_ok_and(|probe| probe.health().is_up == Some(false));
                 self.targets.push(HealthCheckedAddress {
                     address,
                     probe,
@@ -242,7 +254,7 @@ impl HealthCheckedContainer {
         if self
             .targets
             .iter()
-            .all(|it| it.probe.is_ok() && !it.is_down)
+            .all(|target| target.probe.is_ok() && !target.is_down)
         {
             return;
         }
@@ -304,10 +316,9 @@ impl HealthCheckedContainer {
             is_down,
         } in &mut self.targets
         {
-            if !probe
-                .as_ref()
-                .is_ok_and(|it| it.health().is_up == Some(*is_down))
-            {
+            let was_up = !*is_down;
+            let is_up = probe.as_ref().ok().and_then(|probe| probe.health().is_up);
+            if is_up.is_none_or(|is_up| is_up == was_up) {
                 continue;
             }
             *is_down = !*is_down;
@@ -320,17 +331,24 @@ impl HealthCheckedContainer {
     }
 
     /// Marks the records in `change` whose addresses fail their health check as down.
-    fn mark(&self, change: &mut SourceRecordsUpdate) {
+    fn mark_down_rows(&self, change: &mut SourceRecordsUpdate) {
         for row in &mut change.rows {
             if self
                 .targets
                 .iter()
-                .any(|it| it.is_down && Some(it.address) == address_of(row))
+                .any(|target| target.is_down && Some(target.address) == address_of(row))
             {
                 *row = row.clone().down();
             }
         }
     }
+}
+
+fn interface_addresses() -> Vec<IpAddr> {
+    host_addresses()
+        .iter()
+        .map(|interface| interface.address)
+        .collect()
 }
 
 /// Returns the address of an A or AAAA record, or `None` for other types and for a standby

@@ -47,16 +47,21 @@ pub(crate) fn permit(
     if is_link_local || address.is_multicast() || address.is_unspecified() {
         return Err(HealthProbeRefusal::Forbidden);
     }
-    let is_host =
-        policy.host_ips.contains(&address) && !policy.public.is_some_and(|it| it.has(address));
+
+    if policy.allows_any_host {
+        return Ok(());
+    }
+    let is_public = policy.public.is_some_and(|public| public.has(address));
+    if policy.host_ips.contains(&address) && !is_public {
+        return Ok(());
+    }
     let is_here = address.is_loopback()
         || interfaces.contains(&address)
         || policy.container.contains(&address);
-    let is_allowed = policy.allows_any_host || is_host || (policy.is_local && is_here);
-    if !is_allowed {
-        return Err(HealthProbeRefusal::OtherHost);
+    if policy.is_local && is_here {
+        return Ok(());
     }
-    Ok(())
+    Err(HealthProbeRefusal::OtherHost)
 }
 
 #[cfg(test)]

@@ -3,10 +3,16 @@
 //! Any word can be an alias target, so it is used as written. But `containers` was probably not
 //! meant as a name, which deserves a warning.
 
+use std::fmt;
+
 use portolan_text::words;
 
-/// The keywords that the target label accepts instead of a name.
-const KEYWORDS: [&str; 2] = ["container", "host"];
+/// A keyword that the target label accepts instead of a name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TargetKeyword {
+    Container,
+    Host,
+}
 
 /// The number of letters of a keyword per tolerated typo.
 const LETTERS_PER_TYPO: usize = 4;
@@ -20,7 +26,7 @@ pub(crate) struct MisspelledTargetLabel {
     /// The target as written.
     pub(crate) word: String,
     /// The keyword that was probably meant.
-    pub(crate) meant: &'static str,
+    pub(crate) meant: TargetKeyword,
 }
 
 /// Checks whether a target label that was parsed as an alias is a misspelled keyword.
@@ -34,12 +40,31 @@ pub(super) fn find(text: &str) -> Option<MisspelledTargetLabel> {
 
 /// Returns the keyword that `word` is probably a typo of. A word with a digit or a dot counts as a
 /// host name.
-pub(super) fn closest_keyword(word: &str) -> Option<&'static str> {
+pub(super) fn closest_keyword(word: &str) -> Option<TargetKeyword> {
     if word.len() > MAX_WORD_LEN || !word.bytes().all(|octet| octet.is_ascii_alphabetic()) {
         return None;
     }
     let lower = word.to_ascii_lowercase();
-    KEYWORDS
+    [TargetKeyword::Container, TargetKeyword::Host]
         .into_iter()
-        .find(|ours| strsim::damerau_levenshtein(&lower, ours) <= ours.len() / LETTERS_PER_TYPO)
+        .find(|keyword| {
+            let spelling = keyword.as_str();
+            strsim::damerau_levenshtein(&lower, spelling) <= spelling.len() / LETTERS_PER_TYPO
+        })
+}
+
+impl TargetKeyword {
+    /// Returns the keyword as it is written in a label.
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Container => "container",
+            Self::Host => "host",
+        }
+    }
+}
+
+impl fmt::Display for TargetKeyword {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
 }

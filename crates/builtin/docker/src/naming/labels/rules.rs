@@ -25,12 +25,14 @@ fn is_rule(key: &str) -> bool {
     let [traefik, section, routers, router, rule] = parts.as_slice() else {
         return false;
     };
+    let is_known_section = SECTIONS
+        .iter()
+        .any(|known| section.eq_ignore_ascii_case(known));
+    if !is_known_section || router.is_empty() {
+        return false;
+    }
     traefik.eq_ignore_ascii_case("traefik")
-        && SECTIONS
-            .iter()
-            .any(|known| section.eq_ignore_ascii_case(known))
         && routers.eq_ignore_ascii_case("routers")
-        && !router.is_empty()
         && rule.eq_ignore_ascii_case("rule")
 }
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use portolan_proto::Name;
 use portolan_text::words;
 
-use super::misspelled;
+use super::misspelled::{self, TargetKeyword};
 use super::problems::{IgnoredLabelValues, bounded};
 use crate::facts::network::ContainerNetworks;
 
@@ -83,7 +83,7 @@ pub(super) fn read_target(
             Ok(alias) => return Some(ContainerDnsTarget::Alias(alias)),
             Err(mut reason) => {
                 let word = name.split_once(':').map(|(word, _)| word);
-                if word.and_then(misspelled::closest_keyword) == Some("container") {
+                if word.and_then(misspelled::closest_keyword) == Some(TargetKeyword::Container) {
                     reason.push_str(": write container:NETWORK");
                 }
                 problems.add(key, text, reason);

@@ -195,7 +195,11 @@ fn alias_that_resembles_a_keyword_is_used_and_reported() {
         let name = text.trim_matches('"').trim_end_matches('.').to_lowercase();
         assert_eq!(target_text(&request), Some(format!("{name}.")), "{text}");
         assert_eq!(request.problems.count, 0, "{text}");
-        assert_eq!(request.misspelt.map(|it| it.meant), meant, "{text}");
+        assert_eq!(
+            request.misspelt.map(|it| it.meant.as_str()),
+            meant,
+            "{text}"
+        );
     }
     let request = read_with(TARGET_LABEL, "containers:lan");
     let description = request.problems.descriptions.concat();

@@ -128,7 +128,7 @@ impl StoredBlock {
             has_changed |= former.remove(&name) != Some(today);
             self.names.insert(name, today);
         }
-        let mut former = Vec::from_iter(former);
+        let mut former: Vec<_> = former.into_iter().collect();
         former.sort_by_key(|(_, last)| Reverse(*last));
         self.names.extend(former.into_iter().take(MAX_FORMER_NAMES));
         has_changed
