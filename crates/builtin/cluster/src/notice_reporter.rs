@@ -2,6 +2,7 @@
 
 use portolan_replication::ReplicationNotice;
 
+use crate::gossip::DropCounts;
 use crate::metrics::{ClusterGauges, ClusterMetrics};
 
 /// The reporter that logs replication notices and counts them in metrics.
@@ -10,9 +11,25 @@ pub(crate) struct ReplicationNoticeReporter {
     pub(crate) metrics: ClusterMetrics,
     /// This cluster's contribution to the gauges.
     pub(crate) gauges: ClusterGauges,
+    /// The totals of the gossip layer that were last added to the metrics.
+    counted_drops: DropCounts,
 }
 
 impl ReplicationNoticeReporter {
+    pub(crate) fn new(metrics: ClusterMetrics) -> Self {
+        Self {
+            gauges: metrics.gauges(),
+            metrics,
+            counted_drops: DropCounts::default(),
+        }
+    }
+
+    /// Adds to the metrics what the gossip layer has dropped since the last call.
+    pub(crate) fn count_drops(&mut self, totals: DropCounts) {
+        self.metrics.refused(self.counted_drops, totals);
+        self.counted_drops = totals;
+    }
+
     /// Logs replication events and counts them in the metrics.
     pub(crate) fn report(&self, notices: Vec<ReplicationNotice>) {
         for notice in notices {

@@ -3,38 +3,33 @@
 //! It finishes each input before it takes the next. Slow work, such as a connection to another
 //! member, runs in separate tasks that are limited in number and duration.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use address_change::OwnAddress;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use desired::LocalDesiredRecords;
 use health::ClusterHealth;
-use joining::{DiscoveryControl, JoinResult, next_discovered};
-use outgoing::AnnouncedTableLayer;
+use hosts::HostMemory;
+use joining::MemberSearch;
+use outgoing::MemberOutbox;
 use portolan_replication::{
-    HostResponse, MAX_MEMBERS, MemberId, MemberReplicationStatus, MemberState, MemberStatus,
-    ReplicationState, wire,
+    HostResponse, MemberId, MemberReplicationStatus, MemberState, MemberStatus, ReplicationState,
+    wire,
 };
 use portolan_runtime::clock::now;
 use start::{QUIET_PERIOD, StartupProgress};
-use tokio::sync::{Semaphore, mpsc, watch};
+use tables::TableConnection;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::advertise::AdvertisedAddress;
-use crate::attachment::TableAttachmentState;
-use crate::collisions::NameCollisionDetector;
 use crate::config::{ClusterConfig, ClusterSecret, ClusterSettings};
-use crate::discovery::DiscoveredPeer;
-use crate::gossip::{DropCounts, GossipConfig, GossipNode};
-use crate::join_errors::JoinErrors;
-use crate::joiner::JoinScheduler;
-use crate::known_hosts::{KnownHostStore, KnownHosts};
-use crate::local_sources::LocalSourceIds;
+use crate::gossip::{GossipConfig, GossipNode};
+use crate::known_hosts::KnownHostStore;
 use crate::messaging::{MemberMessaging, MemberRoster};
 use crate::metrics::ClusterMetrics;
 use crate::notice_reporter::ReplicationNoticeReporter;
@@ -50,19 +45,19 @@ mod hosts;
 mod joining;
 mod joyride;
 mod outgoing;
+mod result_queue;
 mod roster;
 mod shared_address;
 mod start;
+mod tables;
 
 /// The event loop of a cluster member, which drives replication, membership and joining.
 pub(crate) struct ClusterTask {
     shared: Arc<SharedClusterState>,
     replication: ReplicationState,
-    advertised: AdvertisedAddress,
-    /// The time since which the advertised address has been missing from this machine.
-    lost: Option<Instant>,
-    /// The number of checks of the advertised address since a message has arrived there.
-    silent_checks: u8,
+    /// The ID of this member, which changes with its address.
+    me: MemberId,
+    address: OwnAddress,
     /// The configuration at start.
     config: ClusterConfig,
     gossip: Arc<GossipNode>,
@@ -77,55 +72,17 @@ pub(crate) struct ClusterTask {
     refreshed_at: Instant,
     /// Whether anything has changed since the last refresh.
     is_dirty: bool,
-    /// The replication keys of our record sources with explicitly configured names.
-    locals: LocalSourceIds,
-    /// The replication keys of our record sources with names derived from name patterns.
-    derived: LocalSourceIds,
-    /// Detects derived names that collide with those of other members.
-    collisions: NameCollisionDetector,
-    /// The record table layers that have already been sent the other members' records.
-    known: Vec<Arc<TableAttachmentState>>,
-    /// The record table layer whose local records are announced to the cluster, or `None` if there
-    /// is none yet.
-    published: Option<AnnouncedTableLayer>,
-    /// The records that our sources want `publish` to write to external DNS servers.
-    local_desired: LocalDesiredRecords,
-    hosts: KnownHosts,
-    /// Whether no host was known at the start, so that only the seeds tell which may have published names.
-    /// Forgetting a host ends that.
-    awaits_seeds: bool,
-    host_store: KnownHostStore,
-    joiner: JoinScheduler,
-    /// The results of join attempts.
-    joins: mpsc::Receiver<JoinResult>,
-    /// The sender that join attempts report to.
-    join_results: mpsc::Sender<JoinResult>,
-    /// The latest join error per address.
-    join_errors: JoinErrors,
-    /// The results of probing the hosts of members that have left or failed.
-    probes: mpsc::Receiver<(MemberId, HostResponse)>,
-    /// The sender that probes report to. Each reserves its place first, which limits their number.
-    probe_results: mpsc::Sender<(MemberId, HostResponse)>,
-    seeds: SeedResolver,
-    /// The results of seed lookups.
-    lookups: mpsc::Receiver<Vec<SocketAddr>>,
-    /// The sender that seed lookups report to.
-    lookup_results: mpsc::Sender<Vec<SocketAddr>>,
-    /// Peers found by broadcast, or `None` while discovery is off.
-    discovered: Option<mpsc::Receiver<DiscoveredPeer>>,
-    /// The parameters for starting discovery.
-    discovery: DiscoveryControl,
+    tables: TableConnection,
+    hosts: HostMemory,
+    search: MemberSearch,
+    outbox: MemberOutbox,
     /// The secrets from which the current keys are derived.
     secrets: Vec<ClusterSecret>,
     settings: watch::Receiver<ClusterSettings>,
     /// The progress of the initial join and sync.
     start: StartupProgress,
-    /// The drop counters that were last added to the metrics.
-    refusals: DropCounts,
     /// Tracks the tasks for slow work.
     tasks: TaskTracker,
-    /// Limits the number of concurrent TCP sends.
-    senders: Arc<Semaphore>,
     health: ClusterHealth,
     notice_reporter: ReplicationNoticeReporter,
     /// Makes the member leave when cancelled.
@@ -137,9 +94,6 @@ const MAX_QUEUED_EVENTS: usize = 4_096;
 
 /// Maximum number of concurrent TCP sends to other members.
 const MAX_CONCURRENT_SENDS: usize = 64;
-
-/// Maximum number of concurrent probes of hosts. A probe may overlap with the next one.
-const MAX_CONCURRENT_PROBES: usize = 2 * MAX_MEMBERS;
 
 /// The interval at which the member list is checked for lost events.
 const ROSTER_INTERVAL: Duration = Duration::from_secs(1);
@@ -179,68 +133,32 @@ impl ClusterTask {
         let gossip = start_gossip(&config, &me, &advertised, keys, events_out, &exchange).await?;
         let gossip = Arc::new(gossip);
         let roster = MemberRoster::alone(&me, &gossip, !secrets.is_empty());
-        let discovery = DiscoveryControl {
-            me: me.clone(),
-            advertised: advertised.address,
-            port: config.discovery_port,
-            stop: stop.clone(),
-        };
+
         let now = Instant::now();
-        let (join_results, joins) = mpsc::channel(MAX_CONCURRENT_SENDS);
-        let (lookup_results, lookups) = mpsc::channel(1);
-        let (probe_results, probes) = mpsc::channel(MAX_CONCURRENT_PROBES);
         let rules = config.settings.rules.clone();
         Ok(Self {
             messaging: MemberMessaging::new(&shared.services, roster),
             shared,
-            replication: ReplicationState::new(me, rules, rand::random(), now.into_std()),
-            lost: None,
-            silent_checks: 0,
+            replication: ReplicationState::new(me.clone(), rules, rand::random(), now.into_std()),
+            me,
             gossip,
             fragments: gossip::FragmentAssembler::default(),
             events,
             exchange,
             refreshed_at: now,
             is_dirty: false,
-            locals: LocalSourceIds::default(),
-            derived: LocalSourceIds::derived(),
-            collisions: NameCollisionDetector::default(),
-            known: Vec::new(),
-            published: None,
-            local_desired: LocalDesiredRecords::new(),
-            awaits_seeds: !host_store.knew_cluster,
-            hosts,
-            host_store,
-            joiner: JoinScheduler::new(advertised.address, rand::random()),
-            advertised,
+            tables: TableConnection::new(),
+            hosts: HostMemory::new(hosts, host_store),
+            search: MemberSearch::new(seeds, advertised.address),
+            outbox: MemberOutbox::new(),
+            address: OwnAddress::new(advertised),
             config,
-            joins,
-            join_results,
-            join_errors: JoinErrors::default(),
-            probes,
-            probe_results,
-            seeds,
-            lookups,
-            lookup_results,
-            discovered: None,
-            discovery,
             secrets,
             settings,
-            start: StartupProgress {
-                settled,
-                began: now,
-                waiting: None,
-                last_change: now,
-                is_over: false,
-            },
-            refusals: DropCounts::default(),
+            start: StartupProgress::new(settled, now),
             tasks: TaskTracker::new(),
-            senders: Arc::new(Semaphore::new(MAX_CONCURRENT_SENDS)),
             health: ClusterHealth::default(),
-            notice_reporter: ReplicationNoticeReporter {
-                gauges: metrics.gauges(),
-                metrics,
-            },
+            notice_reporter: ReplicationNoticeReporter::new(metrics),
             stop,
         })
     }
@@ -267,7 +185,7 @@ impl ClusterTask {
                 () = self.shared.changed.notified() => self.sync_layers().await,
                 () = self.shared.versions.changed() => self.announce_versions(true).await,
                 Ok(()) = self.settings.changed() => self.on_settings().await,
-                () = self.local_desired.changed() => self.is_dirty = true,
+                () = self.tables.desired.changed() => self.is_dirty = true,
                 Ok(()) = offers.changed() => self.is_dirty = true,
                 Ok(()) = are_settings_open.changed() => self.is_dirty = true,
                 Ok(()) = ballot.changed() => {
@@ -277,15 +195,15 @@ impl ClusterTask {
                 _ = roster.tick() => self.on_roster().await,
                 Some(request) = forget_requests.recv() => self.on_forget(request).await,
                 Some(event) = self.events.recv() => self.on_event(event).await,
-                Some(joined) = self.joins.recv() => self.on_join(&joined),
-                Some((id, response)) = self.probes.recv() => self.on_probe(&id, response).await,
-                Some(addresses) = self.lookups.recv() => self.on_seeds(addresses).await,
-                Some(peer) = next_discovered(&mut self.discovered) => {
-                    self.on_discovered(peer).await;
+                Some(joined) = self.search.joins.recv() => self.on_join(&joined),
+                Some((id, response)) = self.outbox.probes.recv() => {
+                    self.on_probe(&id, response).await;
                 }
+                Some(addresses) = self.search.lookups.recv() => self.on_seeds(addresses).await,
+                Some(peer) = self.search.discovery.next_peer() => self.on_discovered(peer).await,
                 () = tokio::time::sleep_until(round) => {
                     self.on_round().await;
-                    round = Instant::now() + self.joiner.pause();
+                    round = Instant::now() + self.search.scheduler.pause();
                 }
                 () = tokio::time::sleep_until(due) => {}
             }
@@ -323,18 +241,18 @@ impl ClusterTask {
         self.gossip.release(&event);
         // The other events may come over a connection that this member has opened.
         if matches!(event, gossip::GossipEvent::Message(_)) {
-            self.silent_checks = 0;
+            self.address.note_message();
         }
         self.health.shared_address.observe(
             &event,
-            &self.discovery.me,
-            self.advertised.address,
+            &self.me,
+            self.address.advertised.address,
             now(),
         );
         let actions = match event {
             gossip::GossipEvent::Joined(id, address, features) => {
                 self.start.last_change = Instant::now();
-                self.joiner.on_joined(address);
+                self.search.scheduler.on_joined(address);
                 self.replication.joined(id, address, features, now())
             }
             gossip::GossipEvent::Left(id) => self.replication.left(id, now()),
@@ -388,7 +306,7 @@ impl ClusterTask {
             Ok(keys) => {
                 // Only a rotation is sure to keep the member in the same cluster.
                 if secrets.iter().any(|secret| self.secrets.contains(secret)) {
-                    self.host_store.key = keys.into_iter().next();
+                    self.hosts.store.key = keys.into_iter().next();
                 }
                 self.secrets = secrets;
                 reporter.clear(problems::SECRET_NOT_APPLIED, "");
@@ -409,11 +327,7 @@ impl ClusterTask {
         let online = self.gossip.online().await;
         let actions = self.replication.roster(&online, now());
         self.perform(actions).await;
-        let refusals = self.gossip.drop_counts();
-        self.notice_reporter
-            .metrics
-            .refused(self.refusals, refusals);
-        self.refusals = refusals;
+        self.notice_reporter.count_drops(self.gossip.drop_counts());
         self.report_records();
         self.announce_versions(false).await;
         self.follow_address().await;
@@ -444,9 +358,7 @@ impl ClusterTask {
         self.report_membership(&views);
         self.update_roster(&views);
         let ids: Vec<_> = views.iter().map(|view| &view.id).collect();
-        self.shared
-            .versions
-            .choose_serial_series(&self.discovery.me, &ids);
+        self.shared.versions.choose_serial_series(&self.me, &ids);
         let members = views.into_iter().map(member);
         self.shared.members.store(Arc::new(members.collect()));
     }

@@ -19,6 +19,15 @@ use crate::gossip::GossipNode;
 use crate::shared::report_not_started;
 use crate::start_error::ClusterStartError;
 
+/// The advertised address, and the signs that it no longer works.
+pub(super) struct OwnAddress {
+    pub(super) advertised: AdvertisedAddress,
+    /// The time since which the address has been missing from this machine.
+    lost_since: Option<Instant>,
+    /// The number of checks of the address since a message has arrived there.
+    silent_checks: u8,
+}
+
 /// The time for which the advertised address must be missing from this machine before the member
 /// rejoins at a new one. By then DNS names point to the new address, and that has been announced.
 const MOVE_DELAY: Duration = Duration::from_millis(900);
@@ -37,36 +46,76 @@ const MOVE_HOLD: Duration = Duration::from_secs(3);
 /// The delay before a failed restart of the membership layer is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
+impl OwnAddress {
+    pub(super) fn new(advertised: AdvertisedAddress) -> Self {
+        Self {
+            advertised,
+            lost_since: None,
+            silent_checks: 0,
+        }
+    }
+
+    /// Records that a message has arrived at the address.
+    pub(super) fn note_message(&mut self) {
+        self.silent_checks = 0;
+    }
+
+    /// Counts a check, and records whether this machine still has the address.
+    fn check(&mut self) {
+        self.silent_checks = self.silent_checks.saturating_add(1);
+        if advertise::is_lost(&self.advertised) {
+            self.lost_since.get_or_insert_with(Instant::now);
+        } else {
+            self.lost_since = None;
+        }
+    }
+}
+
 impl ClusterTask {
     /// Moves to a new address if the advertised one has disappeared, or if it does not connect this member
     /// to its cluster and the routes lead to another interface.
     pub(super) async fn follow_address(&mut self) {
-        self.silent_checks = self.silent_checks.saturating_add(1);
-        self.lost =
-            advertise::is_lost(&self.advertised).then(|| self.lost.unwrap_or_else(Instant::now));
-        let current = &self.advertised;
-        let seeds = self.joiner.seeds();
-        // Two hosts on one LAN still hear each other while their tunnels to the seeds are down.
-        let has_other_seeds = seeds.iter().any(|seed| *seed != current.address);
-        let is_cut_off = self.silent_checks > MAX_SILENT_CHECKS
-            || has_other_seeds && !self.hosts.is_any_live(seeds);
-        let reconsider = || {
-            let seeds = self.seeds.route_targets();
-            advertise::reconsider(&self.config, current, &seeds, &self.hosts.addresses())
-        };
-        let next = match self.lost.map(|since| since.elapsed()) {
-            Some(gone) if gone >= INTERFACE_CHANGE_DELAY => {
-                advertise::find_replacement(current).or_else(reconsider)
-            }
-            Some(gone) if gone >= MOVE_DELAY => advertise::find_replacement(current),
-            None if is_cut_off => reconsider().filter(|next| next.interface != current.interface),
-            _ => None,
-        };
-        if let Some(next) = next.filter(|next| next.address != self.advertised.address) {
-            self.lost = None;
-            self.silent_checks = 0;
+        self.address.check();
+        if let Some(next) = self.find_better_address()
+            && next.address != self.address.advertised.address
+        {
+            self.address.lost_since = None;
+            self.address.silent_checks = 0;
             self.move_to(next).await;
         }
+    }
+
+    /// Looks for another address, if the advertised one is lost or does not reach the cluster.
+    fn find_better_address(&self) -> Option<AdvertisedAddress> {
+        let current = &self.address.advertised;
+        match self.address.lost_since.map(|since| since.elapsed()) {
+            Some(lost_for) if lost_for >= INTERFACE_CHANGE_DELAY => {
+                advertise::find_replacement(current).or_else(|| self.choose_address_again())
+            }
+            Some(lost_for) if lost_for >= MOVE_DELAY => advertise::find_replacement(current),
+            None if self.is_cut_off() => self
+                .choose_address_again()
+                .filter(|next| next.interface != current.interface),
+            _ => None,
+        }
+    }
+
+    /// Returns whether this member hears from nobody, or is connected to none of its seeds.
+    fn is_cut_off(&self) -> bool {
+        if self.address.silent_checks > MAX_SILENT_CHECKS {
+            return true;
+        }
+        // Two hosts on one LAN still hear each other while their tunnels to the seeds are down.
+        let own = self.address.advertised.address;
+        let seeds = self.search.scheduler.seeds();
+        let has_other_seeds = seeds.iter().any(|seed| *seed != own);
+        has_other_seeds && !self.hosts.known.is_any_live(seeds)
+    }
+
+    fn choose_address_again(&self) -> Option<AdvertisedAddress> {
+        let seeds = self.search.seeds.route_targets();
+        let hosts = self.hosts.known.addresses();
+        advertise::reconsider(&self.config, &self.address.advertised, &seeds, &hosts)
     }
 
     /// Leaves the cluster and rejoins under a new ID at the address `next`.
@@ -88,15 +137,14 @@ impl ClusterTask {
             }
         };
         self.gossip = Arc::new(gossip);
-        self.joiner.set_own(next.address);
-        self.seeds.set_own_address(next.address);
+        self.search.set_own_address(next.address);
         self.health.shared_address = SharedAddressDetector::default();
-        let was_listening = self.discovered.is_some();
+        let was_listening = self.search.discovery.is_running();
         self.set_discovery(false);
-        self.discovery.me = me.clone();
-        self.discovery.advertised = next.address;
+        self.me = me.clone();
+        self.address.advertised = next;
         self.set_discovery(was_listening);
-        self.advertised = next;
+
         let actions = self.replication.return_as(me, now());
         self.perform(actions).await;
         self.join().await;

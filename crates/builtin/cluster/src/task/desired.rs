@@ -11,7 +11,6 @@ use portolan_table::{
 use tokio::sync::watch;
 
 use super::ClusterTask;
-use crate::attachment::TableAttachmentStage;
 use crate::known_hosts::MISSING_GRACE;
 
 /// The records that this server's sources want published to external DNS servers, with a cached
@@ -93,22 +92,19 @@ impl ClusterTask {
     /// Sends our records to publish and our offers to run `publish` jobs to other members, and
     /// passes theirs to our publishers.
     pub(super) async fn share_desired(&mut self, now: Instant) {
-        let has_listed = self
-            .published
-            .as_ref()
-            .is_some_and(|it| it.layer.stage() == TableAttachmentStage::Complete);
-        let wanted = self.local_desired.for_peers(&self.discovery.me, has_listed);
+        let has_listed = self.tables.is_complete();
+        let wanted = self.tables.desired.for_peers(&self.me, has_listed);
         let mut offers = self.shared.election.offers.borrow().clone();
         // Make no offers during start-up, when this member may only seem to be alone.
         offers.retain(|_, _| self.start.is_over);
-        let missing = self.hosts.missing().map(|host| host.id.clone());
+        let missing = self.hosts.known.missing().map(|host| host.id.clone());
         let actions = self.replication.set_desired(wanted, offers, missing, now);
         let mut others = self.replication.others(now);
         self.perform(actions).await;
         let seeds = self.settings.borrow().seeds.len();
-        if self.awaits_seeds
+        if self.hosts.awaits_seeds
             && self.start.began.elapsed() < MISSING_GRACE
-            && !self.joiner.has_met_seeds(seeds)
+            && !self.search.scheduler.has_met_seeds(seeds)
         {
             others.incomplete_reason.get_or_insert_with(|| {
                 "a seed has not been reached yet (for up to an hour)".to_owned()

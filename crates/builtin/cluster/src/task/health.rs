@@ -90,15 +90,16 @@ impl ClusterTask {
     pub(super) fn report_membership(&mut self, views: &[MemberReplicationStatus]) {
         self.update_hosts(views);
         for view in views.iter().filter(|view| view.state.is_live()) {
-            self.join_errors
+            self.search
+                .errors
                 .retain(|address| Some(*address) != view.address);
         }
 
-        let seeds = self.seeds.lookups();
+        let seeds = self.search.seeds.lookups();
         let knows_nobody = views
             .iter()
             .all(|view| view.state == MemberState::Local || view.is_held)
-            && self.hosts.failed().next().is_none();
+            && self.hosts.known.failed().next().is_none();
         let twin = self.health.shared_address.other_member(now());
         let is_alone = knows_nobody && self.start.is_over && twin.is_none();
         let mismatches = self.mismatches(&seeds, is_alone);
@@ -111,7 +112,8 @@ impl ClusterTask {
         // One member has to start first, so this is logged as a warning.
         reporter.replace_with(problems::ALONE, alone, portolan_problems::log_as_warning);
 
-        self.health.report_failures(&self.hosts, views, &mismatches);
+        self.health
+            .report_failures(&self.hosts.known, views, &mismatches);
         self.report_refusals(&mismatches, isolation.as_ref());
         self.report_unresolved(&seeds, isolation.as_ref());
         self.report_absences(&seeds, &mismatches, isolation.as_ref());
@@ -144,7 +146,11 @@ impl ClusterTask {
     ) {
         let refused = mismatches.iter().map(|(ip, mismatch)| {
             // Either of these problems gives the mismatch as its cause.
-            let has_failed = self.hosts.failed().any(|host| host.address.ip() == *ip);
+            let has_failed = self
+                .hosts
+                .known
+                .failed()
+                .any(|host| host.address.ip() == *ip);
             let isolates = isolation.is_some_and(|cause| cause.is_mismatch(*mismatch));
             problems::member_refused(*ip, *mismatch).duplicate_if(isolates || has_failed)
         });
@@ -160,7 +166,7 @@ impl ClusterTask {
         mismatches: &PeerConfigMismatches,
         isolation: Option<&MemberIsolationCause<'_>>,
     ) {
-        let mut absent = latest_by_name(self.hosts.absent());
+        let mut absent = latest_by_name(self.hosts.known.absent());
         absent.retain(|_, host| self.start.is_over && !host.has_failed());
         if let Some(MemberIsolationCause::MemberLeft { member, .. }) = isolation {
             absent.remove(member);
@@ -186,7 +192,7 @@ impl ClusterTask {
     }
 
     fn report_out_of_sync(&self, views: &[MemberReplicationStatus]) {
-        let own = self.advertised.address;
+        let own = self.address.advertised.address;
         let behind = views
             .iter()
             .filter(|view| view.state.is_live() && !view.in_sync);
@@ -215,7 +221,7 @@ impl ClusterTask {
         health
             .oversized
             .retain(|id, _| replication.is_oversized(id));
-        health.invalid.entry(self.discovery.me.clone()).or_default();
+        health.invalid.entry(self.me.clone()).or_default();
         health.invalid.retain(|id, invalid| {
             let version = replication.version_of(id);
             if version.is_none() || std::mem::replace(&mut invalid.counted, version) != version {
@@ -225,10 +231,10 @@ impl ClusterTask {
         });
         health.report_limits(replication);
         health.report_sensitive(replication);
-        health.report_invalid(&self.discovery.me);
+        health.report_invalid(&self.me);
         if std::mem::take(&mut health.have_records_changed) {
             let shared = shared_names::find(replication.active_records(), |name| {
-                self.collisions.is_reported(name)
+                self.tables.collisions.is_reported(name)
             });
             health.reporter.replace(problems::SHARED_NAME, shared);
         }
@@ -240,7 +246,7 @@ impl ClusterTask {
     /// network, so those are reported only for a peer that is expected to be a member. A Joyride
     /// that broadcasts is looking for members, so it is always reported.
     fn mismatches(&self, seeds: &[SeedLookup], is_alone: bool) -> PeerConfigMismatches {
-        let failed = self.hosts.failed().map(|host| &host.address);
+        let failed = self.hosts.known.failed().map(|host| &host.address);
         let expected = seeds.iter().flat_map(|it| &it.addresses).chain(failed);
         let is_expected = |ip| expected.clone().any(|address| address.ip() == ip);
         let mut all = PeerConfigMismatches::new();
@@ -249,7 +255,7 @@ impl ClusterTask {
                 all.insert(ip, mismatch);
             }
         }
-        for (address, error) in self.join_errors.failures() {
+        for (address, error) in self.search.errors.failures() {
             let ip = address.ip();
             // To memberlist, the response of Joyride only lacks the label.
             if all.get(&ip) == Some(&PeerMismatch::Joyride) {
@@ -281,7 +287,7 @@ impl ClusterTask {
     ) -> MemberIsolationCause<'s> {
         if let Some((ip, mismatch)) = mismatches.first_key_value() {
             MemberIsolationCause::Refused(*ip, *mismatch)
-        } else if let Some(KnownHost { id, address, .. }) = self.hosts.last_stopped() {
+        } else if let Some(KnownHost { id, address, .. }) = self.hosts.known.last_stopped() {
             MemberIsolationCause::MemberLeft {
                 member: id.name(),
                 port: address.port(),
@@ -297,7 +303,7 @@ impl ClusterTask {
                 "it is not currently a member".to_owned(),
                 JoinObstacle::Unknown,
             )
-        } else if self.discovered.is_none() {
+        } else if !self.search.discovery.is_running() {
             match advertise::foreign_address(&self.config) {
                 Some(ip) => MemberIsolationCause::SeedIsAdvertised(ip),
                 None => MemberIsolationCause::NoOtherSeed,
@@ -312,7 +318,7 @@ impl ClusterTask {
 
     /// Returns the address of a seed that has not been tried since it left the cluster.
     fn former_peer(&self, seeds: &[SeedLookup]) -> Option<SocketAddr> {
-        let own = self.advertised.address;
+        let own = self.address.advertised.address;
         seeds
             .iter()
             .filter(|seed| !seed.addresses.contains(&own))
@@ -326,7 +332,7 @@ impl ClusterTask {
         let errors: Vec<_> = seed
             .addresses
             .iter()
-            .map(|address| Some((*address, self.join_errors.failure(address)?)))
+            .map(|address| Some((*address, self.search.errors.failure(address)?)))
             .collect::<Option<_>>()?;
         errors.first().copied()
     }
@@ -334,7 +340,7 @@ impl ClusterTask {
     /// Returns the problem of a seed that cannot be joined, unless another problem covers it.
     fn unreachable(&self, seed: &SeedLookup, mismatches: &PeerConfigMismatches) -> Option<Problem> {
         let (address, error) = self.join_error(seed)?;
-        let mut failed = self.hosts.failed();
+        let mut failed = self.hosts.known.failed();
         let is_covered = mismatches.contains_key(&address.ip())
             || failed.any(|host| seed.addresses.contains(&host.address));
         let obstacle = self.obstacle(address, error);
@@ -409,9 +415,9 @@ impl ClusterTask {
     }
 
     fn report_exposure(&self) {
-        let ip = self.advertised.address.ip();
-        let is_open =
-            self.secrets.is_empty() && advertise::is_exposed(&self.config, &self.advertised);
+        let ip = self.address.advertised.address.ip();
+        let is_open = self.secrets.is_empty()
+            && advertise::is_exposed(&self.config, &self.address.advertised);
         let problem = is_open.then(|| problems::unprotected(ip));
         let reporter = &self.health.reporter;
         reporter.replace_with(problems::UNPROTECTED, problem, |problem| {

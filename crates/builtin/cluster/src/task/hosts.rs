@@ -5,12 +5,30 @@ use std::sync::Arc;
 use portolan_replication::{MemberId, MemberReplicationStatus, MemberStatus};
 
 use super::{ClusterTask, now};
-use crate::known_hosts::{KnownHost, latest_by_name};
+use crate::known_hosts::{KnownHost, KnownHostStore, KnownHosts, latest_by_name};
+use crate::seeds::SeedLookup;
 use crate::shared::ForgetRequest;
 
-impl ClusterTask {
-    pub(super) fn update_hosts(&mut self, views: &[MemberReplicationStatus]) {
-        let lookups = self.seeds.lookups();
+/// The list of known hosts, and the file that keeps it.
+pub(super) struct HostMemory {
+    pub(super) known: KnownHosts,
+    /// Whether no host was known at the start, so that only the seeds tell which may have published names.
+    /// Forgetting a host ends that.
+    pub(super) awaits_seeds: bool,
+    pub(super) store: KnownHostStore,
+}
+
+impl HostMemory {
+    pub(super) fn new(known: KnownHosts, store: KnownHostStore) -> Self {
+        Self {
+            known,
+            awaits_seeds: !store.knew_cluster,
+            store,
+        }
+    }
+
+    /// Follows the states of the members and the lookups of the seeds, and saves the list.
+    fn update(&mut self, views: &[MemberReplicationStatus], lookups: Vec<SeedLookup>) {
         let addresses: Vec<_> = lookups
             .iter()
             .flat_map(|seed| &seed.addresses)
@@ -18,18 +36,25 @@ impl ClusterTask {
             .collect();
         let are_resolved =
             !lookups.is_empty() && lookups.iter().all(|seed| !seed.addresses.is_empty());
-        self.hosts
+        self.known
             .update(views, are_resolved.then_some(&addresses), now());
+
         // A member stays in its cluster when a reload changes the seeds. Unless those lead to the same
         // cluster, the list must not bring it back there after the next start.
         let seeds: Vec<_> = lookups.into_iter().map(|lookup| lookup.seed).collect();
-        let former = &self.host_store.seeds;
+        let former = &self.store.seeds;
         let are_kept = !former.is_empty() && former.iter().all(|seed| seeds.contains(seed));
-        if are_kept || self.hosts.is_any_live(&addresses) {
-            self.host_store.seeds = seeds;
+        if are_kept || self.known.is_any_live(&addresses) {
+            self.store.seeds = seeds;
         }
-        self.host_store.save(&self.hosts);
-        let absent = latest_by_name(self.hosts.absent()).into_values();
+        self.store.save(&self.known);
+    }
+}
+
+impl ClusterTask {
+    pub(super) fn update_hosts(&mut self, views: &[MemberReplicationStatus]) {
+        self.hosts.update(views, self.search.seeds.lookups());
+        let absent = latest_by_name(self.hosts.known.absent()).into_values();
         self.shared
             .absent
             .store(Arc::new(absent.map(absent_status).collect()));
@@ -38,12 +63,12 @@ impl ClusterTask {
     pub(super) async fn on_forget(&mut self, ForgetRequest { name, was_absent }: ForgetRequest) {
         let is_absent = self.is_absent(&name);
         if is_absent {
-            self.hosts.forget(&name);
+            self.hosts.known.forget(&name);
             let actions = self.replication.forget(&name, now());
             self.perform(actions).await;
             self.refresh();
             // The publishers may now delete its names.
-            self.awaits_seeds = false;
+            self.hosts.awaits_seeds = false;
             self.is_dirty = true;
         }
         // The requester may have given up.
@@ -56,12 +81,12 @@ impl ClusterTask {
         let views = self.replication.views(now());
         // A silent member is unreachable, but has not gone.
         let is_online = |id: &MemberId| {
-            *id == self.discovery.me
+            *id == self.me
                 || views
                     .iter()
                     .any(|view| view.id == *id && view.state.is_online_peer())
         };
-        let known = self.hosts.absent().map(|host| &host.id);
+        let known = self.hosts.known.absent().map(|host| &host.id);
         let listed = views.iter().map(|view| &view.id);
         known
             .chain(listed)

@@ -3,16 +3,31 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use portolan_replication::MemberId;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{ClusterTask, now};
+use super::result_queue::ResultQueue;
+use super::{ClusterTask, MAX_CONCURRENT_SENDS, now};
 use crate::config::SeedAddress;
 use crate::discovery;
 use crate::discovery::DiscoveredPeer;
 use crate::gossip::JoinError;
+use crate::join_errors::JoinErrors;
+use crate::joiner::JoinScheduler;
+use crate::seeds::SeedResolver;
+
+/// The state of finding other members and joining them.
+pub(super) struct MemberSearch {
+    pub(super) scheduler: JoinScheduler,
+    pub(super) joins: ResultQueue<JoinResult>,
+    /// The latest join error per address.
+    pub(super) errors: JoinErrors,
+    pub(super) seeds: SeedResolver,
+    /// The addresses that a lookup of all seeds has found.
+    pub(super) lookups: ResultQueue<Vec<SocketAddr>>,
+    pub(super) discovery: DiscoveryControl,
+}
 
 /// The result of one attempt to join a member.
 pub(super) struct JoinResult {
@@ -21,42 +36,43 @@ pub(super) struct JoinResult {
     pub(super) failure: Option<JoinError>,
 }
 
-/// The parameters and stop token of broadcast discovery.
+/// The connection to the task of broadcast discovery.
+#[derive(Default)]
 pub(super) struct DiscoveryControl {
-    pub(super) me: MemberId,
-    pub(super) advertised: SocketAddr,
-    /// The UDP port for discovery.
-    pub(super) port: u16,
+    /// The peers that it finds, or `None` while discovery is off.
+    peers: Option<mpsc::Receiver<DiscoveredPeer>>,
     /// Stops the current discovery task.
-    pub(super) stop: CancellationToken,
+    stop: CancellationToken,
 }
 
 impl ClusterTask {
     /// Starts or stops broadcast discovery.
-    pub(super) fn set_discovery(&mut self, wanted: bool) {
-        if wanted == self.discovered.is_some() {
+    pub(super) fn set_discovery(&mut self, is_wanted: bool) {
+        let control = &mut self.search.discovery;
+        if is_wanted == control.is_running() {
             return;
         }
-        let DiscoveryControl {
-            me,
-            advertised,
-            port,
-            stop,
-        } = &mut self.discovery;
-        if wanted {
-            *stop = self.stop.child_token();
-            let discovered = discovery::listen(me, *advertised, *port, &self.tasks, stop.clone());
-            self.discovered = Some(discovered);
+        if is_wanted {
+            control.stop = self.stop.child_token();
+            control.peers = Some(discovery::listen(
+                &self.me,
+                self.address.advertised.address,
+                self.config.discovery_port,
+                &self.tasks,
+                control.stop.clone(),
+            ));
         } else {
-            stop.cancel();
-            self.discovered = None;
+            control.stop.cancel();
+            control.peers = None;
         }
     }
 
     pub(super) fn on_join(&mut self, joined: &JoinResult) {
         let succeeded = joined.failure.is_none();
         self.notice_reporter.metrics.tried_to_join(succeeded);
-        self.joiner.record_attempt(joined.address, succeeded, now());
+        self.search
+            .scheduler
+            .record_attempt(joined.address, succeeded, now());
         self.log_failure(joined);
         self.start.last_change = Instant::now();
         if let Some(waiting) = &mut self.start.waiting {
@@ -67,7 +83,7 @@ impl ClusterTask {
     /// Logs a join failure, unless it repeats the previous one.
     pub(super) fn log_failure(&mut self, joined: &JoinResult) {
         let JoinResult { address, failure } = joined;
-        if !self.join_errors.record(*address, failure.as_ref()) {
+        if !self.search.errors.record(*address, failure.as_ref()) {
             return;
         }
         match failure {
@@ -82,7 +98,7 @@ impl ClusterTask {
     }
 
     pub(super) async fn on_seeds(&mut self, addresses: Vec<SocketAddr>) {
-        self.joiner.set_seeds(addresses);
+        self.search.scheduler.set_seeds(addresses);
         if self.start.waiting.is_none() {
             self.join().await;
         }
@@ -92,7 +108,7 @@ impl ClusterTask {
     pub(super) async fn on_discovered(&mut self, discovered: DiscoveredPeer) {
         match discovered {
             DiscoveredPeer::Member { id, address } => {
-                self.joiner.on_discovered(id, address, now());
+                self.search.scheduler.on_discovered(id, address, now());
                 self.join().await;
             }
             DiscoveredPeer::Joyride { address, name } => {
@@ -120,11 +136,11 @@ impl ClusterTask {
 
     /// Resolves the seeds in the background. The result goes to [`on_seeds`](Self::on_seeds).
     pub(super) fn find_seeds(&self, wanted: Vec<SeedAddress>) {
-        let Ok(result) = self.lookup_results.clone().try_reserve_owned() else {
+        let Some(result) = self.search.lookups.try_reserve() else {
             // The previous lookup has not finished yet.
             return;
         };
-        let seeds = self.seeds.clone();
+        let seeds = self.search.seeds.clone();
         self.tasks.spawn(async move {
             result.send(seeds.resolve(&wanted).await);
         });
@@ -142,17 +158,19 @@ impl ClusterTask {
         // The start does not wait for a host that has been away for long.
         let hosts = self
             .hosts
+            .known
             .joinable()
             .filter(|host| self.start.is_over || host.is_recent())
             .map(|host| (host.address, host.is_recent()));
-        self.joiner.set_hosts(hosts);
-        let addresses = self.joiner.round(&online, now());
-        self.join_errors
-            .retain(|address| self.joiner.knows(address));
+        self.search.scheduler.set_hosts(hosts);
+        let addresses = self.search.scheduler.round(&online, now());
+        self.search
+            .errors
+            .retain(|address| self.search.scheduler.knows(address));
         *self.start.waiting.get_or_insert(0) += addresses.len();
         for address in addresses {
             let gossip = Arc::clone(&self.gossip);
-            let result = self.join_results.clone();
+            let result = self.search.joins.sender();
             self.tasks.spawn(async move {
                 let failure = gossip.join(address).await.err();
                 // The receiver is gone after shutdown.
@@ -162,12 +180,34 @@ impl ClusterTask {
     }
 }
 
-/// Waits for a discovered peer, or forever if discovery is off.
-pub(super) async fn next_discovered(
-    discovered: &mut Option<mpsc::Receiver<DiscoveredPeer>>,
-) -> Option<DiscoveredPeer> {
-    match discovered {
-        Some(discovered) => discovered.recv().await,
-        None => std::future::pending().await,
+impl MemberSearch {
+    pub(super) fn new(seeds: SeedResolver, own: SocketAddr) -> Self {
+        Self {
+            scheduler: JoinScheduler::new(own, rand::random()),
+            joins: ResultQueue::new(MAX_CONCURRENT_SENDS),
+            errors: JoinErrors::default(),
+            seeds,
+            lookups: ResultQueue::new(1),
+            discovery: DiscoveryControl::default(),
+        }
+    }
+
+    pub(super) fn set_own_address(&mut self, own: SocketAddr) {
+        self.scheduler.set_own(own);
+        self.seeds.set_own_address(own);
+    }
+}
+
+impl DiscoveryControl {
+    pub(super) fn is_running(&self) -> bool {
+        self.peers.is_some()
+    }
+
+    /// Waits for a discovered peer, or forever if discovery is off.
+    pub(super) async fn next_peer(&mut self) -> Option<DiscoveredPeer> {
+        match &mut self.peers {
+            Some(peers) => peers.recv().await,
+            None => std::future::pending().await,
+        }
     }
 }

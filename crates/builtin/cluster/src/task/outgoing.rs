@@ -1,88 +1,36 @@
-//! Sends records to the table's layers and to other members.
+//! Carries out the actions of replication, and sends messages to other members.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_replication::{
-    LocalRecordChange, MemberId, OutgoingMessage, RemoteRecordChange, ReplicationActions,
-    ReplicationNotice, is_derived,
+    HostResponse, MAX_MEMBERS, MemberId, OutgoingMessage, ReplicationActions, ReplicationNotice,
 };
-use portolan_table::{
-    RecordChangeBatch, RecordFeedSubscription, RecordSource, RemoteSourceDescription,
-    SourceRecordsUpdate,
-};
+use tokio::sync::Semaphore;
 
-use super::{ClusterTask, now};
-use crate::attachment::{TableAttachmentStage, TableAttachmentState};
+use super::result_queue::ResultQueue;
+use super::{ClusterTask, MAX_CONCURRENT_SENDS, now};
 
-/// The record table layer whose local records this member announces to the cluster, with
-/// subscriptions to their changes.
-pub(super) struct AnnouncedTableLayer {
-    pub(super) layer: Arc<TableAttachmentState>,
-    /// Yields the changed record sources with explicitly configured names.
-    sources: RecordFeedSubscription,
-    /// Yields the changed record sources with names derived from name patterns.
-    derived: RecordFeedSubscription,
+/// The sends and probes that are under way in the background.
+pub(super) struct MemberOutbox {
+    /// The results of probing the hosts of members that have left or failed.
+    pub(super) probes: ResultQueue<(MemberId, HostResponse)>,
+    tcp_permits: Arc<Semaphore>,
+}
+
+/// Maximum number of concurrent probes of hosts. A probe may overlap with the next one.
+const MAX_CONCURRENT_PROBES: usize = 2 * MAX_MEMBERS;
+
+impl MemberOutbox {
+    pub(super) fn new() -> Self {
+        Self {
+            probes: ResultQueue::new(MAX_CONCURRENT_PROBES),
+            tcp_permits: Arc::new(Semaphore::new(MAX_CONCURRENT_SENDS)),
+        }
+    }
 }
 
 impl ClusterTask {
-    /// Handles changes to the record table layers that are connected to the cluster, or to their
-    /// sources.
-    pub(super) async fn sync_layers(&mut self) {
-        let layers = {
-            let mut layers = self.shared.layers();
-            layers.retain(|layer| layer.stage() != TableAttachmentStage::Detached);
-            layers.clone()
-        };
-        for layer in &layers {
-            if !self.known.iter().any(|known| Arc::ptr_eq(known, layer)) {
-                send_to_table(layer, &self.replication.remote()).await;
-            }
-        }
-        let current = layers
-            .iter()
-            .rfind(|layer| layer.stage() >= TableAttachmentStage::Published)
-            .map(Arc::clone);
-        self.known = layers;
-        let Some(current) = current else {
-            return;
-        };
-        // Read the stage before the sources, so that a complete layer is seen with all its records.
-        let is_complete = current.stage() == TableAttachmentStage::Complete;
-        let changes = match &self.published {
-            Some(same) if Arc::ptr_eq(&same.layer, &current) => {
-                let mut changes = self.locals.apply(same.sources.take());
-                changes.extend(self.derived.apply(same.derived.take()));
-                changes
-            }
-            _ => {
-                let changed = || Arc::clone(&self.shared.changed);
-                let sources = current.written.feed.subscribe(changed());
-                let derived = current.derived.feed.subscribe(changed());
-                let mut changes = self.locals.replace(sources.take());
-                changes.extend(self.derived.replace(derived.take()));
-                self.local_desired.follow(&current.desired);
-                self.published = Some(AnnouncedTableLayer {
-                    layer: current,
-                    sources,
-                    derived,
-                });
-                changes
-            }
-        };
-        for change in &changes {
-            let LocalRecordChange { key, origin, rows } = change;
-            self.collisions.note(None, *key, origin, rows);
-        }
-        self.health.have_records_changed |= !changes.is_empty();
-        let actions = self.replication.apply_local(changes, now());
-        self.perform(actions).await;
-        if is_complete {
-            let actions = self.replication.complete(now());
-            self.perform(actions).await;
-        }
-    }
-
     /// Carries out the actions of the replication state machine.
     pub(super) async fn perform(&mut self, actions: ReplicationActions) {
         self.is_dirty = true;
@@ -95,20 +43,11 @@ impl ClusterTask {
             versions,
         } = actions;
         self.shared.versions.on_versions(versions);
-        for change in &changes {
-            self.collisions.note(
-                Some(&change.member),
-                change.key,
-                &change.origin,
-                &change.rows,
-            );
-        }
         if !changes.is_empty() {
             self.health.have_records_changed = true;
-            for layer in &self.known {
-                send_to_table(layer, &changes).await;
-            }
+            self.tables.apply_remote(&changes).await;
         }
+
         for send in sends {
             self.send(send).await;
         }
@@ -124,8 +63,8 @@ impl ClusterTask {
                 asks_for_hold,
             } = notice
             {
-                self.joiner.on_leave(member);
-                self.hosts.on_leave(member, *asks_for_hold);
+                self.search.scheduler.on_leave(member);
+                self.hosts.known.on_leave(member, *asks_for_hold);
             }
         }
         self.note_problems(&notices);
@@ -154,7 +93,7 @@ impl ClusterTask {
 
     /// Probes the host of a member in the background.
     fn probe(&self, id: MemberId, address: SocketAddr) {
-        let Ok(result) = self.probe_results.clone().try_reserve_owned() else {
+        let Some(result) = self.outbox.probes.try_reserve() else {
             return;
         };
         let gossip = Arc::clone(&self.gossip);
@@ -179,7 +118,7 @@ impl ClusterTask {
             return;
         }
         // If too many sends are in flight, drop this one; the requester retries.
-        let Ok(permit) = Arc::clone(&self.senders).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.outbox.tcp_permits).try_acquire_owned() else {
             errors.inc();
             return;
         };
@@ -191,30 +130,4 @@ impl ClusterTask {
             }
         });
     }
-}
-
-/// Sends other members' record changes to the record table layers of `to`.
-async fn send_to_table(to: &TableAttachmentState, changes: &[RemoteRecordChange]) {
-    if changes.is_empty() {
-        return;
-    }
-    let change = |change: &RemoteRecordChange| SourceRecordsUpdate {
-        layer: if is_derived(change.key) {
-            to.derived.layer
-        } else {
-            to.written.layer
-        },
-        source: RecordSource::Remote {
-            member: change.member.shared(),
-            key: change.key,
-            caption: RemoteSourceDescription(change.origin.on_host(change.member.name())),
-        },
-        rows: change.rows.clone(),
-    };
-    let batch = RecordChangeBatch {
-        changes: changes.iter().map(change).collect(),
-        ..RecordChangeBatch::default()
-    };
-    // If the table is gone, no query needs the records.
-    drop(to.table.send(batch).await);
 }

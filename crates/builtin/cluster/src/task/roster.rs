@@ -10,7 +10,7 @@ impl ClusterTask {
     /// Passes the current members to the messaging layer.
     pub(super) fn update_roster(&mut self, views: &[MemberReplicationStatus]) {
         let has_secret = !self.secrets.is_empty();
-        let mut roster = MemberRoster::alone(&self.discovery.me, &self.gossip, has_secret);
+        let mut roster = MemberRoster::alone(&self.me, &self.gossip, has_secret);
         for view in views {
             if let Some(address) = view.address
                 && view.state.is_online_peer()
@@ -22,7 +22,7 @@ impl ClusterTask {
                 roster.live.insert(view.id.clone(), member);
             }
         }
-        let recent = self.hosts.absent().filter(|host| host.is_recent());
+        let recent = self.hosts.known.absent().filter(|host| host.is_recent());
         let absent = recent
             .clone()
             .filter(|host| !roster.live.contains_key(&host.id));
@@ -32,6 +32,7 @@ impl ClusterTask {
             .collect();
         // A seed that cannot be joined is a member too, whose name is not known yet.
         for seed in self
+            .search
             .seeds
             .lookups()
             .iter()

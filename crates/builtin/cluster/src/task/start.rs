@@ -14,7 +14,7 @@ use crate::attachment::TableAttachmentState;
 /// The progress of a member's initial join and sync.
 pub(super) struct StartupProgress {
     /// Set to `true` when start-up has finished.
-    pub(super) settled: watch::Sender<bool>,
+    settled: watch::Sender<bool>,
     pub(super) began: Instant,
     /// The number of unfinished join attempts, or `None` before the first round.
     pub(super) waiting: Option<usize>,
@@ -52,7 +52,7 @@ impl ClusterTask {
         }
         let now = Instant::now();
         let tried = *waiting == Some(0);
-        let listened = self.discovered.is_none()
+        let listened = !self.search.discovery.is_running()
             || self.replication.views(now.into_std()).len() > 1
             || now.duration_since(*began) >= DISCOVERY_WAIT;
         let quiet = now.duration_since(*last_change) >= QUIET_PERIOD;
@@ -62,9 +62,21 @@ impl ClusterTask {
             self.start.is_over = true;
             // Before the server counts as ready, so that it is not called healthy while alone.
             self.report_membership(&self.replication.views(now.into_std()));
-            for layer in &self.known {
+            for layer in &self.tables.layers {
                 await_table(layer, Arc::clone(&settling)).await;
             }
+        }
+    }
+}
+
+impl StartupProgress {
+    pub(super) fn new(settled: watch::Sender<bool>, now: Instant) -> Self {
+        Self {
+            settled,
+            began: now,
+            waiting: None,
+            last_change: now,
+            is_over: false,
         }
     }
 }

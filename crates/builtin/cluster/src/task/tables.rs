@@ -1,0 +1,190 @@
+//! Reads this server's records from the record table, and writes those of other members to it.
+
+use std::sync::Arc;
+
+use portolan_replication::{LocalRecordChange, RemoteRecordChange, is_derived};
+use portolan_table::{
+    RecordChangeBatch, RecordFeedSubscription, RecordSource, RemoteSourceDescription,
+    SourceRecordsUpdate,
+};
+use tokio::sync::Notify;
+
+use super::desired::LocalDesiredRecords;
+use super::{ClusterTask, now};
+use crate::attachment::{TableAttachmentStage, TableAttachmentState};
+use crate::collisions::NameCollisionDetector;
+use crate::local_sources::LocalSourceIds;
+
+/// The attached layers of the record table, and the state of the records that pass to and from them.
+pub(super) struct TableConnection {
+    /// The replication keys of our record sources with explicitly configured names.
+    explicit_keys: LocalSourceIds,
+    /// The replication keys of our record sources with names derived from name patterns.
+    derived_keys: LocalSourceIds,
+    /// Detects derived names that collide with those of other members.
+    pub(super) collisions: NameCollisionDetector,
+    /// The record table layers that have already been sent the other members' records.
+    pub(super) layers: Vec<Arc<TableAttachmentState>>,
+    announced: Option<AnnouncedTableLayer>,
+    /// The records that our sources want `publish` to write to external DNS servers.
+    pub(super) desired: LocalDesiredRecords,
+}
+
+/// The record table layer whose local records this member announces to the cluster, with
+/// subscriptions to their changes.
+struct AnnouncedTableLayer {
+    layer: Arc<TableAttachmentState>,
+    /// Yields the changed record sources with explicitly configured names.
+    explicit: RecordFeedSubscription,
+    /// Yields the changed record sources with names derived from name patterns.
+    derived: RecordFeedSubscription,
+}
+
+impl ClusterTask {
+    /// Handles changes to the record table layers that are connected to the cluster, or to their
+    /// sources.
+    pub(super) async fn sync_layers(&mut self) {
+        self.follow_attachments().await;
+        let Some(layer) = self.tables.latest_published_layer() else {
+            return;
+        };
+
+        // Read the stage before the sources, so that a complete layer is seen with all its records.
+        let is_complete = layer.stage() == TableAttachmentStage::Complete;
+        let changes = self.tables.take_local_changes(layer, &self.shared.changed);
+        for LocalRecordChange { key, origin, rows } in &changes {
+            self.tables.collisions.note(None, *key, origin, rows);
+        }
+        self.health.have_records_changed |= !changes.is_empty();
+
+        let actions = self.replication.apply_local(changes, now());
+        self.perform(actions).await;
+        if is_complete {
+            let actions = self.replication.complete(now());
+            self.perform(actions).await;
+        }
+    }
+
+    /// Forgets the detached layers, and sends the records of all other members to the new ones.
+    async fn follow_attachments(&mut self) {
+        let layers = {
+            let mut layers = self.shared.layers();
+            layers.retain(|layer| layer.stage() != TableAttachmentStage::Detached);
+            layers.clone()
+        };
+        for layer in &layers {
+            if !self.tables.has_layer(layer) {
+                send_to_table(layer, &self.replication.remote()).await;
+            }
+        }
+        self.tables.layers = layers;
+    }
+}
+
+impl TableConnection {
+    pub(super) fn new() -> Self {
+        Self {
+            explicit_keys: LocalSourceIds::default(),
+            derived_keys: LocalSourceIds::derived(),
+            collisions: NameCollisionDetector::default(),
+            layers: Vec::new(),
+            announced: None,
+            desired: LocalDesiredRecords::new(),
+        }
+    }
+
+    /// Returns whether all sources of the announced layer have finished their initial sync.
+    pub(super) fn is_complete(&self) -> bool {
+        self.announced
+            .as_ref()
+            .is_some_and(|announced| announced.layer.stage() == TableAttachmentStage::Complete)
+    }
+
+    /// Checks the changes of other members for collisions, and sends them to every layer.
+    pub(super) async fn apply_remote(&mut self, changes: &[RemoteRecordChange]) {
+        for change in changes {
+            self.collisions.note(
+                Some(&change.member),
+                change.key,
+                &change.origin,
+                &change.rows,
+            );
+        }
+        for layer in &self.layers {
+            send_to_table(layer, changes).await;
+        }
+    }
+
+    fn has_layer(&self, layer: &Arc<TableAttachmentState>) -> bool {
+        self.layers.iter().any(|known| Arc::ptr_eq(known, layer))
+    }
+
+    fn latest_published_layer(&self) -> Option<Arc<TableAttachmentState>> {
+        self.layers
+            .iter()
+            .rfind(|layer| layer.stage() >= TableAttachmentStage::Published)
+            .map(Arc::clone)
+    }
+
+    /// Returns how the local records of `layer` differ from those that were announced last. `changed` is
+    /// notified of further changes.
+    fn take_local_changes(
+        &mut self,
+        layer: Arc<TableAttachmentState>,
+        changed: &Arc<Notify>,
+    ) -> Vec<LocalRecordChange> {
+        match &self.announced {
+            Some(announced) if Arc::ptr_eq(&announced.layer, &layer) => {
+                let mut changes = self.explicit_keys.apply(announced.explicit.take());
+                changes.extend(self.derived_keys.apply(announced.derived.take()));
+                changes
+            }
+            _ => self.switch_to_layer(layer, changed),
+        }
+    }
+
+    /// Subscribes to `layer`, and returns the changes that replace the announced records with its own.
+    fn switch_to_layer(
+        &mut self,
+        layer: Arc<TableAttachmentState>,
+        changed: &Arc<Notify>,
+    ) -> Vec<LocalRecordChange> {
+        let explicit = layer.written.feed.subscribe(Arc::clone(changed));
+        let derived = layer.derived.feed.subscribe(Arc::clone(changed));
+        let mut changes = self.explicit_keys.replace(explicit.take());
+        changes.extend(self.derived_keys.replace(derived.take()));
+        self.desired.follow(&layer.desired);
+        self.announced = Some(AnnouncedTableLayer {
+            layer,
+            explicit,
+            derived,
+        });
+        changes
+    }
+}
+
+/// Sends other members' record changes to the record table layers of `to`.
+async fn send_to_table(to: &TableAttachmentState, changes: &[RemoteRecordChange]) {
+    if changes.is_empty() {
+        return;
+    }
+    let change = |change: &RemoteRecordChange| SourceRecordsUpdate {
+        layer: if is_derived(change.key) {
+            to.derived.layer
+        } else {
+            to.written.layer
+        },
+        source: RecordSource::Remote {
+            member: change.member.shared(),
+            key: change.key,
+            caption: RemoteSourceDescription(change.origin.on_host(change.member.name())),
+        },
+        rows: change.rows.clone(),
+    };
+    let batch = RecordChangeBatch {
+        changes: changes.iter().map(change).collect(),
+        ..RecordChangeBatch::default()
+    };
+    // If the table is gone, no query needs the records.
+    drop(to.table.send(batch).await);
+}
