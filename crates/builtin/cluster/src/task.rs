@@ -117,17 +117,20 @@ impl ClusterTask {
     ) -> Result<Self, ClusterStartError> {
         let me = MemberId::new(&config.name, rand::random());
         shared.versions.choose_serial_series(&me, &[]);
+
         config.bind = advertise::bind_address(&config);
         let seeds = SeedResolver::new(config.bind);
         let advertised = advertise::decide(&config, &seeds).await?;
         seeds.set_own_address(advertised.address);
+
         let secrets = config.settings.secrets.clone();
-        let keys = keys(secrets.clone())
+        let keys = derive_keys(secrets.clone())
             .await
             .ok_or(ClusterStartError::Interrupted)?;
         let directory = shared.services.settings.directory();
         let (host_store, hosts) =
             KnownHostStore::open(directory, &config, keys.first().cloned(), now()).await;
+
         let (events_out, events) = mpsc::channel(MAX_QUEUED_EVENTS);
         let exchange = Arc::new(ArcSwap::from_pointee(Bytes::new()));
         let gossip = start_gossip(&config, &me, &advertised, keys, events_out, &exchange).await?;
@@ -165,34 +168,35 @@ impl ClusterTask {
 
     /// Runs the event loop until it is stopped, then leaves the cluster.
     pub(crate) async fn run(mut self) {
-        let mut roster = tokio::time::interval(ROSTER_INTERVAL);
-        roster.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut roster_timer = tokio::time::interval(ROSTER_INTERVAL);
+        roster_timer.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let without_seeds = self.settings.borrow().seeds.is_empty();
         self.set_discovery(without_seeds);
         let mut offers = self.shared.election.offers.subscribe();
         let mut ballot = self.shared.ballot.subscribe();
-        let mut has_voted = true;
+        let mut has_new_ballot = true;
         let mut are_settings_open = self.shared.services.settings.opened();
         let (sender, mut forget_requests) = mpsc::channel(1);
         self.shared.forget_requests.get_or_init(|| sender);
-        let mut round = Instant::now();
+        let mut next_round = Instant::now();
         self.refresh();
+
         loop {
-            let due = self.due();
+            let deadline = self.next_deadline();
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => break,
                 () = self.shared.changed.notified() => self.sync_layers().await,
-                () = self.shared.versions.changed() => self.announce_versions(true).await,
+                () = self.shared.versions.changed() => self.announce_new_versions().await,
                 Ok(()) = self.settings.changed() => self.on_settings().await,
                 () = self.tables.desired.changed() => self.is_dirty = true,
                 Ok(()) = offers.changed() => self.is_dirty = true,
                 Ok(()) = are_settings_open.changed() => self.is_dirty = true,
                 Ok(()) = ballot.changed() => {
                     self.is_dirty = true;
-                    has_voted = true;
+                    has_new_ballot = true;
                 }
-                _ = roster.tick() => self.on_roster().await,
+                _ = roster_timer.tick() => self.on_roster().await,
                 Some(request) = forget_requests.recv() => self.on_forget(request).await,
                 Some(event) = self.events.recv() => self.on_event(event).await,
                 Some(joined) = self.search.joins.recv() => self.on_join(&joined),
@@ -201,12 +205,13 @@ impl ClusterTask {
                 }
                 Some(addresses) = self.search.lookups.recv() => self.on_seeds(addresses).await,
                 Some(peer) = self.search.discovery.next_peer() => self.on_discovered(peer).await,
-                () = tokio::time::sleep_until(round) => {
+                () = tokio::time::sleep_until(next_round) => {
                     self.on_round().await;
-                    round = Instant::now() + self.search.scheduler.pause();
+                    next_round = Instant::now() + self.search.scheduler.pause();
                 }
-                () = tokio::time::sleep_until(due) => {}
+                () = tokio::time::sleep_until(deadline) => {}
             }
+
             // Check the timers after every input, so that a flood of messages cannot starve them.
             if self.replication.due().is_some_and(|due| due <= now()) {
                 let actions = self.replication.tick(now());
@@ -216,21 +221,21 @@ impl ClusterTask {
                 // Publishers must learn of an absent host no later than its records are gone.
                 self.refresh();
                 self.share_desired(self.refreshed_at.into_std()).await;
-                self.share_votes(std::mem::take(&mut has_voted)).await;
+                self.share_votes(std::mem::take(&mut has_new_ballot)).await;
                 self.is_dirty = false;
             }
-            self.note_start().await;
+            self.finish_start_if_due().await;
         }
         self.leave().await;
     }
 
     /// Returns the time of the next timer.
-    fn due(&self) -> Instant {
+    fn next_deadline(&self) -> Instant {
         let replication = self.replication.due().map(Instant::from_std);
         let start = (!self.start.is_over).then(|| Instant::now() + QUIET_PERIOD);
-        let show = self.is_dirty.then(|| self.refreshed_at + REFRESH_INTERVAL);
+        let refresh = self.is_dirty.then(|| self.refreshed_at + REFRESH_INTERVAL);
         let idle = Instant::now() + ROSTER_INTERVAL;
-        [replication, start, show]
+        [replication, start, refresh]
             .into_iter()
             .flatten()
             .min()
@@ -249,27 +254,38 @@ impl ClusterTask {
             self.address.advertised.address,
             now(),
         );
-        let actions = match event {
+
+        match event {
             gossip::GossipEvent::Joined(id, address, features) => {
                 self.start.last_change = Instant::now();
                 self.search.scheduler.on_joined(address);
-                self.replication.joined(id, address, features, now())
+                let actions = self.replication.joined(id, address, features, now());
+                self.perform(actions).await;
             }
-            gossip::GossipEvent::Left(id) => self.replication.left(id, now()),
+            gossip::GossipEvent::Left(id) => {
+                let actions = self.replication.left(id, now());
+                self.perform(actions).await;
+            }
             gossip::GossipEvent::Message(octets) | gossip::GossipEvent::Exchange(octets) => {
-                let whole = match wire::fragment_fields(&octets) {
-                    Some(fields) => self.fragments.add(fields),
-                    None => Some(octets),
-                };
-                let Some(octets) = whole else {
-                    return;
-                };
-                if let Some(fields) = wire::direct_message_fields(&octets) {
-                    return self.messaging.receive(&fields);
-                }
-                self.replication.receive(&octets, now())
+                self.on_message(octets).await;
             }
+        }
+    }
+
+    /// Passes a message to the messaging layer or to replication, once all of its fragments have arrived.
+    async fn on_message(&mut self, octets: Bytes) {
+        let whole = match wire::fragment_fields(&octets) {
+            Some(fields) => self.fragments.add(fields),
+            None => Some(octets),
         };
+        let Some(message) = whole else {
+            return;
+        };
+        if let Some(fields) = wire::direct_message_fields(&message) {
+            self.messaging.receive(&fields);
+            return;
+        }
+        let actions = self.replication.receive(&message, now());
         self.perform(actions).await;
     }
 
@@ -284,7 +300,7 @@ impl ClusterTask {
         self.set_secrets(settings.secrets).await;
         let actions = self.replication.set_rules(settings.rules, now());
         self.perform(actions).await;
-        self.find_seeds(settings.seeds);
+        self.resolve_seeds(settings.seeds);
     }
 
     /// Replaces the keys if the secrets have changed.
@@ -293,16 +309,10 @@ impl ClusterTask {
             self.health.reporter.clear(problems::SECRET_NOT_APPLIED, "");
             return;
         }
-        let changed = match keys(secrets.clone()).await {
-            Some(keys) => self
-                .gossip
-                .set_keys(&keys)
-                .map(|()| keys)
-                .map_err(|error| error.to_string()),
-            None => Err("cannot derive a key from the cluster secret".to_owned()),
-        };
+
+        let installed = self.install_keys(secrets.clone()).await;
         let reporter = &self.health.reporter;
-        match changed {
+        match installed {
             Ok(keys) => {
                 // Only a rotation is sure to keep the member in the same cluster.
                 if secrets.iter().any(|secret| self.secrets.contains(secret)) {
@@ -322,6 +332,17 @@ impl ClusterTask {
         }
     }
 
+    /// Derives the keys of `secrets`, makes the gossip layer use them, and returns them.
+    async fn install_keys(&self, secrets: Vec<ClusterSecret>) -> Result<Vec<Vec<u8>>, String> {
+        let Some(keys) = derive_keys(secrets).await else {
+            return Err("cannot derive a key from the cluster secret".to_owned());
+        };
+        self.gossip
+            .set_keys(&keys)
+            .map_err(|error| error.to_string())?;
+        Ok(keys)
+    }
+
     /// Reconciles with the full member list and runs the other once-per-second work.
     async fn on_roster(&mut self) {
         let online = self.gossip.online().await;
@@ -329,15 +350,15 @@ impl ClusterTask {
         self.perform(actions).await;
         self.notice_reporter.count_drops(self.gossip.drop_counts());
         self.report_records();
-        self.announce_versions(false).await;
+        self.repeat_next_versions().await;
         self.follow_address().await;
         self.gossip.forget_dead(now()).await;
     }
 
     /// Sends our health check results for `pool` targets to other members, and passes the tally of
     /// theirs to our pools.
-    async fn share_votes(&mut self, has_voted: bool) {
-        let ballot = has_voted.then(|| self.shared.ballot.borrow().clone());
+    async fn share_votes(&mut self, has_new_ballot: bool) {
+        let ballot = has_new_ballot.then(|| self.shared.ballot.borrow().clone());
         let actions = self.replication.vote(ballot, now());
         self.perform(actions).await;
         if let Some(count) = self.replication.count_votes() {
@@ -353,13 +374,14 @@ impl ClusterTask {
         self.refreshed_at = Instant::now();
         self.is_dirty = false;
         self.exchange.store(Arc::new(self.replication.exchange()));
+
         let views = self.replication.views(now());
         self.notice_reporter.gauges.set_members(&views);
         self.report_membership(&views);
         self.update_roster(&views);
         let ids: Vec<_> = views.iter().map(|view| &view.id).collect();
         self.shared.versions.choose_serial_series(&self.me, &ids);
-        let members = views.into_iter().map(member);
+        let members = views.into_iter().map(member_status);
         self.shared.members.store(Arc::new(members.collect()));
     }
 
@@ -412,14 +434,14 @@ async fn start_gossip(
 }
 
 /// Derives the keys of `secrets` on a blocking thread. Returns `None` if that task fails.
-async fn keys(secrets: Vec<ClusterSecret>) -> Option<Vec<Vec<u8>>> {
+async fn derive_keys(secrets: Vec<ClusterSecret>) -> Option<Vec<Vec<u8>>> {
     // Never fall back to an empty list, which would mean plaintext.
     tokio::task::spawn_blocking(move || secrets.iter().map(secret::key).collect())
         .await
         .ok()
 }
 
-fn member(view: MemberReplicationStatus) -> MemberStatus {
+fn member_status(view: MemberReplicationStatus) -> MemberStatus {
     MemberStatus {
         name: view.id.name().to_owned(),
         id: view.id.as_str().to_owned(),

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::shared_address::SharedAddressDetector;
-use super::{ClusterTask, GOSSIP_LEAVE_TIMEOUT, MAX_QUEUED_EVENTS, keys, now, start_gossip};
+use super::{ClusterTask, GOSSIP_LEAVE_TIMEOUT, MAX_QUEUED_EVENTS, derive_keys, now, start_gossip};
 use crate::advertise;
 use crate::advertise::AdvertisedAddress;
 use crate::gossip::GossipNode;
@@ -147,7 +147,7 @@ impl ClusterTask {
 
         let actions = self.replication.return_as(me, now());
         self.perform(actions).await;
-        self.join().await;
+        self.join_missing().await;
     }
 
     /// Starts a new membership layer with the ID `me`.
@@ -156,7 +156,7 @@ impl ClusterTask {
         me: &MemberId,
         next: &AdvertisedAddress,
     ) -> Result<GossipNode, ClusterStartError> {
-        let keys = keys(self.secrets.clone())
+        let keys = derive_keys(self.secrets.clone())
             .await
             .ok_or(ClusterStartError::Interrupted)?;
         let (events_out, events) = mpsc::channel(MAX_QUEUED_EVENTS);

@@ -59,6 +59,7 @@ impl LocalDesiredRecords {
         {
             return announced.clone();
         }
+
         let wanted = if is_complete {
             self.last_complete.clone_from(&current.by_source);
             current.by_source.clone()
@@ -96,16 +97,15 @@ impl ClusterTask {
         let wanted = self.tables.desired.for_peers(&self.me, has_listed);
         let mut offers = self.shared.election.offers.borrow().clone();
         // Make no offers during start-up, when this member may only seem to be alone.
-        offers.retain(|_, _| self.start.is_over);
+        if !self.start.is_over {
+            offers.clear();
+        }
         let missing = self.hosts.known.missing().map(|host| host.id.clone());
         let actions = self.replication.set_desired(wanted, offers, missing, now);
         let mut others = self.replication.others(now);
         self.perform(actions).await;
-        let seeds = self.settings.borrow().seeds.len();
-        if self.hosts.awaits_seeds
-            && self.start.began.elapsed() < MISSING_GRACE
-            && !self.search.scheduler.has_met_seeds(seeds)
-        {
+
+        if self.is_waiting_for_seed() {
             others.incomplete_reason.get_or_insert_with(|| {
                 "a seed has not been reached yet (for up to an hour)".to_owned()
             });
@@ -114,5 +114,14 @@ impl ClusterTask {
             .election
             .others
             .send_if_modified(|known| std::mem::replace(known, others) != *known);
+    }
+
+    /// Returns whether a seed that has not been reached yet may have published names, which must stay.
+    fn is_waiting_for_seed(&mut self) -> bool {
+        if !self.hosts.awaits_seeds || self.start.began.elapsed() >= MISSING_GRACE {
+            return false;
+        }
+        let seed_count = self.settings.borrow().seeds.len();
+        !self.search.scheduler.has_met_seeds(seed_count)
     }
 }

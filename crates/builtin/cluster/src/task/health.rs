@@ -96,36 +96,62 @@ impl ClusterTask {
         }
 
         let seeds = self.search.seeds.lookups();
-        let knows_nobody = views
-            .iter()
-            .all(|view| view.state == MemberState::Local || view.is_held)
-            && self.hosts.known.failed().next().is_none();
+        let knows_nobody = self.knows_nobody(views);
         let twin = self.health.shared_address.other_member(now());
         let is_alone = knows_nobody && self.start.is_over && twin.is_none();
-        let mismatches = self.mismatches(&seeds, is_alone);
-        let reporter = &self.health.reporter;
-        let isolation = is_alone.then(|| self.isolation(&seeds, &mismatches));
-        let is_held = views.iter().any(|view| view.is_held);
-        let alone = isolation
-            .as_ref()
-            .map(|cause| problems::alone(&self.config.name, cause, is_held));
-        // One member has to start first, so this is logged as a warning.
-        reporter.replace_with(problems::ALONE, alone, portolan_problems::log_as_warning);
+        let mismatches = self.config_mismatches(&seeds, is_alone);
+        let isolation = is_alone.then(|| self.isolation_cause(&seeds, &mismatches));
 
+        self.report_isolation(views, isolation.as_ref());
         self.health
             .report_failures(&self.hosts.known, views, &mismatches);
         self.report_refusals(&mismatches, isolation.as_ref());
         self.report_unresolved(&seeds, isolation.as_ref());
         self.report_absences(&seeds, &mismatches, isolation.as_ref());
         if knows_nobody {
-            reporter.replace(problems::SEED_UNREACHABLE, []);
+            self.health.reporter.replace(problems::SEED_UNREACHABLE, []);
         } else {
-            let unreachable = seeds
-                .iter()
-                .filter_map(|seed| self.unreachable(seed, &mismatches));
-            reporter.replace(problems::SEED_UNREACHABLE, unreachable);
+            self.report_unreachable_seeds(&seeds, &mismatches);
         }
+        self.report_indirect();
+        self.report_out_of_sync(views);
+        self.report_clashes();
+        self.report_exposure();
+    }
 
+    /// Returns whether all other members are held, if there are any, and no host has failed recently.
+    fn knows_nobody(&self, views: &[MemberReplicationStatus]) -> bool {
+        let has_no_peer = views
+            .iter()
+            .all(|view| view.state == MemberState::Local || view.is_held);
+        has_no_peer && self.hosts.known.failed().next().is_none()
+    }
+
+    fn report_isolation(
+        &self,
+        views: &[MemberReplicationStatus],
+        isolation: Option<&MemberIsolationCause<'_>>,
+    ) {
+        let is_held = views.iter().any(|view| view.is_held);
+        let alone = isolation.map(|cause| problems::alone(&self.config.name, cause, is_held));
+        // One member has to start first, so this is logged as a warning.
+        self.health.reporter.replace_with(
+            problems::ALONE,
+            alone,
+            portolan_problems::log_as_warning,
+        );
+    }
+
+    fn report_unreachable_seeds(&self, seeds: &[SeedLookup], mismatches: &PeerConfigMismatches) {
+        let unreachable = seeds
+            .iter()
+            .filter_map(|seed| self.unreachable_seed_problem(seed, mismatches));
+        self.health
+            .reporter
+            .replace(problems::SEED_UNREACHABLE, unreachable);
+    }
+
+    fn report_indirect(&self) {
         let host = &self.config.name;
         let port = self.config.bind.port();
         let indirect = self
@@ -133,10 +159,9 @@ impl ClusterTask {
             .indirect_members(now())
             .next()
             .map(|id| problems::member_indirect(host, id.name(), port));
-        reporter.replace(problems::MEMBER_INDIRECT, indirect);
-        self.report_out_of_sync(views);
-        self.report_clashes();
-        self.report_exposure();
+        self.health
+            .reporter
+            .replace(problems::MEMBER_INDIRECT, indirect);
     }
 
     fn report_refusals(
@@ -191,6 +216,7 @@ impl ClusterTask {
         })
     }
 
+    /// Reports each live member that is out of sync, unless another member has our address and explains that.
     fn report_out_of_sync(&self, views: &[MemberReplicationStatus]) {
         let own = self.address.advertised.address;
         let behind = views
@@ -221,14 +247,8 @@ impl ClusterTask {
         health
             .oversized
             .retain(|id, _| replication.is_oversized(id));
-        health.invalid.entry(self.me.clone()).or_default();
-        health.invalid.retain(|id, invalid| {
-            let version = replication.version_of(id);
-            if version.is_none() || std::mem::replace(&mut invalid.counted, version) != version {
-                invalid.refusals = replication.refusals(id);
-            }
-            !invalid.refusals.is_empty()
-        });
+        health.recount_invalid(replication, &self.me);
+
         health.report_limits(replication);
         health.report_sensitive(replication);
         health.report_invalid(&self.me);
@@ -245,16 +265,18 @@ impl ClusterTask {
     /// A different label or an excluded network is the normal way for separate clusters to share a
     /// network, so those are reported only for a peer that is expected to be a member. A Joyride
     /// that broadcasts is looking for members, so it is always reported.
-    fn mismatches(&self, seeds: &[SeedLookup], is_alone: bool) -> PeerConfigMismatches {
+    fn config_mismatches(&self, seeds: &[SeedLookup], is_alone: bool) -> PeerConfigMismatches {
         let failed = self.hosts.known.failed().map(|host| &host.address);
-        let expected = seeds.iter().flat_map(|it| &it.addresses).chain(failed);
+        let expected = seeds.iter().flat_map(|seed| &seed.addresses).chain(failed);
         let is_expected = |ip| expected.clone().any(|address| address.ip() == ip);
+
         let mut all = PeerConfigMismatches::new();
         for (ip, mismatch) in self.gossip.mismatches() {
             if mismatch.concerns_secret() || is_expected(ip) {
                 all.insert(ip, mismatch);
             }
         }
+
         for (address, error) in self.search.errors.failures() {
             let ip = address.ip();
             // To memberlist, the response of Joyride only lacks the label.
@@ -266,21 +288,23 @@ impl ClusterTask {
                 _ if !self.gossip.allows(ip) => PeerMismatch::Network,
                 JoinError::Unreachable(_) | JoinError::Closed => continue,
             };
-            let is_needed = match seeds.iter().find(|it| it.addresses.contains(address)) {
+            let is_needed = match seeds.iter().find(|seed| seed.addresses.contains(address)) {
                 Some(seed) => self.join_error(seed).is_some(),
-                None => is_expected(ip) || is_alone && seeds.is_empty(),
+                None => is_expected(ip) || (is_alone && seeds.is_empty()),
             };
             if mismatch.concerns_secret() || is_needed {
                 all.insert(ip, mismatch);
             }
         }
+
         for ip in self.health.joyrides.current(now()) {
             all.insert(ip, PeerMismatch::Joyride);
         }
         all
     }
 
-    fn isolation<'s>(
+    /// Returns the most likely reason why this member is alone.
+    fn isolation_cause<'s>(
         &'s self,
         seeds: &'s [SeedLookup],
         mismatches: &PeerConfigMismatches,
@@ -292,10 +316,10 @@ impl ClusterTask {
                 member: id.name(),
                 port: address.port(),
             }
-        } else if let Some((address, error)) = seeds.iter().find_map(|it| self.join_error(it)) {
-            let obstacle = self.obstacle(address, error);
+        } else if let Some((address, error)) = seeds.iter().find_map(|seed| self.join_error(seed)) {
+            let obstacle = self.join_obstacle(address, error);
             MemberIsolationCause::SeedUnreachable(address, error.to_string(), obstacle)
-        } else if let Some(lookup) = seeds.iter().find(|it| it.failure.is_some()) {
+        } else if let Some(lookup) = seeds.iter().find(|seed| seed.failure.is_some()) {
             MemberIsolationCause::SeedUnresolved(&lookup.seed)
         } else if let Some(address) = self.former_peer(seeds) {
             MemberIsolationCause::SeedUnreachable(
@@ -338,18 +362,29 @@ impl ClusterTask {
     }
 
     /// Returns the problem of a seed that cannot be joined, unless another problem covers it.
-    fn unreachable(&self, seed: &SeedLookup, mismatches: &PeerConfigMismatches) -> Option<Problem> {
+    fn unreachable_seed_problem(
+        &self,
+        seed: &SeedLookup,
+        mismatches: &PeerConfigMismatches,
+    ) -> Option<Problem> {
         let (address, error) = self.join_error(seed)?;
         let mut failed = self.hosts.known.failed();
         let is_covered = mismatches.contains_key(&address.ip())
             || failed.any(|host| seed.addresses.contains(&host.address));
-        let obstacle = self.obstacle(address, error);
-        (!is_covered)
-            .then(|| problems::seed_unreachable(&seed.seed, address, &error.to_string(), obstacle))
+        if is_covered {
+            return None;
+        }
+        let obstacle = self.join_obstacle(address, error);
+        Some(problems::seed_unreachable(
+            &seed.seed,
+            address,
+            &error.to_string(),
+            obstacle,
+        ))
     }
 
     /// Returns the most likely reason why joining `address` fails with `error`.
-    fn obstacle(&self, address: SocketAddr, error: &JoinError) -> JoinObstacle {
+    fn join_obstacle(&self, address: SocketAddr, error: &JoinError) -> JoinObstacle {
         match error {
             JoinError::Closed => JoinObstacle::Closed,
             _ if address.is_ipv4() => JoinObstacle::Unknown,
@@ -434,6 +469,21 @@ impl ClusterTask {
 }
 
 impl ClusterHealth {
+    /// Counts the invalid records of the sets that have changed, and forgets the members without any.
+    fn recount_invalid(&mut self, replication: &ReplicationState, me: &MemberId) {
+        self.invalid.entry(me.clone()).or_default();
+        self.invalid.retain(|id, invalid| {
+            let version = replication.version_of(id);
+            if version.is_none() || invalid.counted != version {
+                invalid.refusals = replication.refusals(id);
+            }
+            if version.is_some() {
+                invalid.counted = version;
+            }
+            !invalid.refusals.is_empty()
+        });
+    }
+
     fn report_failures(
         &self,
         hosts: &KnownHosts,
@@ -512,6 +562,7 @@ impl ClusterHealth {
         });
     }
 
+    /// Reports sensitive names in the records of members, and searches only the sets that have changed.
     fn report_sensitive(&mut self, replication: &ReplicationState) {
         let mut before = std::mem::take(&mut self.sensitive);
         for id in replication.unrestricted() {

@@ -75,8 +75,8 @@ impl ClusterTask {
             .record_attempt(joined.address, succeeded, now());
         self.log_failure(joined);
         self.start.last_change = Instant::now();
-        if let Some(waiting) = &mut self.start.waiting {
-            *waiting = waiting.saturating_sub(1);
+        if let Some(pending) = &mut self.start.pending_joins {
+            *pending = pending.saturating_sub(1);
         }
     }
 
@@ -97,10 +97,11 @@ impl ClusterTask {
         }
     }
 
+    /// Takes the addresses of the seeds. Their first lookup starts the first round of join attempts.
     pub(super) async fn on_seeds(&mut self, addresses: Vec<SocketAddr>) {
         self.search.scheduler.set_seeds(addresses);
-        if self.start.waiting.is_none() {
-            self.join().await;
+        if self.start.pending_joins.is_none() {
+            self.join_missing().await;
         }
     }
 
@@ -109,7 +110,7 @@ impl ClusterTask {
         match discovered {
             DiscoveredPeer::Member { id, address } => {
                 self.search.scheduler.on_discovered(id, address, now());
-                self.join().await;
+                self.join_missing().await;
             }
             DiscoveredPeer::Joyride { address, name } => {
                 if self.health.joyrides.insert(address.ip(), now()) {
@@ -128,14 +129,14 @@ impl ClusterTask {
     /// Starts a round of join attempts, and resolves the seeds again.
     pub(super) async fn on_round(&mut self) {
         let seeds = self.settings.borrow().seeds.clone();
-        self.find_seeds(seeds);
-        if self.start.waiting.is_some() {
-            self.join().await;
+        self.resolve_seeds(seeds);
+        if self.start.pending_joins.is_some() {
+            self.join_missing().await;
         }
     }
 
     /// Resolves the seeds in the background. The result goes to [`on_seeds`](Self::on_seeds).
-    pub(super) fn find_seeds(&self, wanted: Vec<SeedAddress>) {
+    pub(super) fn resolve_seeds(&self, wanted: Vec<SeedAddress>) {
         let Some(result) = self.search.lookups.try_reserve() else {
             // The previous lookup has not finished yet.
             return;
@@ -147,7 +148,22 @@ impl ClusterTask {
     }
 
     /// Tries to join all expected members that are not online.
-    pub(super) async fn join(&mut self) {
+    pub(super) async fn join_missing(&mut self) {
+        let addresses = self.choose_join_addresses().await;
+        *self.start.pending_joins.get_or_insert(0) += addresses.len();
+        for address in addresses {
+            let gossip = Arc::clone(&self.gossip);
+            let result = self.search.joins.sender();
+            self.tasks.spawn(async move {
+                let failure = gossip.join(address).await.err();
+                // The receiver is gone after shutdown.
+                drop(result.send(JoinResult { address, failure }).await);
+            });
+        }
+    }
+
+    /// Returns the addresses to try now, and forgets the errors of those that are no longer candidates.
+    async fn choose_join_addresses(&mut self) -> Vec<SocketAddr> {
         let online: Vec<_> = self
             .gossip
             .online()
@@ -162,21 +178,14 @@ impl ClusterTask {
             .joinable()
             .filter(|host| self.start.is_over || host.is_recent())
             .map(|host| (host.address, host.is_recent()));
-        self.search.scheduler.set_hosts(hosts);
-        let addresses = self.search.scheduler.round(&online, now());
+
+        let scheduler = &mut self.search.scheduler;
+        scheduler.set_hosts(hosts);
+        let addresses = scheduler.round(&online, now());
         self.search
             .errors
-            .retain(|address| self.search.scheduler.knows(address));
-        *self.start.waiting.get_or_insert(0) += addresses.len();
-        for address in addresses {
-            let gossip = Arc::clone(&self.gossip);
-            let result = self.search.joins.sender();
-            self.tasks.spawn(async move {
-                let failure = gossip.join(address).await.err();
-                // The receiver is gone after shutdown.
-                drop(result.send(JoinResult { address, failure }).await);
-            });
-        }
+            .retain(|address| scheduler.knows(address));
+        addresses
     }
 }
 

@@ -57,7 +57,14 @@ impl ClusterTask {
         for (id, address) in probes {
             self.probe(id, address);
         }
-        for notice in &notices {
+
+        self.note_leave_notices(&notices);
+        self.note_problems(&notices);
+        self.notice_reporter.report(notices);
+    }
+
+    fn note_leave_notices(&mut self, notices: &[ReplicationNotice]) {
+        for notice in notices {
             if let ReplicationNotice::Left {
                 member,
                 asks_for_hold,
@@ -67,27 +74,26 @@ impl ClusterTask {
                 self.hosts.known.on_leave(member, *asks_for_hold);
             }
         }
-        self.note_problems(&notices);
-        self.notice_reporter.report(notices);
     }
 
-    /// Announces zone versions to other members: all new ones if `are_new` is set, otherwise the
-    /// next batch of those that are repeated periodically.
-    pub(super) async fn announce_versions(&mut self, are_new: bool) {
+    /// Announces all zone versions that the other members have not been told yet.
+    pub(super) async fn announce_new_versions(&mut self) {
         loop {
-            let versions = if are_new {
-                self.shared.versions.take_unannounced()
-            } else {
-                self.shared.versions.next_page()
-            };
+            let versions = self.shared.versions.take_unannounced();
             if versions.is_empty() {
                 return;
             }
             let actions = self.replication.announce_versions(&versions, now());
             self.perform(actions).await;
-            if !are_new {
-                return;
-            }
+        }
+    }
+
+    /// Announces the next batch of the zone versions, all of which are repeated in turn.
+    pub(super) async fn repeat_next_versions(&mut self) {
+        let versions = self.shared.versions.next_page();
+        if !versions.is_empty() {
+            let actions = self.replication.announce_versions(&versions, now());
+            self.perform(actions).await;
         }
     }
 
@@ -102,7 +108,7 @@ impl ClusterTask {
         });
     }
 
-    /// Sends a message to one member.
+    /// Sends a message to one member: a datagram at once, and a reliable message in the background.
     pub(super) async fn send(&self, send: OutgoingMessage) {
         let OutgoingMessage {
             address,
@@ -117,6 +123,7 @@ impl ClusterTask {
             }
             return;
         }
+
         // If too many sends are in flight, drop this one; the requester retries.
         let Ok(permit) = Arc::clone(&self.outbox.tcp_permits).try_acquire_owned() else {
             errors.inc();

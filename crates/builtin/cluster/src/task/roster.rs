@@ -22,29 +22,30 @@ impl ClusterTask {
                 roster.live.insert(view.id.clone(), member);
             }
         }
+        roster.absent = self.absent_members(&roster);
+        self.messaging.update(roster);
+    }
+
+    /// Returns the recent hosts that are not live in `roster`, and then the other seeds that cannot be joined.
+    fn absent_members(&self, roster: &MemberRoster) -> Vec<MemberId> {
         let recent = self.hosts.known.absent().filter(|host| host.is_recent());
-        let absent = recent
+        let offline = recent
             .clone()
             .filter(|host| !roster.live.contains_key(&host.id));
-        roster.absent = latest_by_name(absent)
+        let mut absent: Vec<_> = latest_by_name(offline)
             .values()
             .map(|host| host.id.clone())
             .collect();
+
         // A seed that cannot be joined is a member too, whose name is not known yet.
-        for seed in self
-            .search
-            .seeds
-            .lookups()
-            .iter()
-            .filter(|seed| self.join_error(seed).is_some())
-        {
-            if !recent
+        for lookup in self.search.seeds.lookups() {
+            let is_recent_host = recent
                 .clone()
-                .any(|host| seed.addresses.contains(&host.address))
-            {
-                roster.absent.push(MemberId::new(&seed.seed.host, 0));
+                .any(|host| lookup.addresses.contains(&host.address));
+            if !is_recent_host && self.join_error(&lookup).is_some() {
+                absent.push(MemberId::new(&lookup.seed.host, 0));
             }
         }
-        self.messaging.update(roster);
+        absent
     }
 }

@@ -17,7 +17,7 @@ pub(super) struct StartupProgress {
     settled: watch::Sender<bool>,
     pub(super) began: Instant,
     /// The number of unfinished join attempts, or `None` before the first round.
-    pub(super) waiting: Option<usize>,
+    pub(super) pending_joins: Option<usize>,
     /// The time of the last join event or join result.
     pub(super) last_change: Instant,
     /// Whether start-up has finished, although the tables may not show all records yet.
@@ -39,32 +39,43 @@ pub(super) const QUIET_PERIOD: Duration = Duration::from_millis(60);
 
 impl ClusterTask {
     /// Ends start-up once all reachable members are joined and their records have arrived.
-    pub(super) async fn note_start(&mut self) {
-        let StartupProgress {
-            settled,
-            began,
-            waiting,
-            last_change,
-            is_over,
-        } = &self.start;
-        if *is_over {
+    pub(super) async fn finish_start_if_due(&mut self) {
+        if self.start.is_over {
             return;
         }
         let now = Instant::now();
-        let tried = *waiting == Some(0);
-        let listened = !self.search.discovery.is_running()
-            || self.replication.views(now.into_std()).len() > 1
-            || now.duration_since(*began) >= DISCOVERY_WAIT;
-        let quiet = now.duration_since(*last_change) >= QUIET_PERIOD;
-        let complete = tried && listened && quiet && self.replication.is_settled();
-        if complete || now.duration_since(*began) >= STARTUP_TIMEOUT {
-            let settling = Arc::new(StartupCompletionGuard(settled.clone()));
-            self.start.is_over = true;
-            // Before the server counts as ready, so that it is not called healthy while alone.
-            self.report_membership(&self.replication.views(now.into_std()));
-            for layer in &self.tables.layers {
-                await_table(layer, Arc::clone(&settling)).await;
-            }
+        let has_timed_out = now.duration_since(self.start.began) >= STARTUP_TIMEOUT;
+        if self.has_caught_up(now) || has_timed_out {
+            self.finish_start(now).await;
+        }
+    }
+
+    /// Returns whether all reachable members are joined and their records have arrived.
+    fn has_caught_up(&self, now: Instant) -> bool {
+        if self.start.pending_joins != Some(0) || self.awaits_discovery(now) {
+            return false;
+        }
+        let is_quiet = now.duration_since(self.start.last_change) >= QUIET_PERIOD;
+        is_quiet && self.replication.is_settled()
+    }
+
+    /// Returns whether discovery still has time to find a first member.
+    fn awaits_discovery(&self, now: Instant) -> bool {
+        if !self.search.discovery.is_running() {
+            return false;
+        }
+        let is_alone = self.replication.views(now.into_std()).len() <= 1;
+        is_alone && now.duration_since(self.start.began) < DISCOVERY_WAIT
+    }
+
+    /// Ends start-up, and signals that once every table shows the records received so far.
+    async fn finish_start(&mut self, now: Instant) {
+        let settling = Arc::new(StartupCompletionGuard(self.start.settled.clone()));
+        self.start.is_over = true;
+        // Before the server counts as ready, so that it is not called healthy while alone.
+        self.report_membership(&self.replication.views(now.into_std()));
+        for layer in &self.tables.layers {
+            drop_when_visible(layer, Arc::clone(&settling)).await;
         }
     }
 }
@@ -74,7 +85,7 @@ impl StartupProgress {
         Self {
             settled,
             began: now,
-            waiting: None,
+            pending_joins: None,
             last_change: now,
             is_over: false,
         }
@@ -89,7 +100,7 @@ impl Drop for StartupCompletionGuard {
 
 /// Drops `settling`, the guard that signals the end of start-up, once all earlier changes to the
 /// record table layer are visible to queries.
-async fn await_table(layer: &TableAttachmentState, settling: Arc<StartupCompletionGuard>) {
+async fn drop_when_visible(layer: &TableAttachmentState, settling: Arc<StartupCompletionGuard>) {
     let batch = RecordChangeBatch {
         changes: Vec::new(),
         published: Some(Box::new(move || drop(settling))),
