@@ -4,6 +4,7 @@ pub(crate) mod clients;
 pub mod columns;
 pub(crate) mod pools;
 
+use portolan_inspection::items::{AnswerCause, ExplanationStepResult};
 use portolan_inspection::text::count;
 use portolan_inspection::{ListPage, QueryExplanation, RecordItem, ServerStatus};
 
@@ -28,8 +29,8 @@ pub fn show_explanation(explanation: &QueryExplanation) -> Vec<String> {
         explanation.remedy.as_deref(),
     );
     for near in &explanation.near {
-        let label = match &*near.cause {
-            "misspelled" => "Similar name",
+        let label = match near.cause {
+            AnswerCause::Misspelled => "Similar name",
             _ => "Note",
         };
         lines.push(format!("{label}: {}", near.text));
@@ -49,9 +50,9 @@ pub fn show_explanation(explanation: &QueryExplanation) -> Vec<String> {
     let texts = explanation.steps.iter().flat_map(|step| step.text.lines());
     let width = texts.map(|line| line.chars().count()).max().unwrap_or(0);
     for step in &explanation.steps {
-        let marker = match &*step.result {
-            "answers" | "decides" => "*",
-            "passes" => "o",
+        let marker = match step.result {
+            ExplanationStepResult::Answers | ExplanationStepResult::Decides => "*",
+            ExplanationStepResult::Passes => "o",
             _ => " ",
         };
         let written = step.written.as_deref().unwrap_or_default();

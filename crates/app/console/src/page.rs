@@ -223,6 +223,7 @@ pub(crate) const MAX_CHANGES: usize = 5;
 
 #[cfg(test)]
 mod tests {
+    use portolan_inspection::items::{AnswerCause, ExplanationStepResult};
     use portolan_inspection::{
         ExplainedQuery, ExplanationStep, QueryExplanation, RecordProvenance, SecondaryAnswerCause,
         ServerProblemItem,
@@ -276,12 +277,12 @@ mod tests {
             records: vec![evil.to_owned()],
             pending: false,
             blocking: None,
-            cause: String::new(),
+            cause: AnswerCause::Known,
             title: evil.to_owned(),
             text: evil.to_owned(),
             remedy: Some(evil.to_owned()),
             near: vec![SecondaryAnswerCause {
-                cause: "misspelled".to_owned(),
+                cause: AnswerCause::Misspelled,
                 text: evil.to_owned(),
                 remedy: None,
             }],
@@ -299,7 +300,7 @@ mod tests {
             }],
             steps: vec![ExplanationStep {
                 step: "hosts".to_owned(),
-                result: "answers".to_owned(),
+                result: ExplanationStepResult::Answers,
                 text: evil.to_owned(),
                 written: Some(evil.to_owned()),
                 rows: vec![row.clone()],

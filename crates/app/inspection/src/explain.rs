@@ -25,7 +25,7 @@ use self::plugin::{ExplainContext, ExplainPlugin};
 use self::query::{ExplainError, ExplainQueryParams, Reader};
 use crate::SecondaryAnswerCause;
 use crate::items::problem::ServerProblemItem;
-use crate::items::{ExplainedQuery, QueryExplanation};
+use crate::items::{AnswerCause, ExplainedQuery, QueryExplanation};
 use crate::status::problems;
 use crate::view::ServerView;
 
@@ -137,10 +137,10 @@ impl Explainer {
             &request.qname,
             trace,
             &steps,
-            diagnosis.cause,
+            &diagnosis.cause,
             self.view.redact,
         );
-        let raised = raised_cause(&problems, &collected.facts, diagnosis.cause);
+        let raised = raised_cause(&problems, &collected.facts, &diagnosis.cause);
 
         QueryExplanation {
             question: ExplainedQuery {
@@ -152,7 +152,7 @@ impl Explainer {
             rcode: trace.rcode().map(|rcode| rcode.to_string()),
             records,
             pending: matches!(trace.result, QueryTraceResult::Upstreams),
-            cause: diagnosis.cause.to_owned(),
+            cause: diagnosis.cause,
             title: diagnosis.title,
             text: diagnosis.text,
             remedy: diagnosis
@@ -218,14 +218,14 @@ impl Explainer {
         let (cause, remedy) = match diagnosis.remedy {
             Some(remedy) if trace.cached.is_none() => (diagnosis.cause, remedy),
             _ if trace.rcode() == Some(Rcode::NXDOMAIN) => (
-                "denied",
+                AnswerCause::Denied,
                 "Point the alias to a full name that exists.".to_owned(),
             ),
             // A target that is merely forwarded has nothing to fix.
             _ => return None,
         };
         Some(SecondaryAnswerCause {
-            cause: cause.to_owned(),
+            cause,
             text: format!(
                 "The name is an alias of {}. {} {}",
                 crate::text::display_name(target),
@@ -292,18 +292,18 @@ impl Explainer {
 fn raised_cause<'a>(
     problems: &'a [ServerProblemItem],
     facts: &QueryFacts,
-    cause: &str,
+    cause: &AnswerCause,
 ) -> Option<&'a ServerProblemItem> {
     let stands_for_cause = |problem: &&ServerProblemItem| match (&*problem.code, &facts.hold) {
         (DOCKER_AWAY, Some((HoldReason::EngineAway, _))) => {
             facts.owners.iter().any(|owner| owner.here)
         }
         (MEMBER_FAILED, Some((HoldReason::MemberDown, host))) => problem.subject == *host,
-        (MEMBER_FAILED, _) if cause == "member_away" => facts
+        (MEMBER_FAILED, _) if *cause == AnswerCause::MemberAway => facts
             .former_owner
             .as_ref()
             .is_some_and(|former| former.owner.host == problem.subject),
-        (code, _) => code == cause,
+        _ => problem.has_code_of(cause),
     };
     // Of several zones, the closest has the name.
     problems
@@ -313,13 +313,23 @@ fn raised_cause<'a>(
 }
 
 impl QueryExplanation {
+    /// Returns whether there is a response, and it has this code.
+    pub fn has_rcode(&self, rcode: Rcode) -> bool {
+        self.rcode == Some(rcode.to_string())
+    }
+
     /// Returns the related problems, without what the explanation says itself: its remedy, the
     /// upstreams that fail, and the engine or member that is away.
     pub fn other_problems(&self) -> Vec<ServerProblemItem> {
         let mut problems = self.problems.clone();
-        problems.retain(|problem| problem.code != "no_upstream" || problem.code != self.cause);
-        if matches!(&*self.cause, "held" | "member_away") {
-            problems.retain(|problem| self.remedy.as_ref() != Some(&problem.remedy));
+        match self.cause {
+            AnswerCause::NoUpstream => problems.retain(|problem| !problem.has_code_of(&self.cause)),
+            // The command line has no facts for `raised_cause`. It recognizes that problem by the
+            // remedy, which the explanation has taken from it.
+            AnswerCause::Held | AnswerCause::MemberAway => {
+                problems.retain(|problem| self.remedy.as_ref() != Some(&problem.remedy));
+            }
+            _ => {}
         }
         for problem in &mut problems {
             if self.remedy.as_ref() == Some(&problem.remedy) {
@@ -336,10 +346,10 @@ impl QueryExplanation {
             .iter()
             .find(|it| matches!(&*it.value, "0.0.0.0" | "::"));
         if let Some(record) = null
-            && matches!(&*self.cause, "forwarded" | "cached")
+            && matches!(self.cause, AnswerCause::Forwarded | AnswerCause::Cached)
         {
             let name = self.question.name.trim_end_matches('.');
-            "blocked_address".clone_into(&mut self.cause);
+            self.cause = AnswerCause::BlockedAddress;
             self.title = format!("{name} is blocked by the upstream.");
             self.text = format!(
                 "It answers with {}, as servers that filter names do.",

@@ -1,12 +1,16 @@
 //! The values that several jobs return. Programs read them as JSON, so fields are only ever added.
 
+mod cause;
 mod phrases;
 pub mod problem;
+mod words;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::cause::AnswerCause;
 use self::problem::ServerProblemItem;
+pub use self::words::ExplanationStepResult;
 
 /// The explanation of a query's answer, as returned by the API and `portolan explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -22,7 +26,8 @@ pub struct QueryExplanation {
     pub pending: bool,
     /// The stable, machine-readable identifier of the main reason for the answer, such as
     /// `stopped`.
-    pub cause: String,
+    #[schemars(with = "String")]
+    pub cause: AnswerCause,
     /// The one-sentence headline of the explanation.
     pub title: String,
     /// The detailed explanation that is shown after the headline in `title`.
@@ -101,7 +106,8 @@ pub struct ExplainedQuery {
 #[schemars(rename = "Near")]
 pub struct SecondaryAnswerCause {
     /// The stable identifier of the cause.
-    pub cause: String,
+    #[schemars(with = "String")]
+    pub cause: AnswerCause,
     /// A sentence that describes the cause, or the similar name.
     pub text: String,
     /// The suggested fix, if any.
@@ -117,7 +123,8 @@ pub struct ExplanationStep {
     /// The effect of the directive on the query: `answers`, `passes`, `decides`, `skipped` or
     /// `not_reached`.
     #[schemars(extend("enum" = ["answers", "passes", "decides", "skipped", "not_reached"]))]
-    pub result: String,
+    #[schemars(with = "String")]
+    pub result: ExplanationStepResult,
     /// A human-readable description of what the directive did with the query.
     pub text: String,
     /// The file and line of the directive.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use askama::Template;
 use portolan_admin::fields::read_or_default;
 use portolan_admin::url::link;
-use portolan_inspection::items::NamePublishExplanation;
+use portolan_inspection::items::{AnswerCause, NamePublishExplanation};
 use portolan_inspection::text::shell::shell_word;
 use portolan_inspection::{ExplainedQuery, QueryExplanation};
 use serde::Deserialize;
@@ -85,8 +85,8 @@ pub(crate) fn explain_page(
         ));
     }
     for near in &explanation.near {
-        links.push(match &*near.cause {
-            "misspelled" => (
+        links.push(match near.cause {
+            AnswerCause::Misspelled => (
                 link("explain", &[("name", &near.text)]),
                 format!("Similar name: {}", near.text),
             ),

@@ -2,6 +2,7 @@
 
 use portolan_admin::url::link;
 use portolan_inspection::clients::devices::Device;
+use portolan_inspection::items::ExplanationStepResult;
 use portolan_inspection::text::grouped;
 use portolan_inspection::{ExplanationStep, RecordItem, ServerProblemItem, ServerStatus};
 
@@ -223,9 +224,9 @@ impl ExplanationStepLine {
             "forward" => "upstream",
             _ => "local",
         };
-        let progress = match &*step.result {
-            "answers" | "decides" => "here",
-            "passes" => "by",
+        let progress = match step.result {
+            ExplanationStepResult::Answers | ExplanationStepResult::Decides => "here",
+            ExplanationStepResult::Passes => "by",
             _ => "far",
         };
         Self {

@@ -7,7 +7,7 @@ use portolan_household::Household;
 
 use super::query::{ExplainClientParam, ExplainError, Reader};
 use crate::clients::selection::typed_label;
-use crate::items::SecondaryAnswerCause;
+use crate::items::{AnswerCause, SecondaryAnswerCause};
 use crate::view::ServerView;
 
 /// The client of a simulated query.
@@ -69,7 +69,7 @@ impl SimulatedClient {
             simulated.label = client.identity.to_string();
         }
         simulated.note = describe(&client, &view.household()).map(|text| SecondaryAnswerCause {
-            cause: "client".to_owned(),
+            cause: AnswerCause::Client,
             text,
             remedy: None,
         });

@@ -5,19 +5,20 @@ mod special;
 mod split;
 mod zone;
 
+use portolan_proto::{Rcode, Rtype};
+
 use super::facts::{
     ClientQueryOutcome, ConfigDirectiveRef, FormerNameSource, LocalRecordPresence, QueryFacts,
     UnservedNameReason, UnservedNameSource,
 };
-use crate::items::{RecordProvenance, SecondaryAnswerCause};
+use crate::items::{AnswerCause, RecordProvenance, SecondaryAnswerCause};
 use crate::text::age::age;
 use crate::text::{capitalize, join_abridged, join_list};
 
 /// The cause of a query's answer, described for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QueryDiagnosis {
-    /// The stable identifier of the cause, such as `stopped`.
-    pub(crate) cause: &'static str,
+    pub(crate) cause: AnswerCause,
     /// The one-sentence headline of the diagnosis.
     pub(crate) title: String,
     /// The detailed explanation that is shown after the headline in `title`.
@@ -36,13 +37,13 @@ pub(crate) fn diagnose(facts: &QueryFacts) -> (QueryDiagnosis, Vec<SecondaryAnsw
         .or_else(|| facts.public_alias())
         .or_else(|| facts.diagnose_near_miss())
         .unwrap_or_else(|| facts.diagnose_unknown());
-    let near = facts.secondary_causes(found.cause);
+    let near = facts.secondary_causes(&found.cause);
     (found, near)
 }
 
 impl QueryDiagnosis {
     /// Creates a diagnosis without a remedy.
-    fn new(cause: &'static str, title: impl Into<String>, text: impl Into<String>) -> Self {
+    fn new(cause: AnswerCause, title: impl Into<String>, text: impl Into<String>) -> Self {
         Self {
             cause,
             title: title.into(),
@@ -69,14 +70,22 @@ impl QueryFacts {
             if let Some(near_miss) = self.main_near_miss() {
                 let (_, text, remedy) = self.describe_near_miss(near_miss);
                 let text = format!("{text} {}", self.effect());
-                return Some(QueryDiagnosis::new("no_block", title, text).with_remedy(remedy));
+                return Some(
+                    QueryDiagnosis::new(AnswerCause::NoBlock, title, text).with_remedy(remedy),
+                );
             }
             let remedy = "Add a server block for the zone of this name, or for \".\".";
-            return Some(QueryDiagnosis::new("no_block", title, self.effect()).with_remedy(remedy));
+            return Some(
+                QueryDiagnosis::new(AnswerCause::NoBlock, title, self.effect()).with_remedy(remedy),
+            );
         }
-        if matches!(&*self.rtype, "AXFR" | "IXFR") && self.decider.is_none() {
+        if matches!(self.rtype, Rtype::AXFR | Rtype::IXFR) && self.decider.is_none() {
             let title = format!("{name} is not transferred.");
-            return Some(QueryDiagnosis::new("transfer", title, self.effect()));
+            return Some(QueryDiagnosis::new(
+                AnswerCause::Transfer,
+                title,
+                self.effect(),
+            ));
         }
         if self.awaits_kubernetes {
             let text = format!(
@@ -85,7 +94,7 @@ impl QueryFacts {
             );
             return Some(QueryDiagnosis {
                 remedy: self.kubernetes.as_ref().map(|failure| failure.describe().2),
-                ..QueryDiagnosis::new("kubernetes_away", self.answer_title(), text)
+                ..QueryDiagnosis::new(AnswerCause::KubernetesAway, self.answer_title(), text)
             });
         }
         // Directives that answer by themselves do not use the record table.
@@ -95,7 +104,11 @@ impl QueryFacts {
             return None;
         }
         let text = format!("The answer comes from {}.", decider.phrase());
-        Some(QueryDiagnosis::new("directive", self.answer_title(), text))
+        Some(QueryDiagnosis::new(
+            AnswerCause::Directive,
+            self.answer_title(),
+            text,
+        ))
     }
 
     /// Diagnoses a query for a local name. Returns `None` if the name is not local.
@@ -113,7 +126,7 @@ impl QueryFacts {
                 }
                 let title = format!("{name} is an alias that leads back to itself.");
                 let text = format!("The CNAME chain is {}. {}", chain.join(", "), self.effect());
-                let found = QueryDiagnosis::new("alias_loop", title, text);
+                let found = QueryDiagnosis::new(AnswerCause::AliasLoop, title, text);
                 Some(match self.owners.first() {
                     Some(owner) => {
                         found.with_remedy(format!("Change portolan.target of {}.", owner.short()))
@@ -124,11 +137,11 @@ impl QueryFacts {
             _ if let Some(alias) = self.aliases.first() => {
                 let title = format!("{name} is an alias of {alias}.");
                 let text = format!("{} {}", self.attribution(""), self.effect());
-                Some(QueryDiagnosis::new("alias", title, text))
+                Some(QueryDiagnosis::new(AnswerCause::Alias, title, text))
             }
             LocalRecordPresence::OtherTypes(types) if types.is_empty() => {
                 Some(QueryDiagnosis::new(
-                    "other_type",
+                    AnswerCause::OtherType,
                     self.answer_title(),
                     "The name exists, but currently has no address.",
                 ))
@@ -138,7 +151,11 @@ impl QueryFacts {
                     "The name has only {} records, so the answer is empty.",
                     join_list(types)
                 );
-                Some(QueryDiagnosis::new("other_type", self.answer_title(), text))
+                Some(QueryDiagnosis::new(
+                    AnswerCause::OtherType,
+                    self.answer_title(),
+                    text,
+                ))
             }
             LocalRecordPresence::Records => Some(self.diagnose_local_records()),
         }
@@ -162,17 +179,17 @@ impl QueryFacts {
                 .is_some_and(|owner| owner.line.is_some());
             let what = if is_line { "line" } else { "other record" };
             let remedy = format!("Remove the {what} if the {} should answer.", kind(owner));
-            return QueryDiagnosis::new("covered", title, text).with_remedy(remedy);
+            return QueryDiagnosis::new(AnswerCause::Covered, title, text).with_remedy(remedy);
         }
         let found = match &self.wildcard {
             Some(wildcard) => {
                 let by = format!(", through the wildcard {wildcard}");
-                QueryDiagnosis::new("wildcard", title, self.attribution(&by))
+                QueryDiagnosis::new(AnswerCause::Wildcard, title, self.attribution(&by))
             }
-            None => QueryDiagnosis::new("known", title, self.attribution("")),
+            None => QueryDiagnosis::new(AnswerCause::Known, title, self.attribution("")),
         };
         match &self.hold {
-            Some((reason, host)) => QueryDiagnosis::new("held", found.title, found.text)
+            Some((reason, host)) => QueryDiagnosis::new(AnswerCause::Held, found.title, found.text)
                 .with_remedy(hold::remedy(*reason, host)),
             None if let Some((network, address)) = &self.lan_address => found.with_remedy(format!(
                 "The container has its own address, {address}. To point the name there, add the \
@@ -209,10 +226,10 @@ impl QueryFacts {
             );
             return Some(if *is_member_unreachable {
                 let text = format!("{had}, and {} is unreachable.", owner.host);
-                found("member_away", text)
+                found(AnswerCause::MemberAway, text)
                     .with_remedy(format!("Check that Portolan is running on {}.", owner.host))
             } else {
-                found("removed", format!("{had}."))
+                found(AnswerCause::Removed, format!("{had}."))
             });
         }
         if let Some(failure) = &self.kubernetes {
@@ -224,13 +241,16 @@ impl QueryFacts {
             let text = format!(
                 "Docker has been unreachable for {duration}, so new containers are not seen."
             );
-            return Some(found("docker_away", text));
+            return Some(found(AnswerCause::DockerAway, text));
         }
         if self.cached.is_some() {
             return None;
         }
         let (similar, _) = self.similar.iter().find(|(_, is_typo)| *is_typo)?;
-        Some(found("misspelled", format!("Did you mean {similar}?")))
+        Some(found(
+            AnswerCause::Misspelled,
+            format!("Did you mean {similar}?"),
+        ))
     }
 
     /// Diagnoses a query for a name that no container, file or other local source provides or
@@ -245,18 +265,19 @@ impl QueryFacts {
                 "{} answers queries for all unknown names.",
                 decider.phrase()
             );
-            return QueryDiagnosis::new("whoami", title, text);
+            return QueryDiagnosis::new(AnswerCause::Whoami, title, text);
         }
         if let Some(line) = &self.allow_line {
             let client = &self.client;
             let text = format!("Queries from {client} are not forwarded, so it gets REFUSED.");
             let forward = config_ref("forward", &self.forward).phrase();
             let remedy = format!("Add \"{line}\" to {forward}.");
-            return QueryDiagnosis::new("client_refused", not_local, text).with_remedy(remedy);
+            return QueryDiagnosis::new(AnswerCause::ClientRefused, not_local, text)
+                .with_remedy(remedy);
         }
         if self.is_special {
             let (title, text) = special::reason(name);
-            return QueryDiagnosis::new("special", title, format!("{text} {effect}"));
+            return QueryDiagnosis::new(AnswerCause::Special, title, format!("{text} {effect}"));
         }
         if let Some(cached) = self.cached {
             return self.diagnose_cached(cached.remaining, cached.is_failure);
@@ -268,15 +289,22 @@ impl QueryFacts {
             let text =
                 format!("It is not a local name, and no upstream is configured for it. {effect}");
             let remedy = "Add forward to the server block, or remove fallthrough.";
-            return QueryDiagnosis::new("nowhere", self.answer_title(), text).with_remedy(remedy);
+            return QueryDiagnosis::new(AnswerCause::Nowhere, self.answer_title(), text)
+                .with_remedy(remedy);
         };
         let decides = format!("{} has no fallthrough for this name.", decider.phrase());
         let remedy = self.forwarding_remedy(decider);
         if self.result == ClientQueryOutcome::NoResponse {
             let text = format!("It is not a local name, and {decides}");
-            return QueryDiagnosis::new("dropped", self.answer_title(), text).with_remedy(remedy);
+            return QueryDiagnosis::new(AnswerCause::Dropped, self.answer_title(), text)
+                .with_remedy(remedy);
         }
-        QueryDiagnosis::new("unknown", not_local, format!("{decides} {effect}")).with_remedy(remedy)
+        QueryDiagnosis::new(
+            AnswerCause::Unknown,
+            not_local,
+            format!("{decides} {effect}"),
+        )
+        .with_remedy(remedy)
     }
 
     /// Returns a suggested fix that lists all configuration changes needed to forward a name whose
@@ -313,7 +341,7 @@ impl QueryFacts {
             let text = format!(
                 "No upstream had an answer, or a validator rejected it as bogus. The failure {until}"
             );
-            return QueryDiagnosis::new("failed", self.failure_title(), text);
+            return QueryDiagnosis::new(AnswerCause::Failed, self.failure_title(), text);
         }
         let text = format!("The answer came from an upstream and {until}");
         let remedy = format!(
@@ -321,8 +349,8 @@ impl QueryFacts {
             self.name
         );
         let cause = match &self.result {
-            ClientQueryOutcome::Response { values, .. } if values.is_empty() => "denied",
-            _ => "cached",
+            ClientQueryOutcome::Response { values, .. } if values.is_empty() => AnswerCause::Denied,
+            _ => AnswerCause::Cached,
         };
         QueryDiagnosis::new(cause, self.answer_title(), text).with_remedy(remedy)
     }
@@ -330,14 +358,16 @@ impl QueryFacts {
     /// Diagnoses a query that is forwarded to upstreams.
     fn diagnose_forwarded(&self) -> QueryDiagnosis {
         if let ClientQueryOutcome::Response { code, .. } = &self.result {
-            let text = match (&self.forward_failure, &**code) {
+            let text = match (&self.forward_failure, *code) {
                 (Some(failure), _) => {
                     format!("No upstream answered: {failure}. {}", self.effect())
                 }
-                (None, "NOERROR" | "NXDOMAIN") => "The answer comes from an upstream.".to_owned(),
+                (None, Rcode::NOERROR | Rcode::NXDOMAIN) => {
+                    "The answer comes from an upstream.".to_owned()
+                }
                 (None, code) => format!("An upstream answered {code}."),
             };
-            return QueryDiagnosis::new("forwarded", self.answer_title(), text);
+            return QueryDiagnosis::new(AnswerCause::Forwarded, self.answer_title(), text);
         }
         let failures = self.upstreams.iter().map(|upstream| {
             let failure = upstream.failure.as_ref()?;
@@ -351,7 +381,7 @@ impl QueryFacts {
                 "upstream"
             };
             let remedy = format!("Check that this host can reach the {many}.");
-            return QueryDiagnosis::new("no_upstream", self.failure_title(), text)
+            return QueryDiagnosis::new(AnswerCause::NoUpstream, self.failure_title(), text)
                 .with_remedy(remedy);
         }
         let order: Vec<&str> = self.upstreams.iter().map(|it| &*it.address).collect();
@@ -363,34 +393,34 @@ impl QueryFacts {
                 then.join(", then to ")
             ),
         };
-        QueryDiagnosis::new("forwarded", self.answer_title(), text)
+        QueryDiagnosis::new(AnswerCause::Forwarded, self.answer_title(), text)
     }
 
-    /// Returns the cause identifier, a description and a suggested fix for a source that mentions
-    /// the queried name but does not provide it.
-    fn describe_near_miss(&self, near_miss: &UnservedNameSource) -> (&'static str, String, String) {
+    /// Returns the cause, a description and a suggested fix for a source that mentions the queried
+    /// name but does not provide it.
+    fn describe_near_miss(&self, near_miss: &UnservedNameSource) -> (AnswerCause, String, String) {
         let who = near_miss.owner.short();
         let name = &self.name;
         let container = near_miss.owner.name.as_deref().unwrap_or_default();
         let has = format!("{} has", capitalize(&who));
         match &near_miss.why {
             UnservedNameReason::Stopped if near_miss.owner.kind == "service" => (
-                "stopped",
+                AnswerCause::Stopped,
                 format!("{has} this name, but none of its tasks is running."),
                 format!("Run docker service ps {container} to see why."),
             ),
             UnservedNameReason::Stopped => (
-                "stopped",
+                AnswerCause::Stopped,
                 format!("{has} this name, but is stopped."),
                 format!("Run docker start {container}"),
             ),
             UnservedNameReason::Unhealthy => (
-                "unhealthy",
+                AnswerCause::Unhealthy,
                 format!("{has} this name, but is not healthy."),
                 format!("Run docker inspect {container} to see why."),
             ),
             UnservedNameReason::WrongLabel { label, right } => (
-                "wrong_label",
+                AnswerCause::WrongLabel,
                 format!("{has} this name in {label}, a label that is not read."),
                 match &**label {
                     "com.docker.compose.service" => format!(
@@ -401,17 +431,17 @@ impl QueryFacts {
                 },
             ),
             UnservedNameReason::OnlyPublished { right } => (
-                "only_published",
+                AnswerCause::OnlyPublished,
                 format!("{has} this name in a label that only publishes it to other DNS servers."),
                 format!("To serve the name here too, add the label {right}={name}."),
             ),
             UnservedNameReason::BadName { text } => (
-                "bad_name",
+                AnswerCause::BadName,
                 format!("{has} \"{text}\" in its label, which is not a valid DNS name."),
                 format!("Change the label to {name}."),
             ),
             UnservedNameReason::RuleNotRead { written } => (
-                "rule_not_read",
+                AnswerCause::RuleNotRead,
                 format!("{has} this name in a Traefik rule, but Traefik labels are not read."),
                 format!(
                     "Add traefik to the variable NAMES_OF. If that is not set, you can instead add \
@@ -419,7 +449,7 @@ impl QueryFacts {
                 ),
             ),
             UnservedNameReason::NotSelected { written, labels } => (
-                "not_selected",
+                AnswerCause::NotSelected,
                 format!(
                     "{} has this name, but the \"only\" filter excludes it.",
                     capitalize(&who)
@@ -430,17 +460,17 @@ impl QueryFacts {
                 ),
             ),
             UnservedNameReason::BadLine { error } => (
-                "bad_line",
+                AnswerCause::BadLine,
                 format!("{has} this name, but {error}."),
                 "Fix that line.".to_owned(),
             ),
             UnservedNameReason::NoAddress => (
-                "no_address",
+                AnswerCause::NoAddress,
                 format!("{has} this name, but the address of this host is unknown."),
                 "Set HOSTIP to the address of this host.".to_owned(),
             ),
             UnservedNameReason::LeftOut { cause, why, remedy } => (
-                cause,
+                cause.clone(),
                 format!("{has} this name, but {why}."),
                 (*remedy).to_owned(),
             ),
@@ -448,20 +478,20 @@ impl QueryFacts {
         }
     }
 
-    /// Returns the cause identifier, a description and a suggested fix for a name that the source
-    /// `owner` provides only in another server block.
+    /// Returns the cause, a description and a suggested fix for a name that the source `owner`
+    /// provides only in another server block.
     fn other_block(
         &self,
         owner: &RecordProvenance,
         other: &ConfigDirectiveRef,
-    ) -> (&'static str, String, String) {
+    ) -> (AnswerCause, String, String) {
         let who = capitalize(&owner.short());
         let other = quoted(other).phrase();
         let has = format!("{who} has this name in the server block {other}");
         let Some(query_block) = &self.block else {
             let name = &self.name;
             let remedy = format!("Add the zone of {name} to the server block {other}.");
-            return ("other_block", format!("{has}."), remedy);
+            return (AnswerCause::OtherBlock, format!("{has}."), remedy);
         };
         // Quote the root zone, because a dot alone would be read as the end of the sentence.
         let query_block = match &*query_block.name {
@@ -473,7 +503,7 @@ impl QueryFacts {
             _ => format!("Add the name to the server block {}.", query_block.name),
         };
         let text = format!("{has}, but the query goes to {}.", query_block.phrase());
-        ("other_block", text, remedy)
+        (AnswerCause::OtherBlock, text, remedy)
     }
 
     /// Returns the source that mentions the queried name without providing it, if one qualifies as
@@ -485,15 +515,15 @@ impl QueryFacts {
     }
 
     /// Returns the secondary causes and similar names to list in addition to the main `cause`.
-    fn secondary_causes(&self, cause: &str) -> Vec<SecondaryAnswerCause> {
+    fn secondary_causes(&self, cause: &AnswerCause) -> Vec<SecondaryAnswerCause> {
         let mut near: Vec<SecondaryAnswerCause> = Vec::new();
         for (index, near_miss) in self.near_misses.iter().enumerate() {
             let (what, text, remedy) = self.describe_near_miss(near_miss);
             let is_main = index == 0 && self.main_near_miss().is_some();
-            let matches_cause = what == cause || cause == "no_block";
+            let matches_cause = what == *cause || *cause == AnswerCause::NoBlock;
             if !(is_main && matches_cause) {
                 near.push(SecondaryAnswerCause {
-                    cause: what.to_owned(),
+                    cause: what,
                     text,
                     remedy: Some(remedy),
                 });
@@ -501,21 +531,28 @@ impl QueryFacts {
         }
         if matches!(
             cause,
-            "not_in_zone" | "unknown" | "nowhere" | "dropped" | "special" | "forwarded" | "denied"
+            AnswerCause::NotInZone
+                | AnswerCause::Unknown
+                | AnswerCause::Nowhere
+                | AnswerCause::Dropped
+                | AnswerCause::Special
+                | AnswerCause::Forwarded
+                | AnswerCause::Denied
         ) {
             near.extend(self.unread.iter().map(|text| SecondaryAnswerCause {
-                cause: "not_read".to_owned(),
+                cause: AnswerCause::NotRead,
                 text: text.clone(),
                 remedy: None,
             }));
         }
         near.extend(self.unmatched_wildcard());
         near.truncate(MAX_SECONDARY_CAUSES);
-        if self.known == LocalRecordPresence::Nothing && !matches!(cause, "zone" | "hidden_by_zone")
+        if self.known == LocalRecordPresence::Nothing
+            && !matches!(cause, AnswerCause::Zone | AnswerCause::HiddenByZone)
         {
             // If the main cause is a typo, it already names the first suggestion.
             let main_index = match cause {
-                "misspelled" => self.similar.iter().position(|(_, is_typo)| *is_typo),
+                AnswerCause::Misspelled => self.similar.iter().position(|(_, is_typo)| *is_typo),
                 _ => None,
             };
             let others = self
@@ -524,7 +561,7 @@ impl QueryFacts {
                 .enumerate()
                 .filter(|(index, _)| Some(*index) != main_index)
                 .map(|(_, (name, _))| SecondaryAnswerCause {
-                    cause: "misspelled".to_owned(),
+                    cause: AnswerCause::Misspelled,
                     text: name.clone(),
                     remedy: None,
                 });
@@ -542,7 +579,7 @@ impl QueryFacts {
         let other = &deeper.name;
         let wildcard = deeper.wildcard.as_ref()?;
         Some(SecondaryAnswerCause {
-            cause: "deeper_name".to_owned(),
+            cause: AnswerCause::DeeperName,
             text: format!(
                 "The wildcard {wildcard} does not cover the names below {other}, because {other} \
                  has records of its own (RFC 4592)."
@@ -557,18 +594,28 @@ impl QueryFacts {
     fn answer_title(&self) -> String {
         let name = &self.qname;
         match &self.result {
-            ClientQueryOutcome::Response { code, values }
-                if code == "NOERROR" && values.is_empty() =>
-            {
+            ClientQueryOutcome::Response {
+                code: Rcode::NOERROR,
+                values,
+            } if values.is_empty() => {
                 format!("{name} has no {} record.", self.rtype)
             }
-            ClientQueryOutcome::Response { code, values } if code == "NOERROR" => {
+            ClientQueryOutcome::Response {
+                code: Rcode::NOERROR,
+                values,
+            } => {
                 format!("{name} is {}.", join_abridged(values, MAX_VALUES))
             }
-            ClientQueryOutcome::Response { code, .. } if code == "NXDOMAIN" => {
+            ClientQueryOutcome::Response {
+                code: Rcode::NXDOMAIN,
+                ..
+            } => {
                 format!("{name} does not exist.")
             }
-            ClientQueryOutcome::Response { code, .. } if code == "REFUSED" => {
+            ClientQueryOutcome::Response {
+                code: Rcode::REFUSED,
+                ..
+            } => {
                 format!("The query for {name} is refused.")
             }
             ClientQueryOutcome::Response { .. } => self.failure_title(),
@@ -586,12 +633,14 @@ impl QueryFacts {
         match &self.result {
             ClientQueryOutcome::NoResponse => "Clients get no answer.".to_owned(),
             ClientQueryOutcome::Upstreams => "The query is forwarded upstream.".to_owned(),
-            ClientQueryOutcome::Response { code, values }
-                if code == "NOERROR" && values.is_empty() =>
-            {
-                "Clients get an empty answer.".to_owned()
-            }
-            ClientQueryOutcome::Response { code, values } if code == "NOERROR" => {
+            ClientQueryOutcome::Response {
+                code: Rcode::NOERROR,
+                values,
+            } if values.is_empty() => "Clients get an empty answer.".to_owned(),
+            ClientQueryOutcome::Response {
+                code: Rcode::NOERROR,
+                values,
+            } => {
                 format!("Clients get {}.", join_abridged(values, MAX_VALUES))
             }
             ClientQueryOutcome::Response { code, .. } => format!("Clients get {code}."),
@@ -599,8 +648,8 @@ impl QueryFacts {
     }
 
     /// Returns the response code, if there is a response.
-    fn code(&self) -> Option<&str> {
-        match &self.result {
+    fn code(&self) -> Option<Rcode> {
+        match self.result {
             ClientQueryOutcome::Response { code, .. } => Some(code),
             ClientQueryOutcome::NoResponse | ClientQueryOutcome::Upstreams => None,
         }

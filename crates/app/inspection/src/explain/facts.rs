@@ -11,22 +11,23 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use portolan_docker::Linger;
+use portolan_proto::{Rcode, Rtype};
 use portolan_table::HoldReason;
 
-use crate::items::RecordProvenance;
+use crate::items::{AnswerCause, RecordProvenance};
 use crate::sources::kubernetes::KubernetesFailure;
 use crate::sources::zones::ZoneState;
 
 /// Everything known about a query and about the sources that could have affected its answer. Names
 /// have no trailing dot.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct QueryFacts {
     /// The name that is looked up, after `rewrite`. Causes and remedies refer to it.
     pub(crate) name: String,
     /// The name in the client's query.
     pub(crate) qname: String,
     /// The queried type.
-    pub(crate) rtype: String,
+    pub(crate) rtype: Rtype,
     /// The client's address.
     pub(crate) client: String,
     /// The server block that handles the query, named by its zone; `None` if no block matches.
@@ -194,7 +195,7 @@ pub(crate) enum ClientQueryOutcome {
     /// The server sends a response with this code and these record values.
     Response {
         /// The response code.
-        code: String,
+        code: Rcode,
         /// The values of the records of the queried type.
         values: Vec<String>,
     },
@@ -276,8 +277,8 @@ pub(crate) enum UnservedNameReason {
     /// The source is skipped for a reason that no other variant covers, as with an ignored
     /// Kubernetes object.
     LeftOut {
-        /// The identifier of the cause.
-        cause: &'static str,
+        /// The cause that the explanation names.
+        cause: AnswerCause,
         /// A sentence fragment that says why the source is skipped.
         why: String,
         /// The suggested fix.
@@ -312,6 +313,50 @@ pub(crate) struct UpstreamFacts {
     pub(crate) address: String,
     /// A phrase such as "times out" if the upstream is failing.
     pub(crate) failure: Option<String>,
+}
+
+impl Default for QueryFacts {
+    fn default() -> Self {
+        Self {
+            name: String::new(),
+            qname: String::new(),
+            rtype: Rtype::A,
+            client: String::new(),
+            block: None,
+            decider: None,
+            further_deciders: Vec::new(),
+            lacks_forward: false,
+            result: ClientQueryOutcome::default(),
+            known: LocalRecordPresence::default(),
+            aliases: Vec::new(),
+            owners: Vec::new(),
+            shadowed: None,
+            zone: None,
+            hidden_by_zone: None,
+            wildcard: None,
+            linger: None,
+            held: Vec::new(),
+            hold: None,
+            lan_address: None,
+            near_misses: Vec::new(),
+            unread: Vec::new(),
+            former_owner: None,
+            docker_unreachable_for: None,
+            kubernetes: None,
+            awaits_kubernetes: false,
+            similar: Vec::new(),
+            allow_line: None,
+            has_siblings: false,
+            is_special: false,
+            cached: None,
+            upstreams: Vec::new(),
+            forward: None,
+            forward_failure: None,
+            hidden_types: None,
+            bypassed: None,
+            deeper_name: None,
+        }
+    }
 }
 
 impl UnservedNameReason {

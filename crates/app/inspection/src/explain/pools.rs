@@ -1,11 +1,12 @@
 //! Explains the effect of health checks and of the public address on an answer.
 
 use portolan_docker::FailingContainerCheck;
+use portolan_proto::Rtype;
 use portolan_server::QueryTrace;
 use portolan_table::{HiddenRecordReason, RecordSource};
 
 use super::facts::collect::CollectedQueryFacts;
-use crate::items::QueryExplanation;
+use crate::items::{AnswerCause, QueryExplanation};
 use crate::status::pools::item::{AddressPoolItem, MAX_NAMED};
 use crate::status::pools::{failing_checks, pool_item};
 use crate::text::join_abridged;
@@ -18,10 +19,14 @@ pub(crate) fn explain(
     trace: &QueryTrace,
 ) -> QueryExplanation {
     let is_plain = matches!(
-        &*explanation.cause,
-        "known" | "wildcard" | "other_type" | "zone" | "not_in_zone"
+        explanation.cause,
+        AnswerCause::Known
+            | AnswerCause::Wildcard
+            | AnswerCause::OtherType
+            | AnswerCause::Zone
+            | AnswerCause::NotInZone
     );
-    if !is_plain || !matches!(&*explanation.question.rtype, "A" | "AAAA") {
+    if !is_plain || !matches!(collected.facts.rtype, Rtype::A | Rtype::AAAA) {
         return explanation;
     }
     let rows = || {
@@ -90,22 +95,22 @@ impl QueryExplanation {
         let (cause, text) = match pool.all_down {
             false if pool.targets.is_empty() => return self.without_public_address(),
             true => (
-                "all_down",
+                AnswerCause::AllDown,
                 format!(
                     "No target of the pool {name} is up, so its all_down setting applies. {unavailable}"
                 ),
             ),
             false if is_backup => (
-                "pool",
+                AnswerCause::Pool,
                 format!("The pool {name} answers with a backup. {unavailable}"),
             ),
             false => (
-                "pool",
+                AnswerCause::Pool,
                 format!("The answer comes from the pool {name}. {unavailable}"),
             ),
         };
         Self {
-            cause: cause.to_owned(),
+            cause,
             text: text.trim_end().to_owned(),
             remedy: pool
                 .is_degraded()
@@ -119,7 +124,7 @@ impl QueryExplanation {
     /// unknown.
     fn without_public_address(self) -> Self {
         Self {
-            cause: "no_public_address".to_owned(),
+            cause: AnswerCause::NoPublicAddress,
             text: "The name points to this host's public address, which is unknown.".to_owned(),
             remedy: Some("Run portolan wan to see why.".to_owned()),
             near: Vec::new(),
@@ -142,7 +147,7 @@ impl QueryExplanation {
             "Fix the service, or its label portolan.check."
         };
         Self {
-            cause: "check_fails".to_owned(),
+            cause: AnswerCause::CheckFails,
             text: format!(
                 "{} The check fails for {}.{served}",
                 self.text,

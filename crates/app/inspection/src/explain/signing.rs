@@ -1,11 +1,11 @@
 //! The signing state of zones, and explanations for those that this server signs.
 
 use portolan_authority::active_zones::ActiveZone;
-use portolan_proto::Rtype;
+use portolan_proto::{Rcode, Rtype};
 use portolan_zone::dnssec::SignError;
 
 use super::facts::{ClientQueryOutcome, QueryFacts, SigningError, ZoneFacts, ZoneSigningFacts};
-use crate::items::SecondaryAnswerCause;
+use crate::items::{AnswerCause, SecondaryAnswerCause};
 use crate::sources::zones::ZoneState;
 use crate::text::join_list;
 
@@ -62,15 +62,20 @@ impl QueryFacts {
         let zone = self.zone.as_ref()?;
         if let Some((text, remedy)) = zone.describe_signing_error() {
             return Some(SecondaryAnswerCause {
-                cause: "cannot_sign".to_owned(),
+                cause: AnswerCause::CannotSign,
                 text,
                 remedy: Some(remedy),
             });
         }
-        let is_denied =
-            matches!(&self.result, ClientQueryOutcome::Response { code, .. } if code == "NXDOMAIN");
+        let is_denied = matches!(
+            self.result,
+            ClientQueryOutcome::Response {
+                code: Rcode::NXDOMAIN,
+                ..
+            }
+        );
         (is_denied && zone.signing.as_ref()?.is_compact).then(|| SecondaryAnswerCause {
-            cause: "compact_denial".to_owned(),
+            cause: AnswerCause::CompactDenial,
             text: "The zone uses compact denial: most resolvers get NOERROR without records."
                 .to_owned(),
             remedy: None,

@@ -10,14 +10,14 @@ use portolan_table::{RecordSource, TableLayerId};
 use super::facts::collect::CollectedQueryFacts;
 use super::facts::rows::RecordWithProvenance;
 use crate::active::block::ActiveServerBlock;
-use crate::items::{ExplanationStep, RecordItem};
+use crate::items::{ExplanationStep, ExplanationStepResult, RecordItem};
 use crate::records::hidden::EARLIER_STAGE;
 use crate::records::{record_item, type_and_value};
 use crate::status::upstreams::describe_state;
 use crate::text::grouped;
 
-/// The result code of an explanation step and its description.
-type QueryStepSummary = (&'static str, String);
+/// The result of an explanation step and its description.
+type QueryStepSummary = (ExplanationStepResult, String);
 
 /// The kind of a directive, which determines the part of the query trace that describes its effect
 /// on the query.
@@ -48,7 +48,7 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
     {
         steps.push(ExplanationStep {
             step: "block".to_owned(),
-            result: "passes".to_owned(),
+            result: ExplanationStepResult::Passes,
             text: asked.name.clone(),
             written: asked.written.clone(),
             rows: Vec::new(),
@@ -66,12 +66,17 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
             QueryStepKind::Layers if !is_repeated => {
                 let (result, text) = local_summary(collected, trace, block, name, is_answered);
                 match &collected.facts.zone {
-                    Some(zone) if zone.directive.name == *name => ("answers", text),
+                    Some(zone) if zone.directive.name == *name => {
+                        (ExplanationStepResult::Answers, text)
+                    }
                     _ => (result, text),
                 }
             }
             QueryStepKind::Zones => zone(collected, trace, written, is_answered),
-            QueryStepKind::Signing => ("passes", collected.facts.signing_step()),
+            QueryStepKind::Signing => (
+                ExplanationStepResult::Passes,
+                collected.facts.signing_step(),
+            ),
             // The plugin fills this in if the query gets that far.
             QueryStepKind::ForwardFilter if !is_repeated => not_reached(),
             QueryStepKind::Cache => cache_summary(trace, is_over),
@@ -80,10 +85,10 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
                 forward_summary(trace, stanza - 1, is_over)
             }
             QueryStepKind::Dns64
-                if collected.facts.rtype == "AAAA" && trace.effective_type == Rtype::A =>
+                if collected.facts.rtype == Rtype::AAAA && trace.effective_type == Rtype::A =>
             {
                 (
-                    "passes",
+                    ExplanationStepResult::Passes,
                     "looks up A records and translates them to AAAA".to_owned(),
                 )
             }
@@ -97,22 +102,29 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
             }
             _ => match summary_from_notes(trace, name, kind) {
                 Some(summary) => summary,
-                None if *name == trace.plugin => ("answers", String::new()),
+                None if *name == trace.plugin => (ExplanationStepResult::Answers, String::new()),
                 None if kind == QueryStepKind::Last => not_reached(),
                 None => continue,
             },
         };
-        is_over |= matches!(summary.0, "answers" | "decides");
-        is_answered |=
-            summary.0 == "answers" || summary.0 == "decides" && kind != QueryStepKind::Layers;
+        let (result, text) = summary;
+        is_over |= matches!(
+            result,
+            ExplanationStepResult::Answers | ExplanationStepResult::Decides
+        );
+        is_answered |= match result {
+            ExplanationStepResult::Answers => true,
+            ExplanationStepResult::Decides => kind != QueryStepKind::Layers,
+            _ => false,
+        };
         let location = match kind {
             QueryStepKind::Forward => block.forward_location(stanza - 1, &trace.effective_name),
             _ => pool_location(collected, block, name),
         };
         steps.push(ExplanationStep {
             step: (*name).to_owned(),
-            result: summary.0.to_owned(),
-            text: summary.1,
+            result,
+            text,
             written: location.or_else(|| Some(written.clone())),
             rows: rows(collected, trace, block, name),
         });
@@ -157,7 +169,7 @@ fn pool_location(
 }
 
 fn not_reached() -> QueryStepSummary {
-    ("not_reached", "not reached".to_owned())
+    (ExplanationStepResult::NotReached, "not reached".to_owned())
 }
 
 /// Summarizes the notes that the directive `name` left in the query trace while filtering or
@@ -173,14 +185,32 @@ fn summary_from_notes(
         .filter(|note| note.plugin == name)
         .min_by_key(|note| note.outcome == TraceStepOutcome::Passes)?;
     if kind == QueryStepKind::Last {
-        return Some(("answers", "answers every query that reaches it".to_owned()));
+        return Some((
+            ExplanationStepResult::Answers,
+            "answers every query that reaches it".to_owned(),
+        ));
     }
     Some(match &note.outcome {
-        TraceStepOutcome::Passes => ("passes", "passes the query on".to_owned()),
-        TraceStepOutcome::Decides => ("answers", "answers the query".to_owned()),
-        TraceStepOutcome::Denies => ("passes", "the name does not exist in its zones".to_owned()),
-        TraceStepOutcome::Rewrites(name) => ("passes", format!("rewrites the name to {name}")),
-        TraceStepOutcome::Chases(name) => ("answers", format!("answers with a CNAME to {name}")),
+        TraceStepOutcome::Passes => (
+            ExplanationStepResult::Passes,
+            "passes the query on".to_owned(),
+        ),
+        TraceStepOutcome::Decides => (
+            ExplanationStepResult::Answers,
+            "answers the query".to_owned(),
+        ),
+        TraceStepOutcome::Denies => (
+            ExplanationStepResult::Passes,
+            "the name does not exist in its zones".to_owned(),
+        ),
+        TraceStepOutcome::Rewrites(name) => (
+            ExplanationStepResult::Passes,
+            format!("rewrites the name to {name}"),
+        ),
+        TraceStepOutcome::Chases(name) => (
+            ExplanationStepResult::Answers,
+            format!("answers with a CNAME to {name}"),
+        ),
     })
 }
 
@@ -194,14 +224,20 @@ fn zone(
     let zone = collected.facts.zone.as_ref();
     match zone.filter(|zone| zone.directive.written.as_deref() == Some(written)) {
         Some(zone) => match zone.state.unavailable_reason() {
-            Some(error) => ("decides", format!("zone {} {error}", zone.apex)),
+            Some(error) => (
+                ExplanationStepResult::Decides,
+                format!("zone {} {error}", zone.apex),
+            ),
             None => (
-                "answers",
+                ExplanationStepResult::Answers,
                 format!("zone {}, {} records", zone.apex, grouped(zone.records)),
             ),
         },
         None if is_over || !trace.steps.iter().any(|note| has_zones(note.plugin)) => not_reached(),
-        None => ("passes", "no match in its zones".to_owned()),
+        None => (
+            ExplanationStepResult::Passes,
+            "no match in its zones".to_owned(),
+        ),
     }
 }
 
@@ -230,7 +266,10 @@ fn local_summary(
         .filter(|layer_trace| mine.contains(&layer_trace.layer))
         .collect();
     if layer_traces.iter().all(|layer_trace| !layer_trace.serves) {
-        return ("skipped", "does not handle this name".to_owned());
+        return (
+            ExplanationStepResult::Skipped,
+            "does not handle this name".to_owned(),
+        );
     }
     let names: usize = collected
         .stats
@@ -254,19 +293,32 @@ fn local_summary(
         |entry: &RecordWithProvenance| mine.contains(&entry.row.layer) && entry.reason.is_some();
     match (has, decides && trace.plugin == name) {
         _ if is_in_zone && collected.rows.iter().any(is_served) => (
-            "passes",
+            ExplanationStepResult::Passes,
             format!("adds to the zone: {}", describe_answer(collected, &mine)),
         ),
-        _ if is_in_zone && collected.rows.iter().any(is_hidden) => {
-            ("not_reached", "has this name, but is shadowed".to_owned())
-        }
-        _ if is_in_zone => ("passes", format!("{count}, none used in this answer")),
-        _ if is_over && has => ("not_reached", "has this name, but is shadowed".to_owned()),
+        _ if is_in_zone && collected.rows.iter().any(is_hidden) => (
+            ExplanationStepResult::NotReached,
+            "has this name, but is shadowed".to_owned(),
+        ),
+        _ if is_in_zone => (
+            ExplanationStepResult::Passes,
+            format!("{count}, none used in this answer"),
+        ),
+        _ if is_over && has => (
+            ExplanationStepResult::NotReached,
+            "has this name, but is shadowed".to_owned(),
+        ),
         _ if is_over => not_reached(),
-        (_, true) if trace.local.end.is_some() => ("answers", describe_answer(collected, &mine)),
-        (_, true) => ("decides", format!("{count}, no match and no fallthrough")),
-        (_, false) if names == 0 => ("passes", count),
-        (_, false) => ("passes", format!("{count}, no match")),
+        (_, true) if trace.local.end.is_some() => (
+            ExplanationStepResult::Answers,
+            describe_answer(collected, &mine),
+        ),
+        (_, true) => (
+            ExplanationStepResult::Decides,
+            format!("{count}, no match and no fallthrough"),
+        ),
+        (_, false) if names == 0 => (ExplanationStepResult::Passes, count),
+        (_, false) => (ExplanationStepResult::Passes, format!("{count}, no match")),
     }
 }
 
@@ -299,11 +351,17 @@ fn cache_summary(trace: &QueryTrace, is_over: bool) -> QueryStepSummary {
     match &trace.cached {
         _ if is_over => not_reached(),
         Some(hit) => match hit.remaining {
-            Some(seconds) => ("answers", format!("cached for another {seconds} s")),
-            None => ("answers", "expired, served stale".to_owned()),
+            Some(seconds) => (
+                ExplanationStepResult::Answers,
+                format!("cached for another {seconds} s"),
+            ),
+            None => (
+                ExplanationStepResult::Answers,
+                "expired, served stale".to_owned(),
+            ),
         },
         None if trace.is_special || trace.is_client_refused => not_reached(),
-        None => ("passes", "not cached".to_owned()),
+        None => (ExplanationStepResult::Passes, "not cached".to_owned()),
     }
 }
 
@@ -321,7 +379,7 @@ fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> QuerySte
         Some(preview) if is_over && matches!(trace.result, QueryTraceResult::Upstreams) => {
             let upstreams = upstreams(&preview.upstreams);
             (
-                "not_reached",
+                ExplanationStepResult::NotReached,
                 format!("if the query is passed on: {upstreams}"),
             )
         }
@@ -329,18 +387,26 @@ fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> QuerySte
         Some(preview) if is_passed_on => {
             let upstreams = upstreams(&preview.upstreams);
             (
-                "passes",
+                ExplanationStepResult::Passes,
                 format!("passes the query on after asking {upstreams}"),
             )
         }
-        Some(preview) => ("answers", upstreams(&preview.upstreams)),
-        None if is_own && trace.is_special => {
-            ("decides", "special-use names are not forwarded".to_owned())
-        }
-        None if is_own && trace.is_client_refused => {
-            ("decides", "client is not in allow_from".to_owned())
-        }
-        None => ("skipped", "does not handle this name".to_owned()),
+        Some(preview) => (
+            ExplanationStepResult::Answers,
+            upstreams(&preview.upstreams),
+        ),
+        None if is_own && trace.is_special => (
+            ExplanationStepResult::Decides,
+            "special-use names are not forwarded".to_owned(),
+        ),
+        None if is_own && trace.is_client_refused => (
+            ExplanationStepResult::Decides,
+            "client is not in allow_from".to_owned(),
+        ),
+        None => (
+            ExplanationStepResult::Skipped,
+            "does not handle this name".to_owned(),
+        ),
     }
 }
 

@@ -1,6 +1,8 @@
 //! The explanation for queries that `tsig` requires to be signed.
 
-use crate::items::{ExplanationStep, QueryExplanation};
+use portolan_proto::Rcode;
+
+use crate::items::{AnswerCause, ExplanationStep, ExplanationStepResult, QueryExplanation};
 
 impl QueryExplanation {
     /// Adapts the explanation to a query that the `tsig` directive at `written` refuses as
@@ -9,22 +11,22 @@ impl QueryExplanation {
         let name = self.question.name.trim_end_matches('.');
         let tsig = ExplanationStep {
             step: "tsig".to_owned(),
-            result: "decides".to_owned(),
+            result: ExplanationStepResult::Decides,
             text: "accepts only signed queries".to_owned(),
             written: Some(written.to_owned()),
             rows: Vec::new(),
         };
         let others = self.steps.into_iter().map(|step| ExplanationStep {
-            result: "not_reached".to_owned(),
+            result: ExplanationStepResult::NotReached,
             text: "not reached".to_owned(),
             rows: Vec::new(),
             ..step
         });
         Self {
-            rcode: Some("REFUSED".to_owned()),
+            rcode: Some(Rcode::REFUSED.to_string()),
             records: Vec::new(),
             pending: false,
-            cause: "directive".to_owned(),
+            cause: AnswerCause::Directive,
             title: format!("The query for {name} is refused."),
             text: format!("tsig ({written}) accepts only signed queries."),
             remedy: Some("Sign the query with a TSIG key, for example with dig -k.".to_owned()),

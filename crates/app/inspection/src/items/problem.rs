@@ -6,6 +6,7 @@ use portolan_problems::Severity;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::AnswerCause;
 use crate::MAX_NAMED_MEMBERS;
 use crate::text::join_abridged;
 
@@ -68,6 +69,11 @@ impl ServerProblemItem {
             );
         }
         problem
+    }
+
+    /// Returns whether the problem's code is the word for a cause, so that both say the same.
+    pub(crate) fn has_code_of(&self, cause: &AnswerCause) -> bool {
+        self.code == cause.to_string()
     }
 
     /// Returns a key that sorts the worst problems first.

@@ -6,7 +6,7 @@ use portolan_kubernetes::{KubernetesHandle, KubernetesSourceError};
 use portolan_table::{NameCounts, RecordSourceGroup};
 
 use crate::active::ActiveConfigSnapshot;
-use crate::items::RecordSourceItem;
+use crate::items::{AnswerCause, RecordSourceItem};
 use crate::text::capitalize;
 
 /// Returns the errors that prevent watching the Kubernetes clusters, without duplicates.
@@ -95,7 +95,7 @@ pub(crate) struct KubernetesFailure {
 
 impl KubernetesFailure {
     /// Returns the cause, a sentence that describes it, and a remedy.
-    pub(crate) fn describe(&self) -> (&'static str, String, String) {
+    pub(crate) fn describe(&self) -> (AnswerCause, String, String) {
         let Self {
             cluster,
             forbidden,
@@ -103,12 +103,12 @@ impl KubernetesFailure {
         } = self;
         match forbidden {
             Some(kind) => (
-                "kubernetes_forbidden",
+                AnswerCause::KubernetesForbidden,
                 format!("Kubernetes ({cluster}) forbids listing {kind}."),
                 format!("Add to the ClusterRole: {detail}"),
             ),
             None => (
-                "kubernetes_away",
+                AnswerCause::KubernetesAway,
                 format!("Kubernetes ({cluster}) is unreachable."),
                 format!("{:.280}.", capitalize(detail)),
             ),

@@ -7,8 +7,8 @@ use portolan_server::QueryTrace;
 use serde::{Deserialize, Serialize};
 
 use crate::explain::facts::collect::CollectedQueryFacts;
-use crate::items::ExplanationStep;
 use crate::items::problem::ServerProblemItem;
+use crate::items::{AnswerCause, ExplanationStep, ExplanationStepResult};
 use crate::text::format_timestamp;
 
 /// A problem with the sentences that only authorized users see.
@@ -55,14 +55,19 @@ pub(crate) fn affecting(
     qname: &Name,
     trace: &QueryTrace,
     steps: &[ExplanationStep],
-    cause: &str,
+    cause: &AnswerCause,
     redact: fn(&str) -> String,
 ) -> Vec<ServerProblemItem> {
     let mut names = vec![qname, &trace.effective_name];
     names.extend(&trace.local.aliases);
     let mut reached: Vec<&str> = steps
         .iter()
-        .filter(|step| !matches!(&*step.result, "skipped" | "not_reached"))
+        .filter(|step| {
+            !matches!(
+                step.result,
+                ExplanationStepResult::Skipped | ExplanationStepResult::NotReached
+            )
+        })
         .map(|step| &*step.step)
         .collect();
     reached.retain(|step| !(trace.is_special && *step == "forward"));
@@ -93,7 +98,7 @@ pub(crate) fn affecting(
 }
 
 /// Returns whether nothing suggests that a local source should have a name.
-fn is_public(name: &Name, cause: &str, collected: &CollectedQueryFacts) -> bool {
+fn is_public(name: &Name, cause: &AnswerCause, collected: &CollectedQueryFacts) -> bool {
     let is_domain = name.label_count() == 2;
     if !is_in_public_domain(name.labels()) {
         return false;
@@ -102,9 +107,11 @@ fn is_public(name: &Name, cause: &str, collected: &CollectedQueryFacts) -> bool 
         return false;
     }
     match cause {
-        "failed" | "no_upstream" => true,
+        AnswerCause::Failed | AnswerCause::NoUpstream => true,
         // A source that has never loaded gives no siblings, and may have `nas.example.org`.
-        "forwarded" | "cached" => is_domain || name.labels().next() == Some(b"www"),
+        AnswerCause::Forwarded | AnswerCause::Cached => {
+            is_domain || name.labels().next() == Some(b"www")
+        }
         _ => false,
     }
 }

@@ -7,11 +7,13 @@ use portolan_household::{Audience, Schedule};
 use portolan_inspection::active::block::format_location;
 use portolan_inspection::clients::selection::durable_client;
 use portolan_inspection::explain::facts::LocalRecordPresence;
+use portolan_inspection::items::{AnswerCause, ExplanationStepResult};
 use portolan_inspection::text::age::age;
 use portolan_inspection::text::{capitalize, display_name};
 use portolan_inspection::{
     BlockingDetails, ExplainContext, QueryExplanation, SecondaryAnswerCause,
 };
+use portolan_proto::Rcode;
 use portolan_runtime::clock::now;
 use portolan_server::BlockedResponse;
 
@@ -22,7 +24,7 @@ use crate::problems::CLOCK_IN_DOUBT;
 
 /// The verdict of the `blocklist` directives on a query, described for the user.
 struct BlockingFinding {
-    cause: &'static str,
+    cause: AnswerCause,
     title: String,
     text: String,
     remedy: Option<String>,
@@ -110,7 +112,7 @@ pub(super) async fn explain(
             } else {
                 "no rule blocks this name for this client"
             };
-            set_step(explanation, "passes", text);
+            set_step(explanation, ExplanationStepResult::Passes, text);
         }
     }
     if is_blocked && service.is_restricted_by_doubt() {
@@ -151,55 +153,67 @@ fn is_block(found: &BlockExplanation) -> bool {
 
 impl BlockingFinding {
     fn apply(self, explanation: &mut QueryExplanation, is_blocked: bool) {
-        let decides = is_blocked || self.cause == "safe_search";
-        let result = if decides { "decides" } else { "passes" };
+        let decides = is_blocked || self.cause == AnswerCause::SafeSearch;
+        let result = if decides {
+            ExplanationStepResult::Decides
+        } else {
+            ExplanationStepResult::Passes
+        };
         set_step(explanation, result, &self.step);
         explanation.blocking = Some(self.details);
-        let is_ordinary = matches!(&*explanation.cause, "forwarded" | "cached" | "denied")
-            && matches!(
-                explanation.rcode.as_deref(),
-                None | Some("NOERROR" | "NXDOMAIN")
-            );
         if decides {
             explanation.text = self.text;
-        } else if is_ordinary {
+        } else if is_ordinary_answer(explanation) {
             explanation.text = format!("{} {} {}", self.text, explanation.title, explanation.text);
         } else {
             // The user is looking for the cause of a failure, which lies elsewhere.
             explanation.near.push(SecondaryAnswerCause {
-                cause: self.cause.to_owned(),
+                cause: self.cause,
                 text: self.text,
                 remedy: self.remedy,
             });
             return;
         }
-        if matches!(self.cause, "blocked" | "offline") {
+        if matches!(self.cause, AnswerCause::Blocked | AnswerCause::Offline) {
             let later = explanation
                 .steps
                 .iter_mut()
                 .skip_while(|step| step.step != BlockedResponse::PLUGIN)
                 .skip(1);
             for step in later {
-                step.result = "not_reached".to_owned();
+                step.result = ExplanationStepResult::NotReached;
                 step.text = "not reached".to_owned();
             }
         }
         if let Some(details) = &mut explanation.blocking {
             details.page_remedy.get_or_insert_default();
         }
-        explanation.cause = self.cause.to_owned();
+        explanation.cause = self.cause;
         explanation.title = self.title;
         explanation.remedy = self.remedy;
     }
 }
 
-fn set_step(explanation: &mut QueryExplanation, result: &str, text: &str) {
+/// Returns whether a query was forwarded or answered from the cache, and did not fail.
+fn is_ordinary_answer(explanation: &QueryExplanation) -> bool {
+    if !matches!(
+        explanation.cause,
+        AnswerCause::Forwarded | AnswerCause::Cached | AnswerCause::Denied
+    ) {
+        return false;
+    }
+    explanation.rcode.is_none()
+        || explanation.has_rcode(Rcode::NOERROR)
+        || explanation.has_rcode(Rcode::NXDOMAIN)
+}
+
+fn set_step(explanation: &mut QueryExplanation, result: ExplanationStepResult, text: &str) {
     let own = explanation
         .steps
         .iter_mut()
         .find(|step| step.step == BlockedResponse::PLUGIN);
     if let Some(step) = own {
-        step.result = result.to_owned();
+        step.result = result;
         step.text = text.to_owned();
     }
 }
@@ -208,18 +222,23 @@ impl BlockingSubject {
     fn describe(&self, found: &BlockExplanation) -> BlockingFinding {
         let name = &self.name;
         match found {
-            BlockExplanation::Blocked(rule) => self.blocked("blocked", "", rule, None),
+            BlockExplanation::Blocked(rule) => self.blocked(AnswerCause::Blocked, "", rule, None),
             BlockExplanation::BlockedAlias { target, rule } => {
                 let target = display_name(target);
                 let intro = format!("{name} is an alias of {target}. ");
-                self.blocked("blocked_alias", &intro, rule, Some(target))
+                self.blocked(AnswerCause::BlockedAlias, &intro, rule, Some(target))
             }
             BlockExplanation::BlockedAddress { address, rule } => {
                 let intro = format!("The answer contains the address {address}. ");
-                self.blocked("blocked_address", &intro, rule, Some(address.to_string()))
+                self.blocked(
+                    AnswerCause::BlockedAddress,
+                    &intro,
+                    rule,
+                    Some(address.to_string()),
+                )
             }
             BlockExplanation::Allowed { rule, overridden } => BlockingFinding {
-                cause: "allowed",
+                cause: AnswerCause::Allowed,
                 title: format!("{name} is allowed."),
                 text: self.sentence(rule, "allows it") + &self.otherwise(overridden.as_ref()),
                 remedy: None,
@@ -234,7 +253,7 @@ impl BlockingSubject {
                 let group = self.clients(&Audience::Group(*group));
                 let target = display_name(target);
                 BlockingFinding {
-                    cause: "safe_search",
+                    cause: AnswerCause::SafeSearch,
                     title: format!("{name} is an alias of {target}."),
                     text: format!("Safe search is on for {group}."),
                     remedy: None,
@@ -243,7 +262,7 @@ impl BlockingSubject {
                 }
             }
             BlockExplanation::Unfiltered { group } => BlockingFinding {
-                cause: "allowed",
+                cause: AnswerCause::Allowed,
                 title: format!("{name} is not filtered."),
                 text: format!(
                     "Filtering is off for {}.",
@@ -270,7 +289,7 @@ impl BlockingSubject {
                     },
                 );
                 BlockingFinding {
-                    cause: "paused",
+                    cause: AnswerCause::Paused,
                     title: format!("{name} is not blocked during the pause."),
                     text: format!(
                         "Blocking is paused for {clients} for another {left}.{}",
@@ -296,7 +315,7 @@ impl BlockingSubject {
             _ => format!("portolan client online {audience}"),
         };
         BlockingFinding {
-            cause: "offline",
+            cause: AnswerCause::Offline,
             title: format!("{name} is blocked."),
             text: match audience.pattern() {
                 Some(client) if self.is_authorized => {
@@ -316,7 +335,7 @@ impl BlockingSubject {
     /// match the name itself.
     fn blocked(
         &self,
-        cause: &'static str,
+        cause: AnswerCause,
         intro: &str,
         rule: &MatchedRule,
         target: Option<String>,
@@ -357,7 +376,7 @@ impl BlockingSubject {
             name: list.to_owned(),
             line: None,
         };
-        self.blocked("blocked", "", &rule, None)
+        self.blocked(AnswerCause::Blocked, "", &rule, None)
     }
 
     fn remedy(&self, rule: &MatchedRule) -> String {

@@ -3,11 +3,12 @@
 use portolan_console::editor::{describe_change, domain_name};
 use portolan_inspection::active::block::format_location;
 use portolan_inspection::explain::facts::BlockingZoneName;
+use portolan_inspection::items::{AnswerCause, ExplanationStepResult};
 use portolan_inspection::records::hidden::EARLIER_STAGE;
 use portolan_inspection::text::shell::shell_word;
 use portolan_inspection::text::{count, display_name};
 use portolan_inspection::{ExplainContext, QueryExplanation, RecordItem, SecondaryAnswerCause};
-use portolan_proto::{Name, Rtype};
+use portolan_proto::{Name, Rcode, Rtype};
 use portolan_zone::{Zone, type_name, value_text};
 
 use super::zones::{ListedDynamicZone, dynamic_zone};
@@ -61,12 +62,12 @@ pub(crate) fn explain(
     }
     query.fill_step(explanation, rows);
     if let Some(deeper) = &collected.facts.deeper_name
-        && explanation.cause == "deeper_name"
+        && explanation.cause == AnswerCause::DeeperName
     {
         query.explain_deeper_name(explanation, deeper);
     }
     query.explain_history(explanation);
-    if explanation.rcode.as_deref() == Some("SERVFAIL") && !query.zone.handle.status().is_loaded {
+    if explanation.has_rcode(Rcode::SERVFAIL) && !query.zone.handle.status().is_loaded {
         let apex = display_name(served.apex());
         explanation.text = format!("The dynamic records of {apex} have not been loaded yet.");
         explanation.remedy = Some("Run portolan status to see the state of the store.".to_owned());
@@ -87,12 +88,13 @@ impl DynamicQuery<'_> {
         for set in sets.iter().filter(|set| self.is_asked(set.rtype())) {
             let reason = self.zone.hidden_reason(owner, set.rtype());
             rows.extend(self.zone.rows(owner, set, reason, host));
-            let is_from_zone = matches!(&*explanation.cause, "zone" | "wildcard");
+            let is_from_zone =
+                matches!(explanation.cause, AnswerCause::Zone | AnswerCause::Wildcard);
             if reason == Some(EARLIER_STAGE) {
                 let action = format!("set a dynamic {} record", type_name(set.rtype()));
                 let change = self.describe(set, &action);
                 explanation.near.push(SecondaryAnswerCause {
-                    cause: "dynamic".to_owned(),
+                    cause: AnswerCause::Dynamic,
                     text: format!("{change}. It is hidden while another source has the name."),
                     remedy: None,
                 });
@@ -102,10 +104,12 @@ impl DynamicQuery<'_> {
                 } else {
                     format!("set the wildcard {}", display_name(owner))
                 };
-                "dynamic".clone_into(&mut explanation.cause);
+                explanation.cause = AnswerCause::Dynamic;
                 explanation.text = format!("{}.", self.describe(set, &action));
                 explanation.remedy = None;
-                explanation.near.retain(|it| it.cause != "misspelled");
+                explanation
+                    .near
+                    .retain(|it| it.cause != AnswerCause::Misspelled);
             }
         }
         rows
@@ -150,16 +154,27 @@ impl DynamicQuery<'_> {
             .collect::<Vec<_>>()
             .join("\n");
         let total = count(self.zone.handle.status().records, "dynamic record");
-        let (result, text) = match (step.result == "answers", served.is_empty()) {
-            (true, true) => ("answers", step.text.clone()),
-            (true, false) => ("answers", format!("{}\n{served}", step.text)),
-            (false, false) => ("passes", format!("adds to the zone: {served}")),
-            (false, true) if rows.is_empty() => {
-                ("passes", format!("{total}, none used in this answer"))
-            }
-            (false, true) => ("not_reached", "has this name, but is shadowed".to_owned()),
+        let has_answered = step.result == ExplanationStepResult::Answers;
+        let (result, text) = match (has_answered, served.is_empty()) {
+            (true, true) => (ExplanationStepResult::Answers, step.text.clone()),
+            (true, false) => (
+                ExplanationStepResult::Answers,
+                format!("{}\n{served}", step.text),
+            ),
+            (false, false) => (
+                ExplanationStepResult::Passes,
+                format!("adds to the zone: {served}"),
+            ),
+            (false, true) if rows.is_empty() => (
+                ExplanationStepResult::Passes,
+                format!("{total}, none used in this answer"),
+            ),
+            (false, true) => (
+                ExplanationStepResult::NotReached,
+                "has this name, but is shadowed".to_owned(),
+            ),
         };
-        step.result = result.to_owned();
+        step.result = result;
         step.text = text;
         step.rows = rows;
     }
@@ -221,13 +236,13 @@ impl DynamicQuery<'_> {
             let action = format!("deleted its {} records", type_name(it.rtype));
             let change = describe_change(&it.origin, &action, self.is_authorized);
             SecondaryAnswerCause {
-                cause: "dynamic_deleted".to_owned(),
+                cause: AnswerCause::DynamicDeleted,
                 text: format!("{change}."),
                 remedy: None,
             }
         });
 
-        let is_missing = explanation.rcode.as_deref() == Some("NXDOMAIN");
+        let is_missing = explanation.has_rcode(Rcode::NXDOMAIN);
         if let Some(refused) = refused {
             let is_relevant = refused.rtype == Rtype::ANY || self.is_asked(refused.rtype);
             add_cause(
@@ -254,7 +269,7 @@ impl DynamicQuery<'_> {
             &refusal.reason
         };
         SecondaryAnswerCause {
-            cause: "update_refused".to_owned(),
+            cause: AnswerCause::UpdateRefused,
             text: format!("{change}, and got {rcode}: {reason}."),
             remedy: refusal.hint.clone(),
         }
@@ -273,10 +288,13 @@ impl DynamicQuery<'_> {
 /// Makes `found` the main cause if `may_lead` is set and no better reason for a negative answer
 /// is known. Otherwise, adds it as a note.
 fn add_cause(explanation: &mut QueryExplanation, found: SecondaryAnswerCause, may_lead: bool) {
-    let is_vague = matches!(&*explanation.cause, "zone" | "not_in_zone" | "misspelled");
+    let is_vague = matches!(
+        explanation.cause,
+        AnswerCause::Zone | AnswerCause::NotInZone | AnswerCause::Misspelled
+    );
     if may_lead && is_vague && explanation.records.is_empty() {
         let name = explanation.question.name.trim_end_matches('.');
-        if explanation.rcode.as_deref() == Some("NXDOMAIN") {
+        if explanation.has_rcode(Rcode::NXDOMAIN) {
             explanation.title = format!("{name} does not exist.");
         }
         explanation.cause = found.cause;

@@ -1,6 +1,7 @@
 //! Explains an answer from etcd by the keys that it comes from.
 
 use portolan_inspection::explain::facts::collect::CollectedQueryFacts;
+use portolan_inspection::items::AnswerCause;
 use portolan_inspection::text::{count, format_timestamp, join_abridged};
 use portolan_inspection::{
     ActiveServerBlock, ExplainContext, QueryExplanation, SecondaryAnswerCause,
@@ -38,7 +39,7 @@ pub(super) fn explain(explanation: &mut QueryExplanation, query: &ExplainContext
     let status = etcd.status();
     if is_decisive(etcd, &keys, block, collected, trace) {
         let (cause, text, remedy) = describe(&keys, &status, trace.effective_type);
-        explanation.cause = cause.to_owned();
+        explanation.cause = cause;
         explanation.text = match outage(&status) {
             Some(outage) => format!("{text} {outage}"),
             None => text,
@@ -50,12 +51,14 @@ pub(super) fn explain(explanation: &mut QueryExplanation, query: &ExplainContext
             step.text = key_lines(&keys.used);
         }
     } else if let Some(text) = outage(&status) {
-        explanation.near.push(note("etcd_unreachable", text));
+        explanation
+            .near
+            .push(note(AnswerCause::EtcdUnreachable, text));
     }
     for key in keys.skipped.iter().take(MAX_LISTED_KEYS) {
         let reason = key.skip_reason.as_deref().unwrap_or_default();
         let text = format!("{} is skipped: {reason}.", key_phrase(key));
-        explanation.near.push(note("etcd_skipped", text));
+        explanation.near.push(note(AnswerCause::EtcdSkipped, text));
     }
 }
 
@@ -98,19 +101,23 @@ fn describe(
     keys: &EtcdExplanation,
     status: &EtcdStatus,
     qtype: Rtype,
-) -> (&'static str, String, Option<String>) {
+) -> (AnswerCause, String, Option<String>) {
     let own = &keys.own_key;
     if status.revision.is_none() {
         let text = "The keys have not been read from etcd yet, so the query fails.";
-        return ("etcd_unreachable", text.to_owned(), None);
+        return (AnswerCause::EtcdUnreachable, text.to_owned(), None);
     }
     if let Some(failure) = keys.failure {
-        return ("etcd", format!("The query fails, because {failure}."), None);
+        return (
+            AnswerCause::Etcd,
+            format!("The query fails, because {failure}."),
+            None,
+        );
     }
     if !keys.exists {
         let text = format!("etcd has no valid key at or below {own}.");
         let remedy = format!("Write the key {own} to etcd.");
-        return ("not_in_etcd", text, Some(remedy));
+        return (AnswerCause::NotInEtcd, text, Some(remedy));
     }
     let named: Vec<String> = keys.used.iter().map(key_phrase).collect();
     let mut text = match qtype {
@@ -131,7 +138,11 @@ fn describe(
         text += " A name also gets the records of the keys below it.";
     }
     let remedy = "To give each name only its own records, add exact to etcd.";
-    ("etcd", text, has_subtree.then(|| remedy.to_owned()))
+    (
+        AnswerCause::Etcd,
+        text,
+        has_subtree.then(|| remedy.to_owned()),
+    )
 }
 
 /// Returns a sentence that says since when the copy has not been updated, if it is not current.
@@ -164,9 +175,9 @@ fn key_phrase(key: &EtcdKey) -> String {
     format!("{} ({details})", key.key)
 }
 
-fn note(cause: &str, text: String) -> SecondaryAnswerCause {
+fn note(cause: AnswerCause, text: String) -> SecondaryAnswerCause {
     SecondaryAnswerCause {
-        cause: cause.to_owned(),
+        cause,
         text,
         remedy: None,
     }

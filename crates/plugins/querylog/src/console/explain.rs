@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use portolan_inspection::items::AnswerCause;
 use portolan_inspection::{ExplainContext, SecondaryAnswerCause};
 
 use super::text::counted;
@@ -40,7 +41,7 @@ pub(super) async fn history_note(
     };
     let result = service.search(&search).await.ok()?;
     Some(SecondaryAnswerCause {
-        cause: "history".to_owned(),
+        cause: AnswerCause::History,
         text: sentence(&result)?,
         remedy: None,
     })

@@ -5,7 +5,7 @@ use portolan_docker::Linger;
 use portolan_table::HoldReason;
 
 use super::QueryDiagnosis;
-use crate::items::RecordProvenance;
+use crate::items::{AnswerCause, RecordProvenance};
 use crate::text::capitalize;
 
 /// Diagnoses a name whose only container or service is in its linger time.
@@ -29,7 +29,7 @@ pub(super) fn diagnose_linger(
         Linger::UntilRemoved => "has stopped, and keeps its names until it is removed",
     };
     let text = format!("{} {situation}.", capitalize(&owner.phrase()));
-    QueryDiagnosis::new("lingers", title, text)
+    QueryDiagnosis::new(AnswerCause::Lingers, title, text)
 }
 
 /// Returns the sentences that say why the names from `host` are held, and for how long.

@@ -1,9 +1,11 @@
 //! Causes that arise where local names and public names share a domain.
 
 use portolan_problems::CorefileAdvice;
+use portolan_proto::Rtype;
 
 use super::{MAX_VALUES, QueryDiagnosis};
 use crate::explain::facts::{BypassedLocalName, LocalRecordPresence, QueryFacts};
+use crate::items::AnswerCause;
 use crate::text::{join_abridged, join_list};
 
 impl QueryFacts {
@@ -28,7 +30,10 @@ impl QueryFacts {
             "Make {name} a local name too: add it to the container label or the hosts file line \
              that defines {target}."
         );
-        Some(QueryDiagnosis::new("public_alias", self.answer_title(), text).with_remedy(remedy))
+        Some(
+            QueryDiagnosis::new(AnswerCause::PublicAlias, self.answer_title(), text)
+                .with_remedy(remedy),
+        )
     }
 
     /// Extends a diagnosis to say that the local name hides public records of other types, if that
@@ -38,8 +43,8 @@ impl QueryFacts {
             return found;
         };
         let is_address = matches!(
-            &*self.rtype,
-            "A" | "AAAA" | "PTR" | "HTTPS" | "SVCB" | "ANY"
+            self.rtype,
+            Rtype::A | Rtype::AAAA | Rtype::PTR | Rtype::HTTPS | Rtype::SVCB | Rtype::ANY
         );
         let text = match &self.known {
             LocalRecordPresence::OtherTypes(types) if !is_address && !types.is_empty() => format!(

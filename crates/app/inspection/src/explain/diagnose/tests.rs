@@ -12,7 +12,7 @@ fn facts() -> QueryFacts {
     QueryFacts {
         name: NAME.to_owned(),
         qname: NAME.to_owned(),
-        rtype: "A".to_owned(),
+        rtype: Rtype::A,
         client: "192.0.2.50".to_owned(),
         block: Some(config_ref("example.org", Some("Corefile:20"))),
         result: ClientQueryOutcome::Upstreams,
@@ -50,9 +50,9 @@ fn line(number: usize) -> RecordProvenance {
     }
 }
 
-fn response(code: &str, values: &[&str]) -> ClientQueryOutcome {
+fn response(code: Rcode, values: &[&str]) -> ClientQueryOutcome {
     ClientQueryOutcome::Response {
-        code: code.to_owned(),
+        code,
         values: values.iter().map(|&value| value.to_owned()).collect(),
     }
 }
@@ -60,7 +60,7 @@ fn response(code: &str, values: &[&str]) -> ClientQueryOutcome {
 /// Returns the facts of a local name with these values and owners.
 fn known(values: &[&str], owners: Vec<RecordProvenance>) -> QueryFacts {
     QueryFacts {
-        result: response("NOERROR", values),
+        result: response(Rcode::NOERROR, values),
         known: LocalRecordPresence::Records,
         decider: Some(config_ref("docker-cluster", Some("Corefile:5"))),
         owners,
@@ -77,7 +77,8 @@ fn check(facts: &QueryFacts, cause: &str, expected: &str) {
         .map_or_else(String::new, |remedy| format!(" -> {remedy}"));
     let sentences = format!("{} {}", found.title, found.text);
     let actual = format!("{}{remedy}", sentences.trim_end());
-    assert_eq!((found.cause, actual), (cause, expected.replace('@', NAME)));
+    let word = found.cause.to_string();
+    assert_eq!((&*word, actual), (cause, expected.replace('@', NAME)));
 }
 
 #[test]
@@ -159,7 +160,7 @@ fn aliases_and_other_types_are_explained() {
     for (facts, cause, expected) in [
         (
             QueryFacts {
-                result: response("SERVFAIL", &[]),
+                result: response(Rcode::SERVFAIL, &[]),
                 known: LocalRecordPresence::Loop,
                 aliases: aliases(&["b.example.org", NAME, "b.example.org"]),
                 ..known(&[], vec![web()])
@@ -180,7 +181,7 @@ fn aliases_and_other_types_are_explained() {
         ),
         (
             QueryFacts {
-                rtype: "AAAA".to_owned(),
+                rtype: Rtype::AAAA,
                 known: LocalRecordPresence::OtherTypes(vec!["A".to_owned()]),
                 ..known(&[], vec![web()])
             },
@@ -268,7 +269,7 @@ fn near_misses_are_explained() {
                 ClientQueryOutcome::Upstreams,
                 "The query is forwarded upstream.",
             ),
-            (response("NXDOMAIN", &[]), "Clients get NXDOMAIN."),
+            (response(Rcode::NXDOMAIN, &[]), "Clients get NXDOMAIN."),
             (ClientQueryOutcome::NoResponse, "Clients get no answer."),
         ] {
             let near_miss = UnservedNameSource {
@@ -359,7 +360,7 @@ fn the_handling_of_unknown_names_is_explained() {
         (
             QueryFacts {
                 block: None,
-                result: response("REFUSED", &[]),
+                result: response(Rcode::REFUSED, &[]),
                 ..facts()
             },
             "no_block",
@@ -368,22 +369,22 @@ fn the_handling_of_unknown_names_is_explained() {
         ),
         (
             QueryFacts {
-                rtype: "AXFR".to_owned(),
-                result: response("REFUSED", &[]),
+                rtype: Rtype::AXFR,
+                result: response(Rcode::REFUSED, &[]),
                 ..facts()
             },
             "transfer",
             "@ is not transferred. Clients get REFUSED.",
         ),
         (
-            decided("whoami", response("NOERROR", &[])),
+            decided("whoami", response(Rcode::NOERROR, &[])),
             "whoami",
             "@ resolves to the client's own address. whoami (Corefile:5) answers queries for all \
              unknown names.",
         ),
         (
             QueryFacts {
-                result: response("SERVFAIL", &[]),
+                result: response(Rcode::SERVFAIL, &[]),
                 ..facts()
             },
             "nowhere",
@@ -398,7 +399,7 @@ fn the_handling_of_unknown_names_is_explained() {
              resolve unknown names upstream.",
         ),
         (
-            decided("docker-cluster", response("NXDOMAIN", &[])),
+            decided("docker-cluster", response(Rcode::NXDOMAIN, &[])),
             "unknown",
             "@ is not a local name. docker-cluster (Corefile:5) has no fallthrough for this name. \
              Clients get NXDOMAIN. -> Add fallthrough to docker-cluster (Corefile:5) to resolve \
@@ -409,7 +410,7 @@ fn the_handling_of_unknown_names_is_explained() {
                 client: "203.0.113.7".to_owned(),
                 allow_line: Some("allow_from local 203.0.113.7/32".to_owned()),
                 forward: Some("Corefile:13".to_owned()),
-                ..decided("forward", response("REFUSED", &[]))
+                ..decided("forward", response(Rcode::REFUSED, &[]))
             },
             "client_refused",
             "@ is not a local name. Queries from 203.0.113.7 are not forwarded, so it gets \
@@ -419,7 +420,7 @@ fn the_handling_of_unknown_names_is_explained() {
             QueryFacts {
                 name: "printer.local".to_owned(),
                 is_special: true,
-                result: response("NXDOMAIN", &[]),
+                result: response(Rcode::NXDOMAIN, &[]),
                 ..facts()
             },
             "special",
@@ -452,13 +453,13 @@ fn cached_and_forwarded_answers_are_explained() {
     };
     for (facts, cause, expected) in [
         (
-            cached(response("NOERROR", &["203.0.113.5"]), 212),
+            cached(response(Rcode::NOERROR, &["203.0.113.5"]), 212),
             "cached",
             "@ is 203.0.113.5. The answer came from an upstream and is cached for another 212 s. \
              -> If the answer is out of date, run portolan flush @",
         ),
         (
-            cached(response("NXDOMAIN", &[]), 25),
+            cached(response(Rcode::NXDOMAIN, &[]), 25),
             "denied",
             "@ does not exist. The answer came from an upstream and is cached for another 25 s. \
              -> If the answer is out of date, run portolan flush @",

@@ -1,10 +1,12 @@
 //! Diagnosis of answers from zones.
 
+use portolan_proto::{Rcode, Rtype};
+
 use super::{QueryDiagnosis, kind};
 use crate::explain::facts::{
     BlockingZoneName, ClientQueryOutcome, LocalRecordPresence, QueryFacts, ZoneFacts,
 };
-use crate::items::RecordProvenance;
+use crate::items::{AnswerCause, RecordProvenance};
 use crate::sources::zones::ZoneState;
 use crate::text::capitalize;
 
@@ -18,7 +20,7 @@ impl QueryFacts {
         if let Some(reason) = zone.state.unavailable_reason() {
             let text = format!("{subject} {reason}. {effect}");
             return Some(
-                QueryDiagnosis::new("zone_missing", self.answer_title(), text)
+                QueryDiagnosis::new(AnswerCause::ZoneMissing, self.answer_title(), text)
                     .with_remedy(zone.remedy()),
             );
         }
@@ -27,16 +29,15 @@ impl QueryFacts {
         }
         if let Some(cut) = self.cut(zone) {
             let effect = match &self.result {
-                ClientQueryOutcome::Response { code, values }
-                    if code == "NOERROR" && values.is_empty() =>
-                {
-                    "Clients are referred to them."
-                }
+                ClientQueryOutcome::Response {
+                    code: Rcode::NOERROR,
+                    values,
+                } if values.is_empty() => "Clients are referred to them.",
                 _ => &effect,
             };
             let text = format!("{subject} delegates {cut} to other servers. {effect}");
             return Some(QueryDiagnosis::new(
-                "delegated",
+                AnswerCause::Delegated,
                 self.zone_title(zone),
                 text,
             ));
@@ -49,9 +50,9 @@ impl QueryFacts {
         {
             return Some(self.blocked_by(zone, deeper));
         }
-        if self.aliases.is_empty() && self.code() == Some("NXDOMAIN") {
+        if self.aliases.is_empty() && self.code() == Some(Rcode::NXDOMAIN) {
             let text = format!("{subject} does not contain this name. {effect}");
-            let denied = QueryDiagnosis::new("not_in_zone", self.answer_title(), text);
+            let denied = QueryDiagnosis::new(AnswerCause::NotInZone, self.answer_title(), text);
             if self.near_misses.is_empty() && zone.file_error.is_some() {
                 return Some(denied.with_file_error(zone));
             }
@@ -70,7 +71,10 @@ impl QueryFacts {
         } else {
             format!("The answer comes from {}. {effect}", zone.phrase())
         };
-        Some(QueryDiagnosis::new("zone", self.zone_title(zone), text).with_file_error(zone))
+        Some(
+            QueryDiagnosis::new(AnswerCause::Zone, self.zone_title(zone), text)
+                .with_file_error(zone),
+        )
     }
 
     /// Explains a negative answer that is caused by the existence of another name in the zone (RFC
@@ -86,13 +90,13 @@ impl QueryFacts {
                 "{subject} has no records for it. The name exists only because {other} is below \
                  it. {effect}"
             );
-            return QueryDiagnosis::new("deeper_name", title, text);
+            return QueryDiagnosis::new(AnswerCause::DeeperName, title, text);
         };
         let text = format!(
             "{subject} contains {other}, so the wildcard {wildcard} does not cover {name} \
              (RFC 4592). {effect}"
         );
-        QueryDiagnosis::new("deeper_name", title, text).with_remedy(format!(
+        QueryDiagnosis::new(AnswerCause::DeeperName, title, text).with_remedy(format!(
             "Add {name} to the label or the file that has {wildcard}."
         ))
     }
@@ -119,14 +123,15 @@ impl QueryFacts {
         let owner = capitalize(&owner.phrase());
         let zone_phrase = zone.phrase();
         let text = format!("{owner} is ignored, because {zone_phrase} {why}.");
-        QueryDiagnosis::new("hidden_by_zone", self.zone_title(zone), text).with_remedy(remedy)
+        QueryDiagnosis::new(AnswerCause::HiddenByZone, self.zone_title(zone), text)
+            .with_remedy(remedy)
     }
 
     /// Returns the zone cut that delegates the queried name. DS records at the cut itself are not
     /// delegated (RFC 4035 §3.1.4.1).
     fn cut<'z>(&self, zone: &'z ZoneFacts) -> Option<&'z str> {
         match &zone.state {
-            ZoneState::Delegated(cut) if self.rtype != "DS" || *cut != self.name => Some(cut),
+            ZoneState::Delegated(cut) if self.rtype != Rtype::DS || *cut != self.name => Some(cut),
             _ => None,
         }
     }

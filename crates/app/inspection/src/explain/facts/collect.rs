@@ -21,7 +21,7 @@ use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::active::inspector::RecordSourceInspector;
 use crate::explain::similar::similar_names;
-use crate::items::{RecordProvenance, SecondaryAnswerCause};
+use crate::items::{AnswerCause, RecordProvenance, SecondaryAnswerCause};
 use crate::records::hidden::EARLIER_STAGE;
 use crate::records::owner::owner;
 use crate::records::type_and_value;
@@ -148,7 +148,7 @@ impl CollectedQueryFacts {
     /// Returns a note that the explanation may be incomplete, if a source did not reply in time.
     pub(crate) fn incomplete_note(&self) -> Option<SecondaryAnswerCause> {
         self.is_incomplete.then(|| SecondaryAnswerCause {
-            cause: "missing".to_owned(),
+            cause: AnswerCause::Missing,
             text: "A source has not been searched in time, so some hints may be missing."
                 .to_owned(),
             remedy: None,
@@ -181,7 +181,7 @@ impl QueryFactCollector<'_> {
         QueryFacts {
             name: display_name(&trace.effective_name),
             qname: display_name(&self.trace_request.qname),
-            rtype: self.trace_request.qtype.to_string(),
+            rtype: self.trace_request.qtype,
             client: self.trace_request.client.to_string(),
             block: trace.zone.as_ref().map(|zone| ConfigDirectiveRef {
                 name: display_name(zone),
@@ -334,7 +334,7 @@ impl QueryFactCollector<'_> {
                     .map(|record| record.value.trim_end_matches('.').to_owned())
                     .collect();
                 ClientQueryOutcome::Response {
-                    code: message.rcode().to_string(),
+                    code: message.rcode(),
                     values,
                 }
             }
@@ -389,9 +389,9 @@ impl QueryFactCollector<'_> {
 
     /// Returns whether a row has the queried type or is a CNAME.
     fn matches_qtype(&self, row: &RecordServingStatus) -> bool {
-        let (rtype, _) = type_and_value(&row.rdata);
+        let rtype = row.rdata.rtype();
         let qtype = self.trace.effective_type;
-        rtype == "CNAME" || qtype == Rtype::ANY || rtype == qtype.to_string()
+        rtype == Rtype::CNAME || qtype == Rtype::ANY || rtype == qtype
     }
 
     /// Returns the distinct sources, such as containers or files, of the records in the answer.
@@ -542,13 +542,13 @@ impl QueryFactCollector<'_> {
                 UnservedNameReason::RuleNotRead { written: docker()? }
             }
             ContainerMatchReason::SiteNotRead => UnservedNameReason::LeftOut {
-                cause: "wrong_label",
+                cause: AnswerCause::WrongLabel,
                 why: "the labels of Caddy are not read".to_owned(),
                 remedy: "Add caddy to the variable NAMES_OF. If that is not set, you can instead add \
                          \"names_of caddy\" to docker-cluster.",
             },
             ContainerMatchReason::Pending => UnservedNameReason::LeftOut {
-                cause: "no_address",
+                cause: AnswerCause::NoAddress,
                 why: "the engine has not reported its health or its address".to_owned(),
                 remedy: "Check that `docker inspect` works for it, also through a socket proxy.",
             },
@@ -557,7 +557,7 @@ impl QueryFactCollector<'_> {
                 labels: labels.clone(),
             },
             ContainerMatchReason::NotAllowed { why, remedy } => UnservedNameReason::LeftOut {
-                cause: "not_allowed",
+                cause: AnswerCause::NotAllowed,
                 why: why.clone(),
                 remedy,
             },
@@ -566,7 +566,7 @@ impl QueryFactCollector<'_> {
             }
             ContainerMatchReason::WrongLabel(label, _) if label == "VIRTUAL_HOST" => {
                 UnservedNameReason::LeftOut {
-                    cause: "wrong_label",
+                    cause: AnswerCause::WrongLabel,
                     why: "its VIRTUAL_HOST is a label".to_owned(),
                     remedy: "Make VIRTUAL_HOST an environment variable, which names_of nginx-proxy \
                          reads.",

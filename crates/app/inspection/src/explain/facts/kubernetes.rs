@@ -9,6 +9,7 @@ use super::{
 };
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
+use crate::items::AnswerCause;
 use crate::records::owner::owner;
 use crate::sources::kubernetes::{errors_of, handles};
 
@@ -38,7 +39,7 @@ pub(super) fn add_facts(
             facts.kubernetes = facts.kubernetes.take().or_else(|| errors_of(handle).next());
         }
         for (source, omission) in handle.omissions_for(name) {
-            let cause = omission.reason.label();
+            let cause = cause_of(omission.reason);
             let remedy = omission.remedy;
             let (list, why) = match omission.reason {
                 SkippedNameReason::OnlyPublished if facts.known != LocalRecordPresence::Nothing => {
@@ -58,6 +59,19 @@ pub(super) fn add_facts(
         }
     }
     facts.near_misses.append(&mut published);
+}
+
+fn cause_of(reason: SkippedNameReason) -> AnswerCause {
+    match reason {
+        SkippedNameReason::NoAddress => AnswerCause::NoAddress,
+        SkippedNameReason::NotAccepted => AnswerCause::NotAccepted,
+        SkippedNameReason::NoListener => AnswerCause::NoListener,
+        SkippedNameReason::BadName => AnswerCause::BadName,
+        SkippedNameReason::BadTarget => AnswerCause::BadTarget,
+        SkippedNameReason::Hidden => AnswerCause::Hidden,
+        SkippedNameReason::NotSelected => AnswerCause::NotSelected,
+        SkippedNameReason::OnlyPublished => AnswerCause::OnlyPublished,
+    }
 }
 
 /// Returns whether the configuration has Kubernetes sources and no Docker source.
