@@ -223,7 +223,9 @@ pub(crate) const MAX_CHANGES: usize = 5;
 
 #[cfg(test)]
 mod tests {
-    use portolan_inspection::items::{AnswerCause, ExplanationStepResult};
+    use portolan_inspection::items::{
+        AnswerCause, ExplanationStepResult, RecordOwnerKind, RecordState,
+    };
     use portolan_inspection::{
         ExplainedQuery, ExplanationStep, QueryExplanation, RecordProvenance, SecondaryAnswerCause,
         ServerProblemItem,
@@ -252,7 +254,7 @@ mod tests {
     fn untrusted_text_is_escaped_on_every_page() {
         let evil = "<script>alert(1)</script>\"'";
         let owner = RecordProvenance {
-            kind: "container".to_owned(),
+            kind: RecordOwnerKind::Container,
             name: Some(evil.to_owned()),
             ..RecordProvenance::default()
         };
@@ -262,7 +264,7 @@ mod tests {
             value: evil.to_owned(),
             ttl: 60,
             stage: evil.to_owned(),
-            state: "served".to_owned(),
+            state: RecordState::Served,
             reason: None,
             owner,
         };

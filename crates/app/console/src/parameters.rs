@@ -9,6 +9,7 @@ use portolan_admin::fields;
 use portolan_admin::fields::{Fields, Parsed};
 use portolan_inspection::ListPage;
 use portolan_inspection::explain::query::{ExplainClientParam, ExplainQueryParams};
+use portolan_inspection::items::RecordState;
 use portolan_inspection::list::PageRequest;
 use portolan_inspection::records::filter::RecordFilter;
 use portolan_proto::{Name, Rtype};
@@ -61,7 +62,7 @@ pub(crate) struct RecordParameters {
     /// The host of the owner.
     host: Option<String>,
     /// `served` or `hidden`.
-    #[schemars(extend("enum" = RECORD_STATES))]
+    #[schemars(extend("enum" = ["served", "hidden"]))]
     state: Option<String>,
 }
 
@@ -70,8 +71,6 @@ pub(crate) struct EventParameters {
     /// Kinds of events, with commas between them.
     only: Option<String>,
 }
-
-const RECORD_STATES: [&str; 2] = ["served", "hidden"];
 
 /// The default page size of a list.
 pub const DEFAULT_LIMIT: usize = 100;
@@ -142,13 +141,15 @@ pub(crate) fn record_filter(query: &str) -> Result<RecordFilter, UrlParameterErr
         state,
     } = fields.take()?;
     let page: PageParameters<Parsed<Name>> = fields.finish()?;
-    if let Some(state) = state
-        .as_deref()
-        .filter(|state| !RECORD_STATES.contains(state))
-    {
-        let message = format!("{state:?} is neither served nor hidden");
-        return Err(UrlParameterError::new("state", message));
-    }
+    let state = match state.as_deref() {
+        None => None,
+        Some("served") => Some(RecordState::Served),
+        Some("hidden") => Some(RecordState::Hidden),
+        Some(state) => {
+            let message = format!("{state:?} is neither served nor hidden");
+            return Err(UrlParameterError::new("state", message));
+        }
+    };
     Ok(RecordFilter {
         text: q.map(|text| text.to_lowercase()),
         rtype: rtype.map(|Parsed(RecordType(rtype))| rtype.to_string()),

@@ -10,7 +10,10 @@ use serde::{Deserialize, Serialize};
 
 pub use self::cause::AnswerCause;
 use self::problem::ServerProblemItem;
-pub use self::words::ExplanationStepResult;
+pub use self::words::{
+    ExplanationStepResult, NameChangeKind, RecordOwnerKind, RecordSourceKind, RecordState,
+    UnservedRecordReason,
+};
 
 /// The explanation of a query's answer, as returned by the API and `portolan explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -150,9 +153,11 @@ pub struct RecordItem {
     pub stage: String,
     /// Whether queries are answered with the record: `served` if so, otherwise `hidden`.
     #[schemars(extend("enum" = ["served", "hidden"]))]
-    pub state: String,
+    #[schemars(with = "String")]
+    pub state: RecordState,
     /// The identifier of the reason why the record is hidden, if it is.
-    pub reason: Option<String>,
+    #[schemars(with = "Option<String>")]
+    pub reason: Option<UnservedRecordReason>,
     /// The source of the record.
     pub owner: RecordProvenance,
 }
@@ -167,7 +172,8 @@ pub struct RecordProvenance {
         "container", "service", "hosts", "traefik", "pool", "config", "kubernetes", "etcd",
         "zone", "dynamic", "custom",
     ]))]
-    pub kind: String,
+    #[schemars(with = "String")]
+    pub kind: RecordOwnerKind,
     /// Name of the container, the service, the pool, the object or the zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
@@ -205,7 +211,8 @@ pub struct NameChangeItem {
     pub time: String,
     /// The kind of change: `came` if the name was added, `went` if it was removed.
     #[schemars(extend("enum" = ["came", "went"]))]
-    pub change: String,
+    #[schemars(with = "String")]
+    pub change: NameChangeKind,
     /// The name that was added or removed.
     pub name: String,
     /// The source that provides or provided the name.
@@ -244,7 +251,8 @@ pub struct RecordSourceItem {
     #[schemars(extend("enum" = [
         "docker", "hosts", "traefik", "config", "zone", "kubernetes", "etcd", "custom",
     ]))]
-    pub kind: String,
+    #[schemars(with = "String")]
+    pub kind: RecordSourceKind,
     /// URL of the engine, path of the file, or name of the zone.
     pub name: String,
     /// The source's state: `connected` or `away` (unreachable) for a Docker engine, `read` for a

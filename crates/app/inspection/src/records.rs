@@ -21,7 +21,7 @@ pub use self::plugin::PluginRecords;
 use self::search::RecordFilterMatcher;
 use self::zones::ZoneRecords;
 use crate::active::ActiveConfigSnapshot;
-use crate::items::{RecordItem, RecordProvenance};
+use crate::items::{RecordItem, RecordProvenance, RecordState, UnservedRecordReason};
 use crate::list::ListPage;
 use crate::scan;
 use crate::view::ServerView;
@@ -106,7 +106,8 @@ fn build_page(
             let name = name();
             let all = rows.explain();
             for (is_match, row) in matches.iter_mut().zip(&all) {
-                *is_match = *is_match && reason(&name, row, &all).is_some() == (state == "hidden");
+                *is_match = *is_match
+                    && RecordState::from_reason(reason(&name, row, &all).as_ref()) == *state;
             }
         }
         let count = matches.iter().filter(|is_match| **is_match).count();
@@ -143,7 +144,7 @@ pub(crate) fn record_item(
     name: &Name,
     row: &RecordServingStatus,
     stage: &str,
-    reason: Option<&str>,
+    reason: Option<UnservedRecordReason>,
     owner: RecordProvenance,
 ) -> RecordItem {
     let (rtype, value) = type_and_value(&row.rdata);
@@ -153,8 +154,8 @@ pub(crate) fn record_item(
         value,
         ttl: row.ttl,
         stage: stage.to_owned(),
-        state: if reason.is_none() { "served" } else { "hidden" }.to_owned(),
-        reason: reason.map(str::to_owned),
+        state: RecordState::from_reason(reason.as_ref()),
+        reason,
         owner,
     }
 }

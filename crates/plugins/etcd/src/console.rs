@@ -7,6 +7,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use portolan_console::{ConsolePlugin, PluginRegistry};
+use portolan_inspection::items::RecordSourceKind;
 use portolan_inspection::records::PluginRecords;
 use portolan_inspection::records::filter::RecordPageBuilder;
 use portolan_inspection::status::StatusPlugin;
@@ -81,7 +82,7 @@ fn items(config: &ActiveConfigSnapshot) -> Vec<EtcdSourceItem> {
 /// Returns a source list entry for each copy. Each valid key counts as a name.
 fn sources(config: &ActiveConfigSnapshot) -> Vec<RecordSourceItem> {
     let items = statuses(config).into_iter().map(|status| RecordSourceItem {
-        kind: "etcd".to_owned(),
+        kind: RecordSourceKind::Etcd,
         state: if status.is_current() {
             "connected"
         } else {

@@ -5,6 +5,7 @@ mod screen;
 use std::time::Duration;
 
 use portolan_daemon::ServerOptions;
+use portolan_inspection::items::NameChangeKind;
 use portolan_inspection::{ListPage, NameChangeItem, ServerStatus, TopQueriedName, UpstreamItem};
 
 use self::screen::TerminalScreen;
@@ -89,7 +90,7 @@ fn show_changes(list: &ListPage<NameChangeItem>) -> Vec<String> {
         let time = change.time.split('T').next_back().unwrap_or_default();
         [
             time.to_owned(),
-            if change.change == "came" {
+            if change.change == NameChangeKind::Came {
                 "added"
             } else {
                 "removed"

@@ -9,7 +9,7 @@ use portolan_custom_records::directive::PLUGIN;
 use portolan_household::Stored;
 use portolan_household::record::CustomRrset;
 use portolan_inspection::ActiveConfigSnapshot;
-use portolan_inspection::records::hidden::{EARLIER_STAGE, NOT_ASKED};
+use portolan_inspection::items::{RecordState, UnservedRecordReason};
 use portolan_inspection::text::{display_name, format_timestamp};
 use portolan_members::ChangedSetting;
 use portolan_problems::CorefileAdvice;
@@ -71,13 +71,8 @@ impl<'l> CustomRecords<'l> {
             values,
             version: set.version(),
             zone: String::new(),
-            state: if obstacle.is_some() {
-                "hidden"
-            } else {
-                "served"
-            }
-            .to_owned(),
-            reason: reason.map(str::to_owned),
+            state: RecordState::from_reason(reason.as_ref()),
+            reason,
             author: set.origin.author.clone(),
             time: format_timestamp(set.origin.time),
             client: None,
@@ -176,22 +171,22 @@ impl<'l> CustomRecords<'l> {
 }
 
 /// The reason why queries do not get a record, as the API's identifier and as a sentence.
-type Obstacle = (&'static str, String);
+type Obstacle = (UnservedRecordReason, String);
 
 /// Returns why a traced query for `name` did not get its custom records.
 fn obstacle_in(trace: &QueryTrace, name: &Name) -> Obstacle {
     if trace.effective_name != *name {
         let target = display_name(&trace.effective_name);
         let text = format!("Queries for this name are rewritten to {target}.");
-        return (NOT_ASKED, text);
+        return (UnservedRecordReason::NotAsked, text);
     }
     match trace.plugin {
         "" | "forward" | "cache" => (
-            NOT_ASKED,
+            UnservedRecordReason::NotAsked,
             format!("The server block for this name lacks {PLUGIN}."),
         ),
         plugin => (
-            EARLIER_STAGE,
+            UnservedRecordReason::EarlierStage,
             format!("The {plugin} directive answers first."),
         ),
     }

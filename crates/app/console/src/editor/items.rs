@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use portolan_inspection::items::{RecordState, UnservedRecordReason};
 use portolan_inspection::text::{capitalize, display_name, format_timestamp, join_abridged};
 use portolan_proto::{Name, Rrset, Rtype};
 use portolan_zone::{read_rdata, type_name, value_text};
@@ -30,9 +31,11 @@ pub struct DynamicRrsetItem {
     pub zone: String,
     /// The state of the records: `served` or `hidden`.
     #[schemars(extend("enum" = ["served", "hidden"]))]
-    pub state: String,
+    #[schemars(with = "String")]
+    pub state: RecordState,
     /// The identifier of the reason why the records are hidden, if they are.
-    pub reason: Option<String>,
+    #[schemars(with = "Option<String>")]
+    pub reason: Option<UnservedRecordReason>,
     /// The author of the last change, such as `key dhcp` or `token`.
     pub author: String,
     /// The time of the last change, in UTC.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use askama::Template;
 use portolan_admin::fields::read_or_default;
 use portolan_admin::url::link;
-use portolan_inspection::items::{AnswerCause, NamePublishExplanation};
+use portolan_inspection::items::{AnswerCause, NamePublishExplanation, RecordState};
 use portolan_inspection::text::shell::shell_word;
 use portolan_inspection::{ExplainedQuery, QueryExplanation};
 use serde::Deserialize;
@@ -94,7 +94,7 @@ pub(crate) fn explain_page(
         });
     }
     let mut rows = explanation.steps.iter().flat_map(|step| &step.rows);
-    if let Some(row) = rows.find(|row| row.state == "served") {
+    if let Some(row) = rows.find(|row| row.state == RecordState::Served) {
         let owner = row.owner.short();
         links.push((
             link("records", &[("q", &owner)]),

@@ -2,7 +2,7 @@
 
 use portolan_admin::url::link;
 use portolan_inspection::clients::devices::Device;
-use portolan_inspection::items::ExplanationStepResult;
+use portolan_inspection::items::{ExplanationStepResult, RecordState};
 use portolan_inspection::text::grouped;
 use portolan_inspection::{ExplanationStep, RecordItem, ServerProblemItem, ServerStatus};
 
@@ -83,6 +83,7 @@ pub(super) struct RecordLine {
     pub(super) value: String,
     /// The source of the record.
     pub(super) owner: String,
+    pub(super) is_served: bool,
     /// Whether the record is served, and if not, why.
     pub(super) state: String,
 }
@@ -247,6 +248,7 @@ impl RecordLine {
             rtype: row.rtype.clone(),
             value: row.value.trim_end_matches('.').to_owned(),
             owner: row.owner.phrase(),
+            is_served: row.state == RecordState::Served,
             state: row.state_phrase(),
         }
     }

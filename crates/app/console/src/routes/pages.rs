@@ -8,6 +8,7 @@ use portolan_forward::UpstreamStatus;
 use portolan_inspection::clients::devices::Device;
 use portolan_inspection::explain::facts::zones;
 use portolan_inspection::explain::query::ExplainClientParam;
+use portolan_inspection::items::RecordOwnerKind;
 use portolan_inspection::records::owner::owner;
 use portolan_inspection::status::members::{is_member_unreachable, withdrawn};
 use portolan_inspection::status::traffic::CHART_SPAN;
@@ -104,7 +105,7 @@ fn change_lines(console: &Console, changes: &[ChangeLogEntry], host: &str) -> Ve
             here: false,
             ..owner(&entry.change.source, host)
         };
-        let previous = if owner.kind == "container" {
+        let previous = if owner.kind == RecordOwnerKind::Container {
             groups.iter_mut().rfind(|(other, _)| *other == owner)
         } else {
             None
@@ -136,7 +137,7 @@ fn change_line(
         owner.phrase()
     } else if is_member_unreachable(&console.view, &change.source) {
         format!("{} is unreachable", owner.host)
-    } else if owner.kind == "container" {
+    } else if owner.kind == RecordOwnerKind::Container {
         "container stopped".to_owned()
     } else {
         "removed".to_owned()

@@ -11,7 +11,7 @@ use super::facts::{
     ClientQueryOutcome, ConfigDirectiveRef, FormerNameSource, LocalRecordPresence, QueryFacts,
     UnservedNameReason, UnservedNameSource,
 };
-use crate::items::{AnswerCause, RecordProvenance, SecondaryAnswerCause};
+use crate::items::{AnswerCause, RecordOwnerKind, RecordProvenance, SecondaryAnswerCause};
 use crate::text::age::age;
 use crate::text::{capitalize, join_abridged, join_list};
 
@@ -404,7 +404,7 @@ impl QueryFacts {
         let container = near_miss.owner.name.as_deref().unwrap_or_default();
         let has = format!("{} has", capitalize(&who));
         match &near_miss.why {
-            UnservedNameReason::Stopped if near_miss.owner.kind == "service" => (
+            UnservedNameReason::Stopped if near_miss.owner.kind == RecordOwnerKind::Service => (
                 AnswerCause::Stopped,
                 format!("{has} this name, but none of its tasks is running."),
                 format!("Run docker service ps {container} to see why."),
@@ -498,8 +498,10 @@ impl QueryFacts {
             "." => quoted(query_block),
             _ => query_block.clone(),
         };
-        let remedy = match &*owner.kind {
-            "container" | "service" => format!("Add docker-cluster to {}.", query_block.name),
+        let remedy = match owner.kind {
+            RecordOwnerKind::Container | RecordOwnerKind::Service => {
+                format!("Add docker-cluster to {}.", query_block.name)
+            }
             _ => format!("Add the name to the server block {}.", query_block.name),
         };
         let text = format!("{has}, but the query goes to {}.", query_block.phrase());
@@ -694,13 +696,13 @@ fn quoted(block: &ConfigDirectiveRef) -> ConfigDirectiveRef {
 
 /// Returns the English noun for the kind of a record's source, such as "container".
 fn kind(owner: &RecordProvenance) -> &'static str {
-    match &*owner.kind {
-        "container" => "container",
-        "service" => "service",
-        "pool" => "pool",
-        "custom" => "custom record",
-        "kubernetes" => "object",
-        "traefik" => "router",
+    match owner.kind {
+        RecordOwnerKind::Container => "container",
+        RecordOwnerKind::Service => "service",
+        RecordOwnerKind::Pool => "pool",
+        RecordOwnerKind::Custom => "custom record",
+        RecordOwnerKind::Kubernetes => "object",
+        RecordOwnerKind::Traefik => "router",
         _ => "line",
     }
 }

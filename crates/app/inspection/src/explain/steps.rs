@@ -10,8 +10,7 @@ use portolan_table::{RecordSource, TableLayerId};
 use super::facts::collect::CollectedQueryFacts;
 use super::facts::rows::RecordWithProvenance;
 use crate::active::block::ActiveServerBlock;
-use crate::items::{ExplanationStep, ExplanationStepResult, RecordItem};
-use crate::records::hidden::EARLIER_STAGE;
+use crate::items::{ExplanationStep, ExplanationStepResult, RecordItem, UnservedRecordReason};
 use crate::records::{record_item, type_and_value};
 use crate::status::upstreams::describe_state;
 use crate::text::grouped;
@@ -436,7 +435,8 @@ fn rows(
             collected.facts.zone.is_some() || trace.local.decider == Some(entry.row.layer);
         let reason = entry
             .reason
-            .or_else(|| (!is_served).then_some(EARLIER_STAGE));
+            .clone()
+            .or_else(|| (!is_served).then_some(UnservedRecordReason::EarlierStage));
         record_item(&entry.name, &entry.row, name, reason, entry.owner.clone())
     };
     rows.map(to_api_row).collect()

@@ -1,27 +1,33 @@
 //! The phrases that describe a record and its owner.
 
-use super::{RecordItem, RecordProvenance};
+use super::{RecordItem, RecordOwnerKind, RecordProvenance, UnservedRecordReason};
 
 impl RecordItem {
     /// Returns the record's state, followed by the reason if it is hidden.
     pub fn state_phrase(&self) -> String {
-        let why = match self.reason.as_deref() {
-            None => return self.state.clone(),
-            Some("beside_other_data") => "the name has other records",
-            Some("several_aliases") => "another alias comes first",
-            Some("earlier_stage") => "another directive comes first",
-            Some("not_asked") => "queries for the name are rewritten or go to another server block",
-            Some("zone_data") => "the zone has its own records",
-            Some("delegated") => "the zone delegates it",
-            Some("signed_zone") => "the zone was signed elsewhere",
-            Some("zone_missing") => "the zone is missing",
-            Some("check_fails") => "its health check fails",
-            Some("no_address") => "it has no address",
-            Some("too_many") => "the record limit is exceeded",
-            Some("held") => "it is held, and another container has the name",
-            Some("down") if self.owner.kind == "config" => "a container has the name",
-            Some("down") => "its container is not running",
-            Some(reason) => reason,
+        let Some(reason) = &self.reason else {
+            return self.state.to_string();
+        };
+        let why = match reason {
+            UnservedRecordReason::BesideOtherData => "the name has other records",
+            UnservedRecordReason::SeveralAliases => "another alias comes first",
+            UnservedRecordReason::EarlierStage => "another directive comes first",
+            UnservedRecordReason::NotAsked => {
+                "queries for the name are rewritten or go to another server block"
+            }
+            UnservedRecordReason::ZoneData => "the zone has its own records",
+            UnservedRecordReason::Delegated => "the zone delegates it",
+            UnservedRecordReason::SignedZone => "the zone was signed elsewhere",
+            UnservedRecordReason::ZoneMissing => "the zone is missing",
+            UnservedRecordReason::CheckFails => "its health check fails",
+            UnservedRecordReason::NoAddress => "it has no address",
+            UnservedRecordReason::TooMany => "the record limit is exceeded",
+            UnservedRecordReason::Held => "it is held, and another container has the name",
+            UnservedRecordReason::Down if self.owner.kind == RecordOwnerKind::Config => {
+                "a container has the name"
+            }
+            UnservedRecordReason::Down => "its container is not running",
+            UnservedRecordReason::Other(word) => word,
         };
         format!("{}: {why}", self.state)
     }
@@ -31,27 +37,41 @@ impl RecordProvenance {
     /// Describes the record's source, including its host, for use in a sentence.
     pub fn phrase(&self) -> String {
         let file = self.file.as_deref().unwrap_or_default();
-        match (&*self.kind, self.line, &self.router) {
-            ("container", ..) => format!("{} on {}", self.short(), self.host_phrase()),
-            ("service", ..) => format!("{} in the swarm of {}", self.short(), self.host_phrase()),
-            ("kubernetes", ..) => format!(
+        match (&self.kind, self.line, &self.router) {
+            (RecordOwnerKind::Container, ..) => {
+                format!("{} on {}", self.short(), self.host_phrase())
+            }
+            (RecordOwnerKind::Service, ..) => {
+                format!("{} in the swarm of {}", self.short(), self.host_phrase())
+            }
+            (RecordOwnerKind::Kubernetes, ..) => format!(
                 "{} ({})",
                 self.name.as_deref().unwrap_or_default(),
                 self.host
             ),
-            ("custom", ..) => "the custom records".to_owned(),
-            ("etcd", ..) => format!("etcd key {}", self.name.as_deref().unwrap_or_default()),
-            ("pool", ..) => format!("the pool {}", self.name.as_deref().unwrap_or_default()),
-            ("zone", ..) => format!(
+            (RecordOwnerKind::Custom, ..) => "the custom records".to_owned(),
+            (RecordOwnerKind::Etcd, ..) => {
+                format!("etcd key {}", self.name.as_deref().unwrap_or_default())
+            }
+            (RecordOwnerKind::Pool, ..) => {
+                format!("the pool {}", self.name.as_deref().unwrap_or_default())
+            }
+            (RecordOwnerKind::Zone, ..) => format!(
                 "the zone {} ({file})",
                 self.name.as_deref().unwrap_or_default()
             ),
-            ("dynamic", ..) => format!("dynupdate ({})", self.author.as_deref().unwrap_or(file)),
-            ("traefik", _, Some(router)) => format!("router {router} in {}", file_name(file)),
-            ("traefik", ..) => file_name(file).to_owned(),
+            (RecordOwnerKind::Dynamic, ..) => {
+                format!("dynupdate ({})", self.author.as_deref().unwrap_or(file))
+            }
+            (RecordOwnerKind::Traefik, _, Some(router)) => {
+                format!("router {router} in {}", file_name(file))
+            }
+            (RecordOwnerKind::Traefik, ..) => file_name(file).to_owned(),
             (_, Some(line), _) => format!("line {line} of {file}"),
-            ("config", ..) if !self.here => format!("the configuration of {}", self.host),
-            ("config", ..) if file.is_empty() => "the configuration".to_owned(),
+            (RecordOwnerKind::Config, ..) if !self.here => {
+                format!("the configuration of {}", self.host)
+            }
+            (RecordOwnerKind::Config, ..) if file.is_empty() => "the configuration".to_owned(),
             _ => file.to_owned(),
         }
     }
@@ -59,8 +79,8 @@ impl RecordProvenance {
     /// Describes the record's source, leaving out the host of a container or service.
     pub fn short(&self) -> String {
         match &self.name {
-            Some(name) if self.kind == "container" => format!("container {name}"),
-            Some(name) if self.kind == "service" => format!("service {name}"),
+            Some(name) if self.kind == RecordOwnerKind::Container => format!("container {name}"),
+            Some(name) if self.kind == RecordOwnerKind::Service => format!("service {name}"),
             _ => self.phrase(),
         }
     }
@@ -79,25 +99,27 @@ pub(crate) fn file_name(path: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::items::RecordState;
 
     #[test]
     fn the_state_of_a_record_is_described_in_words() {
-        let describe = |state: &str, reason: Option<&str>| {
+        let describe = |state: RecordState, reason: Option<UnservedRecordReason>| {
             let row = RecordItem {
                 name: "a.example.".to_owned(),
                 rtype: "A".to_owned(),
                 value: "192.0.2.1".to_owned(),
                 ttl: 60,
                 stage: "hosts".to_owned(),
-                state: state.to_owned(),
-                reason: reason.map(str::to_owned),
+                state,
+                reason,
                 owner: RecordProvenance::default(),
             };
             row.state_phrase()
         };
-        assert_eq!(describe("served", None), "served");
-        let hidden = describe("hidden", Some("zone_data"));
+        assert_eq!(describe(RecordState::Served, None), "served");
+        let hidden = describe(RecordState::Hidden, Some(UnservedRecordReason::ZoneData));
         assert_eq!(hidden, "hidden: the zone has its own records");
-        assert_eq!(describe("hidden", Some("newer")), "hidden: newer");
+        let newer = UnservedRecordReason::Other("newer".to_owned());
+        assert_eq!(describe(RecordState::Hidden, Some(newer)), "hidden: newer");
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use portolan_proto::Name;
 
-use crate::items::RecordItem;
+use crate::items::{RecordItem, RecordState};
 use crate::list::ListPage;
 
 /// The filter and page position for a listing of records.
@@ -16,8 +16,8 @@ pub struct RecordFilter {
     pub rtype: Option<String>,
     /// The host that a record's source must be on, or `None` for any host.
     pub host: Option<String>,
-    /// The state to match: `served` or `hidden`.
-    pub state: Option<String>,
+    /// The state to match.
+    pub state: Option<RecordState>,
     /// Whether reverse names are omitted.
     pub is_forward_only: bool,
     /// The name after which the page starts.
@@ -143,7 +143,7 @@ mod tests {
             value: value.to_owned(),
             ttl: 60,
             stage: "hosts".to_owned(),
-            state: "served".to_owned(),
+            state: RecordState::Served,
             reason: None,
             owner: RecordProvenance::default(),
         }

@@ -9,12 +9,8 @@ use portolan_zone::Zone;
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::derived;
+use crate::items::UnservedRecordReason;
 use crate::sources::zones::{ZoneState, state_at};
-
-/// The reason for a record whose queries are rewritten or go to another server block.
-pub const NOT_ASKED: &str = "not_asked";
-/// The reason for a record whose queries another directive answers first.
-pub const EARLIER_STAGE: &str = "earlier_stage";
 
 /// The rows of one name in the record table.
 #[derive(Clone, Copy)]
@@ -30,7 +26,7 @@ impl TableRecordsOfName<'_> {
         self,
         layout: &ActiveConfigSnapshot,
         row: &RecordServingStatus,
-    ) -> Option<&'static str> {
+    ) -> Option<UnservedRecordReason> {
         let mut blocks = layout
             .blocks
             .iter()
@@ -53,17 +49,17 @@ impl TableRecordsOfName<'_> {
         block: &ActiveServerBlock,
         qname: &Name,
         row: &RecordServingStatus,
-    ) -> Option<&'static str> {
+    ) -> Option<UnservedRecordReason> {
         let rtype = row.rdata.rtype();
         let running = block.running()?;
         if row.hidden.is_some() || !block.has_layer(row.layer) {
             return in_layer(row);
         }
         if !running.searches(row.layer, qname, rtype) {
-            return Some(NOT_ASKED);
+            return Some(UnservedRecordReason::NotAsked);
         }
         if running.intercepts(qname, rtype) {
-            return Some(EARLIER_STAGE);
+            return Some(UnservedRecordReason::EarlierStage);
         }
         if row.held.is_some()
             && self
@@ -71,7 +67,7 @@ impl TableRecordsOfName<'_> {
                 .find(self.owner.as_wire())
                 .is_superseded(row.layer, derived(row.layer))
         {
-            return Some("held");
+            return Some(UnservedRecordReason::Held);
         }
         let is_owner = qname == self.owner;
         if let Some(zone) = block.zones.enclosing(qname)
@@ -86,7 +82,7 @@ impl TableRecordsOfName<'_> {
             .is_some()
             && running.answers_from_zone(qname, rtype)
         {
-            return Some(EARLIER_STAGE);
+            return Some(UnservedRecordReason::EarlierStage);
         }
         let is_served = match running.local_answer(self.snapshot, qname, rtype) {
             // The snapshot may be a moment older or newer than the rows.
@@ -94,7 +90,7 @@ impl TableRecordsOfName<'_> {
             Some((layer, set)) => layer == row.layer && contains(set, &row.rdata),
             None => false,
         };
-        (!is_served).then_some(EARLIER_STAGE)
+        (!is_served).then_some(UnservedRecordReason::EarlierStage)
     }
 
     /// Returns why a record from the record table was left out when its name was merged into a
@@ -104,9 +100,9 @@ impl TableRecordsOfName<'_> {
         block: &ActiveServerBlock,
         zone: &ActiveZone,
         row: &RecordServingStatus,
-    ) -> Option<&'static str> {
+    ) -> Option<UnservedRecordReason> {
         let Ok(content) = &zone.content else {
-            return Some("zone_missing");
+            return Some(UnservedRecordReason::ZoneMissing);
         };
         let mut earlier = block
             .layers
@@ -114,13 +110,13 @@ impl TableRecordsOfName<'_> {
             .take_while(|local| local.layer != row.layer)
             .flat_map(|local| self.all.iter().filter(|row| row.layer == local.layer));
         match state_at(zone, self.owner) {
-            ZoneState::Delegated(_) => Some("delegated"),
-            ZoneState::Signed => Some("signed_zone"),
+            ZoneState::Delegated(_) => Some(UnservedRecordReason::Delegated),
+            ZoneState::Signed => Some(UnservedRecordReason::SignedZone),
             _ if zone_contains(content, self.owner, &row.rdata) => None,
             _ if earlier.any(|other| zone_contains(content, self.owner, &other.rdata)) => {
-                Some(EARLIER_STAGE)
+                Some(UnservedRecordReason::EarlierStage)
             }
-            _ => Some("zone_data"),
+            _ => Some(UnservedRecordReason::ZoneData),
         }
     }
 }
@@ -131,7 +127,7 @@ pub fn of_zone_record(
     apex: &Name,
     owner: &Name,
     rtype: Rtype,
-) -> Option<&'static str> {
+) -> Option<UnservedRecordReason> {
     // A delegation belongs to the parent zone, wherever queries for the child go.
     if matches!(rtype, Rtype::NS | Rtype::DS) && owner != apex {
         return None;
@@ -139,9 +135,10 @@ pub fn of_zone_record(
     combined(blocks.iter().map(|block| {
         for_any_query(block, owner, rtype, |qname| {
             if block.running()?.intercepts(qname, rtype) {
-                return Some(EARLIER_STAGE);
+                return Some(UnservedRecordReason::EarlierStage);
             }
-            (block.zones.served.current().apex_of(qname) != Some(apex)).then_some("zone_data")
+            (block.zones.served.current().apex_of(qname) != Some(apex))
+                .then_some(UnservedRecordReason::ZoneData)
         })
     }))
 }
@@ -152,8 +149,8 @@ pub fn for_any_query(
     block: &ActiveServerBlock,
     owner: &Name,
     rtype: Rtype,
-    reason: impl Fn(&Name) -> Option<&'static str>,
-) -> Option<&'static str> {
+    reason: impl Fn(&Name) -> Option<UnservedRecordReason>,
+) -> Option<UnservedRecordReason> {
     // A zone goes to secondaries as a whole.
     let is_transferred = |qname: &Name| {
         block.directive_location("transfer").is_some() && block.zones.enclosing(qname).is_some()
@@ -162,18 +159,20 @@ pub fn for_any_query(
         if block.is_looked_up(qname, rtype) || is_transferred(qname) {
             reason(qname)
         } else {
-            Some(NOT_ASKED)
+            Some(UnservedRecordReason::NotAsked)
         }
     }))
 }
 
 /// Combines the reasons why a record is hidden. Returns `None` (served) if any of them is `None`,
 /// and otherwise the most specific reason.
-pub fn combined(reasons: impl Iterator<Item = Option<&'static str>>) -> Option<&'static str> {
-    let mut combined = NOT_ASKED;
+pub fn combined(
+    reasons: impl Iterator<Item = Option<UnservedRecordReason>>,
+) -> Option<UnservedRecordReason> {
+    let mut combined = UnservedRecordReason::NotAsked;
     for reason in reasons {
         let reason = reason?;
-        if combined == NOT_ASKED {
+        if combined == UnservedRecordReason::NotAsked {
             combined = reason;
         }
     }
@@ -182,16 +181,16 @@ pub fn combined(reasons: impl Iterator<Item = Option<&'static str>>) -> Option<&
 
 /// Returns the reason why a record is hidden within its own record table layer, or `None` if it is
 /// not.
-fn in_layer(row: &RecordServingStatus) -> Option<&'static str> {
+fn in_layer(row: &RecordServingStatus) -> Option<UnservedRecordReason> {
     row.hidden.map(|reason| match reason {
-        HiddenRecordReason::CnameBesideOtherData => "beside_other_data",
-        HiddenRecordReason::SeveralCnames => "several_aliases",
-        HiddenRecordReason::Held => "held",
-        HiddenRecordReason::Down => "check_fails",
-        HiddenRecordReason::NoAddress => "no_address",
-        HiddenRecordReason::RrsetFull => "too_many",
+        HiddenRecordReason::CnameBesideOtherData => UnservedRecordReason::BesideOtherData,
+        HiddenRecordReason::SeveralCnames => UnservedRecordReason::SeveralAliases,
+        HiddenRecordReason::Held => UnservedRecordReason::Held,
+        HiddenRecordReason::Down => UnservedRecordReason::CheckFails,
+        HiddenRecordReason::NoAddress => UnservedRecordReason::NoAddress,
+        HiddenRecordReason::RrsetFull => UnservedRecordReason::TooMany,
         // The remaining reasons all concern containers that are not running.
-        _ => "down",
+        _ => UnservedRecordReason::Down,
     })
 }
 

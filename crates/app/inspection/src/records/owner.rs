@@ -3,7 +3,7 @@
 use portolan_table::RecordSource;
 use portolan_table::change_history::ChangeLogEntry;
 
-use crate::items::{NameChangeItem, RecordProvenance};
+use crate::items::{NameChangeItem, NameChangeKind, RecordOwnerKind, RecordProvenance};
 use crate::text::format_timestamp;
 
 /// Converts the source of a table record to a description of its owner. `host` is the name of this host.
@@ -15,32 +15,32 @@ pub fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
     };
     match source {
         RecordSource::HostsFile(path) => RecordProvenance {
-            kind: "hosts".to_owned(),
+            kind: RecordOwnerKind::Hosts,
             file: Some(path.to_string()),
             ..here
         },
         RecordSource::Custom => RecordProvenance {
-            kind: "custom".to_owned(),
+            kind: RecordOwnerKind::Custom,
             ..here
         },
         RecordSource::Dynamic(author) => RecordProvenance {
-            kind: "dynamic".to_owned(),
+            kind: RecordOwnerKind::Dynamic,
             author: Some(author.to_string()),
             ..here
         },
         RecordSource::Pool(name) => RecordProvenance {
-            kind: "pool".to_owned(),
+            kind: RecordOwnerKind::Pool,
             name: Some(name.to_string()),
             ..here
         },
         RecordSource::Kubernetes { cluster, object } => RecordProvenance {
-            kind: "kubernetes".to_owned(),
+            kind: RecordOwnerKind::Kubernetes,
             name: Some(object.to_string()),
             host: cluster.to_string(),
             ..RecordProvenance::default()
         },
         RecordSource::TraefikFile(path) => RecordProvenance {
-            kind: "traefik".to_owned(),
+            kind: RecordOwnerKind::Traefik,
             file: Some(path.to_string()),
             ..here
         },
@@ -53,7 +53,11 @@ pub fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
                 .map(|(_, address)| address.to_owned());
             let is_service = matches!(source, RecordSource::Service { .. });
             RecordProvenance {
-                kind: if is_service { "service" } else { "container" }.to_owned(),
+                kind: if is_service {
+                    RecordOwnerKind::Service
+                } else {
+                    RecordOwnerKind::Container
+                },
                 name: Some(name.to_string()),
                 id: Some(id.get(..12).unwrap_or(id).to_owned()),
                 here: elsewhere.is_none(),
@@ -64,12 +68,12 @@ pub fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
         RecordSource::Remote { caption, .. } => {
             let workload = caption.0.workload();
             let kind = match workload {
-                Some(workload) if workload.is_service => "service",
-                Some(_) => "container",
-                None => "config",
+                Some(workload) if workload.is_service => RecordOwnerKind::Service,
+                Some(_) => RecordOwnerKind::Container,
+                None => RecordOwnerKind::Config,
             };
             RecordProvenance {
-                kind: kind.to_owned(),
+                kind,
                 name: workload.map(|workload| workload.name.to_string()),
                 id: workload.map(|workload| workload.id.to_string()),
                 host: source.remote_host().unwrap_or_default().to_owned(),
@@ -78,7 +82,7 @@ pub fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
         }
         // The remaining sources have no user-visible name.
         _ => RecordProvenance {
-            kind: "config".to_owned(),
+            kind: RecordOwnerKind::Config,
             ..here
         },
     }
@@ -90,11 +94,10 @@ pub fn change_item(entry: &ChangeLogEntry, host: &str) -> NameChangeItem {
         id: entry.id,
         time: format_timestamp(entry.time),
         change: if entry.change.is_added {
-            "came"
+            NameChangeKind::Came
         } else {
-            "went"
-        }
-        .to_owned(),
+            NameChangeKind::Went
+        },
         name: entry.change.name.to_string(),
         owner: owner(&entry.change.source, host),
     }

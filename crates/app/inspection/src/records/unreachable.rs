@@ -11,10 +11,11 @@ use portolan_table::{RecordServingStatus, RecordSource, TableRecordListing, Tabl
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::hidden::{EARLIER_STAGE, NOT_ASKED, TableRecordsOfName};
+use super::hidden::TableRecordsOfName;
 use crate::ServerView;
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
+use crate::items::UnservedRecordReason;
 use crate::text::display_name;
 
 const UNREACHABLE_NAME: ProblemKind = ProblemKind::notice("unreachable_name");
@@ -148,10 +149,12 @@ fn problem(rows: TableRecordsOfName<'_>, layout: &ActiveConfigSnapshot) -> Optio
             }
             found = Some(match reason {
                 // If the query does come to the block, `rewrite` replaces the name on purpose.
-                NOT_ASKED if !block.is_routed(rows.owner, row.rdata.rtype()) => {
+                UnservedRecordReason::NotAsked
+                    if !block.is_routed(rows.owner, row.rdata.rtype()) =>
+                {
                     not_asked(rows.owner, row, block, layout)
                 }
-                EARLIER_STAGE if is_pool => hidden_pool(rows.owner, block),
+                UnservedRecordReason::EarlierStage if is_pool => hidden_pool(rows.owner, block),
                 _ => return None,
             });
         }

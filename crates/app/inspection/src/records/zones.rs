@@ -8,11 +8,12 @@ use portolan_proto::{Name, RrsetRef, Rtype, is_reverse};
 use portolan_zone::{Zone, value_text};
 
 use super::filter::RecordPageBuilder;
-use super::hidden::EARLIER_STAGE;
 use super::{PluginRecords, hidden};
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
-use crate::items::{RecordItem, RecordProvenance};
+use crate::items::{
+    RecordItem, RecordOwnerKind, RecordProvenance, RecordState, UnservedRecordReason,
+};
 use crate::text::display_name;
 
 /// A snapshot of the zones of all blocks. A zone that several blocks serve identically appears
@@ -98,7 +99,7 @@ impl ListedZone<'_> {
     fn offer(&self, page: &mut RecordPageBuilder<'_>, plugins: &[&dyn PluginRecords], host: &str) {
         let filter = page.filter;
         let owner = RecordProvenance {
-            kind: "zone".to_owned(),
+            kind: RecordOwnerKind::Zone,
             name: Some(display_name(self.own.apex())),
             file: self.written.clone(),
             host: host.to_owned(),
@@ -131,16 +132,16 @@ impl ListedZone<'_> {
             // Most records are not on the page, and need no state.
             let reason = LazyCell::new(|| {
                 if is_replaced {
-                    Some(EARLIER_STAGE)
+                    Some(UnservedRecordReason::EarlierStage)
                 } else {
                     hidden::of_zone_record(&self.blocks, self.own.apex(), &name, rtype)
                 }
             });
-            let state = || if reason.is_some() { "hidden" } else { "served" };
+            let state = || RecordState::from_reason(reason.as_ref());
             if filter
                 .state
                 .as_ref()
-                .is_some_and(|wanted| wanted != state())
+                .is_some_and(|wanted| *wanted != state())
             {
                 continue;
             }
@@ -155,8 +156,8 @@ impl ListedZone<'_> {
                 value: value_text(rtype, rdata),
                 ttl: set.ttl(),
                 stage: self.plugin.to_owned(),
-                state: state().to_owned(),
-                reason: reason.map(str::to_owned),
+                state: state(),
+                reason: reason.clone(),
                 owner: owner.clone(),
             };
             page.offer(name.as_wire(), taken().count(), || {

@@ -6,7 +6,7 @@ use portolan_kubernetes::{KubernetesHandle, KubernetesSourceError};
 use portolan_table::{NameCounts, RecordSourceGroup};
 
 use crate::active::ActiveConfigSnapshot;
-use crate::items::{AnswerCause, RecordSourceItem};
+use crate::items::{AnswerCause, RecordSourceItem, RecordSourceKind};
 use crate::text::capitalize;
 
 /// Returns the errors that prevent watching the Kubernetes clusters, without duplicates.
@@ -44,7 +44,7 @@ pub(crate) fn sources(
             .origins
             .get(&RecordSourceGroup::Kubernetes(Arc::clone(cluster)));
         items.push(RecordSourceItem {
-            kind: "kubernetes".to_owned(),
+            kind: RecordSourceKind::Kubernetes,
             name: cluster.to_string(),
             state: state.to_owned(),
             names: names.copied().unwrap_or(0),

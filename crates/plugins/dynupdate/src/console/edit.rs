@@ -6,6 +6,7 @@ use portolan_console::editor::{
     value_texts,
 };
 use portolan_inspection::ServerView;
+use portolan_inspection::items::RecordState;
 use portolan_inspection::text::format_timestamp;
 use portolan_proto::{Name, Rtype};
 use portolan_runtime::BoxFuture;
@@ -35,8 +36,8 @@ impl EditableZone for ListedDynamicZone<'_> {
             values: value_texts(&set.rrset),
             version: set.version(),
             zone: self.handle.apex().to_string(),
-            state: if reason.is_some() { "hidden" } else { "served" }.to_owned(),
-            reason: reason.map(str::to_owned),
+            state: RecordState::from_reason(reason.as_ref()),
+            reason,
             author: set.origin.author.clone(),
             time: format_timestamp(set.origin.time),
             client: client.map(|address| address.to_string()),

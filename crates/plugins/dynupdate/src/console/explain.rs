@@ -3,8 +3,7 @@
 use portolan_console::editor::{describe_change, domain_name};
 use portolan_inspection::active::block::format_location;
 use portolan_inspection::explain::facts::BlockingZoneName;
-use portolan_inspection::items::{AnswerCause, ExplanationStepResult};
-use portolan_inspection::records::hidden::EARLIER_STAGE;
+use portolan_inspection::items::{AnswerCause, ExplanationStepResult, UnservedRecordReason};
 use portolan_inspection::text::shell::shell_word;
 use portolan_inspection::text::{count, display_name};
 use portolan_inspection::{ExplainContext, QueryExplanation, RecordItem, SecondaryAnswerCause};
@@ -87,10 +86,10 @@ impl DynamicQuery<'_> {
         let sets = self.zone.handle.rrsets(owner);
         for set in sets.iter().filter(|set| self.is_asked(set.rtype())) {
             let reason = self.zone.hidden_reason(owner, set.rtype());
-            rows.extend(self.zone.rows(owner, set, reason, host));
+            rows.extend(self.zone.rows(owner, set, reason.as_ref(), host));
             let is_from_zone =
                 matches!(explanation.cause, AnswerCause::Zone | AnswerCause::Wildcard);
-            if reason == Some(EARLIER_STAGE) {
+            if reason == Some(UnservedRecordReason::EarlierStage) {
                 let action = format!("set a dynamic {} record", type_name(set.rtype()));
                 let change = self.describe(set, &action);
                 explanation.near.push(SecondaryAnswerCause {

@@ -7,8 +7,9 @@ use portolan_admin::error::{RequestError, UrlParameterError, failure};
 use portolan_admin::fields::expect_none;
 use portolan_console::editor::{domain_name, no_zone, path_segment, value_texts};
 use portolan_inspection::active::block::format_location;
+use portolan_inspection::items::{RecordOwnerKind, RecordState, UnservedRecordReason};
 use portolan_inspection::records::filter::{RecordFilter, RecordPageBuilder};
-use portolan_inspection::records::hidden::{EARLIER_STAGE, of_zone_record};
+use portolan_inspection::records::hidden::of_zone_record;
 use portolan_inspection::sources::zones::{ZoneState, state_at};
 use portolan_inspection::text::display_name;
 use portolan_inspection::{ActiveConfigSnapshot, ActiveServerBlock, RecordItem, RecordProvenance};
@@ -111,7 +112,7 @@ impl<'l> ListedDynamicZone<'l> {
     }
 
     /// Returns why no block answers with a dynamic RRset, or `None` if one does.
-    pub(super) fn hidden_reason(&self, name: &Name, rtype: Rtype) -> Option<&'static str> {
+    pub(super) fn hidden_reason(&self, name: &Name, rtype: Rtype) -> Option<UnservedRecordReason> {
         let apex = self.handle.apex();
         // These replace the records of the zone's own directive.
         let always_wins = name == apex && matches!(rtype, Rtype::SOA | Rtype::NS);
@@ -123,9 +124,11 @@ impl<'l> ListedDynamicZone<'l> {
                 .as_ref()
                 .and_then(|it| it.rrsets(apex, name))
             {
-                None => "zone_missing",
-                Some(_) if is_delegated(block, name, rtype) => "delegated",
-                Some(others) if others.hides(rtype) && !always_wins => EARLIER_STAGE,
+                None => UnservedRecordReason::ZoneMissing,
+                Some(_) if is_delegated(block, name, rtype) => UnservedRecordReason::Delegated,
+                Some(others) if others.hides(rtype) && !always_wins => {
+                    UnservedRecordReason::EarlierStage
+                }
                 Some(_) => of_zone_record(&[*block], apex, name, rtype)?,
             };
             first.get_or_insert(reason);
@@ -167,12 +170,12 @@ impl<'l> ListedDynamicZone<'l> {
             return;
         }
         if let Some(state) = &filter.state
-            && (state == "hidden") != reason.is_some()
+            && *state != RecordState::from_reason(reason.as_ref())
         {
             return;
         }
 
-        let rows = || self.rows(name, set, *reason, host);
+        let rows = || self.rows(name, set, reason.as_ref(), host);
         let text = filter.text.as_deref().filter(|text| {
             let owner = self.owner(set, host).phrase().to_lowercase();
             !owner.contains(text) && !name.to_string().contains(text)
@@ -196,7 +199,7 @@ impl<'l> ListedDynamicZone<'l> {
         &self,
         name: &Name,
         set: &DynamicRrset,
-        reason: Option<&str>,
+        reason: Option<&UnservedRecordReason>,
         host: &str,
     ) -> Vec<RecordItem> {
         let row = |value| RecordItem {
@@ -205,8 +208,8 @@ impl<'l> ListedDynamicZone<'l> {
             value,
             ttl: set.rrset.ttl(),
             stage: PLUGIN.to_owned(),
-            state: if reason.is_some() { "hidden" } else { "served" }.to_owned(),
-            reason: reason.map(str::to_owned),
+            state: RecordState::from_reason(reason),
+            reason: reason.cloned(),
             owner: self.owner(set, host),
         };
         value_texts(&set.rrset).into_iter().map(row).collect()
@@ -214,7 +217,7 @@ impl<'l> ListedDynamicZone<'l> {
 
     fn owner(&self, set: &DynamicRrset, host: &str) -> RecordProvenance {
         RecordProvenance {
-            kind: "dynamic".to_owned(),
+            kind: RecordOwnerKind::Dynamic,
             name: Some(display_name(self.handle.apex())),
             file: Some(format_location(self.handle.position())),
             author: Some(set.origin.author.clone()),

@@ -2,8 +2,9 @@
 
 use std::cell::LazyCell;
 
+use portolan_inspection::items::{RecordOwnerKind, RecordState, UnservedRecordReason};
 use portolan_inspection::records::filter::{RecordFilter, RecordPageBuilder};
-use portolan_inspection::records::hidden::{EARLIER_STAGE, combined, for_any_query};
+use portolan_inspection::records::hidden::{combined, for_any_query};
 use portolan_inspection::{ActiveConfigSnapshot, ActiveServerBlock, RecordItem, RecordProvenance};
 use portolan_proto::is_reverse;
 use portolan_zone::value_text;
@@ -21,8 +22,11 @@ pub(super) fn offer(layout: &ActiveConfigSnapshot, page: &mut RecordPageBuilder<
             }
             // Most records are not on the page, and need no state.
             let reason = LazyCell::new(|| hidden_reason(&blocks, etcd, &record));
-            let state = || if reason.is_some() { "hidden" } else { "served" };
-            let is_wanted = filter.state.as_ref().is_none_or(|it| it == state());
+            let state = || RecordState::from_reason(reason.as_ref());
+            let is_wanted = filter
+                .state
+                .as_ref()
+                .is_none_or(|wanted| *wanted == state());
             page.offer(record.name.as_wire(), is_wanted.into(), || {
                 vec![RecordItem {
                     name: record.name.to_string(),
@@ -30,10 +34,10 @@ pub(super) fn offer(layout: &ActiveConfigSnapshot, page: &mut RecordPageBuilder<
                     value: value_text(record.rtype, record.rdata),
                     ttl: record.ttl,
                     stage: PLUGIN.to_owned(),
-                    state: state().to_owned(),
-                    reason: reason.map(str::to_owned),
+                    state: state(),
+                    reason: reason.clone(),
                     owner: RecordProvenance {
-                        kind: PLUGIN.to_owned(),
+                        kind: RecordOwnerKind::Etcd,
                         name: Some(record.key.to_owned()),
                         host: host.to_owned(),
                         here: true,
@@ -86,27 +90,27 @@ fn hidden_reason(
     blocks: &[&ActiveServerBlock],
     etcd: &RunningEtcd,
     record: &EtcdRecord<'_>,
-) -> Option<&'static str> {
+) -> Option<UnservedRecordReason> {
     let EtcdRecord { name, rtype, .. } = *record;
     combined(blocks.iter().map(|block| {
         for_any_query(block, name, rtype, |qname| {
             let running = block.running()?;
             if running.intercepts(qname, rtype) {
-                return Some(EARLIER_STAGE);
+                return Some(UnservedRecordReason::EarlierStage);
             }
             if !etcd.directive().is_exact {
                 // A zone answers for its own names, and `etcd` passes on those of `hosts`.
                 let zone = block.zones.enclosing(qname).and_then(|it| it.content.ok());
                 let is_in_zone = zone.is_some_and(|zone| zone.rrset(qname, rtype).is_some());
                 let is_served = !is_in_zone && running.answers_from_zone(qname, rtype);
-                return (!is_served).then_some(EARLIER_STAGE);
+                return (!is_served).then_some(UnservedRecordReason::EarlierStage);
             }
             let Ok(zone) = block.zones.enclosing(name)?.content else {
-                return Some("zone_missing");
+                return Some(UnservedRecordReason::ZoneMissing);
             };
             let set = zone.rrset(name, rtype);
             let is_served = set.is_some_and(|set| set.rdata().any(|it| it == record.rdata));
-            (!is_served).then_some("zone_data")
+            (!is_served).then_some(UnservedRecordReason::ZoneData)
         })
     }))
 }

@@ -5,6 +5,8 @@ use portolan_admin::AdminRequest;
 use portolan_admin::fields::read_or_default;
 use portolan_admin::url::link;
 use portolan_inspection::RecordItem;
+use portolan_inspection::items::RecordOwnerKind;
+use portolan_proto::Rtype;
 use serde::Deserialize;
 
 use super::shorthand::obvious_domain;
@@ -142,17 +144,21 @@ impl RecordForm {
 }
 
 pub(crate) fn is_editable(row: &RecordItem) -> bool {
-    row.owner.kind == "dynamic" || row.owner.kind == "custom" && row.rtype != "PTR"
+    match row.owner.kind {
+        RecordOwnerKind::Dynamic => true,
+        RecordOwnerKind::Custom => row.rtype != Rtype::PTR.to_string(),
+        _ => false,
+    }
 }
 
 /// Returns the place in which a record that is not dynamic is changed.
 fn place_of_change(row: &RecordItem) -> &'static str {
-    match (&*row.owner.kind, &*row.stage) {
-        ("container" | "service", _) => "Edit its labels",
-        ("kubernetes", _) => "Edit the object",
-        ("traefik", _) => "Edit Traefik's file",
-        ("custom", _) => "Edit its address record",
-        ("hosts", _) => "Edit that file",
+    match (&row.owner.kind, &*row.stage) {
+        (RecordOwnerKind::Container | RecordOwnerKind::Service, _) => "Edit its labels",
+        (RecordOwnerKind::Kubernetes, _) => "Edit the object",
+        (RecordOwnerKind::Traefik, _) => "Edit Traefik's file",
+        (RecordOwnerKind::Custom, _) => "Edit its address record",
+        (RecordOwnerKind::Hosts, _) => "Edit that file",
         (_, "etcd") => "Edit its key in etcd",
         (_, "file" | "auto") => "Edit the zone file",
         (_, "secondary") => "Edit it on the primary",

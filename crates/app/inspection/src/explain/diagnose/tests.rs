@@ -30,7 +30,7 @@ fn config_ref(name: &str, written: Option<&str>) -> ConfigDirectiveRef {
 /// Returns a container on this host, or on the host `attic`.
 fn container(name: &str, here: bool) -> RecordProvenance {
     RecordProvenance {
-        kind: "container".to_owned(),
+        kind: RecordOwnerKind::Container,
         name: Some(name.to_owned()),
         host: if here { "nas" } else { "attic" }.to_owned(),
         here,
@@ -41,7 +41,7 @@ fn container(name: &str, here: bool) -> RecordProvenance {
 /// Returns a line of the hosts file as an owner.
 fn line(number: usize) -> RecordProvenance {
     RecordProvenance {
-        kind: "hosts".to_owned(),
+        kind: RecordOwnerKind::Hosts,
         file: Some("/etc/hosts.d/hosts".to_owned()),
         line: Some(number),
         host: "nas".to_owned(),
@@ -85,7 +85,7 @@ fn check(facts: &QueryFacts, cause: &str, expected: &str) {
 fn local_answers_name_their_sources() {
     let web = || container("web", true);
     let router = RecordProvenance {
-        kind: "traefik".to_owned(),
+        kind: RecordOwnerKind::Traefik,
         file: Some("/etc/traefik/nas.yml".to_owned()),
         router: Some("nas".to_owned()),
         ..RecordProvenance::default()

@@ -21,8 +21,9 @@ use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::active::inspector::RecordSourceInspector;
 use crate::explain::similar::similar_names;
-use crate::items::{AnswerCause, RecordProvenance, SecondaryAnswerCause};
-use crate::records::hidden::EARLIER_STAGE;
+use crate::items::{
+    AnswerCause, RecordOwnerKind, RecordProvenance, SecondaryAnswerCause, UnservedRecordReason,
+};
 use crate::records::owner::owner;
 use crate::records::type_and_value;
 use crate::status::members::is_member_unreachable;
@@ -124,7 +125,7 @@ impl CollectedQueryFacts {
                 .iter()
                 .find_map(|(_, found)| found.lan_address.clone())
                 .filter(|(_, own)| {
-                    owner.kind == "container"
+                    owner.kind == RecordOwnerKind::Container
                         && rows.iter().all(|entry| entry.row.rdata != (*own).into())
                 });
             facts.linger = match of_owner.map(|entry| &entry.row.source) {
@@ -302,7 +303,7 @@ impl QueryFactCollector<'_> {
         }
         let Some(first) = served.first() else {
             facts.hidden_by_zone = hidden
-                .find(|entry| entry.reason != Some(EARLIER_STAGE))
+                .find(|entry| entry.reason != Some(UnservedRecordReason::EarlierStage))
                 .map(|entry| entry.owner.clone());
             return;
         };

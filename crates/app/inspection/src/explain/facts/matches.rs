@@ -16,7 +16,7 @@ use super::rows::RecordWithProvenance;
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
 use crate::active::inspector::RecordSourceInspector;
-use crate::items::RecordProvenance;
+use crate::items::{RecordOwnerKind, RecordProvenance};
 use crate::scan;
 
 /// The containers, hosts file lines and Traefik routers that mention a name.
@@ -222,7 +222,7 @@ impl NameSearchMatches {
         host: &str,
     ) -> RecordProvenance {
         let mut owner = RecordProvenance {
-            kind: "hosts".to_owned(),
+            kind: RecordOwnerKind::Hosts,
             file: line.file.clone(),
             line: Some(line.number),
             host: host.to_owned(),
@@ -254,7 +254,7 @@ impl NameSearchMatches {
             Some((line.position.file.to_string(), line.position.line as usize))
         };
         if let Some((file, line)) = config.and_then(inline) {
-            owner.kind = "config".to_owned();
+            owner.kind = RecordOwnerKind::Config;
             owner.file = Some(file);
             owner.line = Some(line);
         }

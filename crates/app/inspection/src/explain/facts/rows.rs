@@ -8,7 +8,7 @@ use portolan_table::{RecordServingStatus, TableLayerId};
 use super::BlockingZoneName;
 use crate::ServerView;
 use crate::active::block::ActiveServerBlock;
-use crate::items::RecordProvenance;
+use crate::items::{RecordProvenance, UnservedRecordReason};
 use crate::records::hidden::TableRecordsOfName;
 use crate::records::owner::owner;
 use crate::text::display_name;
@@ -22,7 +22,7 @@ pub(crate) struct RecordWithProvenance {
     /// The container, file or other source that provides the row.
     pub(crate) owner: RecordProvenance,
     /// The reason why the server block does not answer with this record, or `None` if it does.
-    pub(crate) reason: Option<&'static str>,
+    pub(crate) reason: Option<UnservedRecordReason>,
 }
 
 /// Returns the table's rows for the queried name, and those of the wildcard that answers for it.
