@@ -224,7 +224,7 @@ pub(crate) const MAX_CHANGES: usize = 5;
 #[cfg(test)]
 mod tests {
     use portolan_inspection::items::{
-        AnswerCause, ExplanationStepResult, RecordOwnerKind, RecordState,
+        AnswerCause, ExplanationStepResult, PublicationState, RecordOwnerKind, RecordState,
     };
     use portolan_inspection::{
         ExplainedQuery, ExplanationStep, QueryExplanation, RecordProvenance, SecondaryAnswerCause,
@@ -290,7 +290,7 @@ mod tests {
             }],
             publications: vec![portolan_inspection::items::NamePublishExplanation {
                 publisher: evil.to_owned(),
-                state: String::new(),
+                state: PublicationState::Published,
                 text: evil.to_owned(),
                 remedy: Some(evil.to_owned()),
             }],

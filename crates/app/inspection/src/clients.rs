@@ -9,6 +9,7 @@ use portolan_runtime::clock::wall_time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::items::ClientNameOrigin;
 use crate::text::format_timestamp;
 
 /// A client with its addresses, as listed in the API.
@@ -26,7 +27,8 @@ pub struct ClientItem {
         "configuration", "settings", "container", "local_ptr", "host", "same_mac", "upstream_ptr",
         null,
     ]))]
-    pub source: Option<String>,
+    #[schemars(with = "Option<String>")]
+    pub source: Option<ClientNameOrigin>,
     /// The MAC address, if it is known.
     pub mac: Option<String>,
     /// The addresses, IPv4 first. Empty for a configured client that has not been seen.
@@ -49,7 +51,7 @@ impl ClientItem {
         Self {
             label: label.map(str::to_owned),
             name: summary.name.map(|name| name.to_string()),
-            source: summary.source.map(|source| source.as_str().to_owned()),
+            source: summary.source.map(name_origin),
             mac: summary.mac.map(|mac| mac.to_string()),
             addresses: summary.addresses.iter().map(ToString::to_string).collect(),
             last_query: last_query.map(format_timestamp),
@@ -71,5 +73,17 @@ impl ClientItem {
                 .label
                 .as_ref()
                 .is_some_and(|label| label.to_lowercase().contains(text))
+    }
+}
+
+fn name_origin(source: ClientNameSource) -> ClientNameOrigin {
+    match source {
+        ClientNameSource::Configuration => ClientNameOrigin::Configuration,
+        ClientNameSource::Settings => ClientNameOrigin::Settings,
+        ClientNameSource::Container => ClientNameOrigin::Container,
+        ClientNameSource::LocalRecord => ClientNameOrigin::LocalPtr,
+        ClientNameSource::Host => ClientNameOrigin::Host,
+        ClientNameSource::SameMac => ClientNameOrigin::SameMac,
+        ClientNameSource::Upstream => ClientNameOrigin::UpstreamPtr,
     }
 }

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 pub use self::cause::AnswerCause;
 use self::problem::ServerProblemItem;
 pub use self::words::{
-    ExplanationStepResult, NameChangeKind, RecordOwnerKind, RecordSourceKind, RecordState,
+    ClientNameOrigin, ExplanationStepResult, ListedContainerState, NameChangeKind, PoolTargetState,
+    PublicationState, RecordOwnerKind, RecordSourceKind, RecordState, ServerState,
     UnservedRecordReason,
 };
 
@@ -82,7 +83,8 @@ pub struct NamePublishExplanation {
     /// The name of the publisher.
     pub publisher: String,
     /// The identifier of the state, such as `published`.
-    pub state: String,
+    #[schemars(with = "String")]
+    pub state: PublicationState,
     /// A sentence that describes the state.
     pub text: String,
     /// The suggested fix, if any.

@@ -155,7 +155,7 @@ mod tests {
                     "{shown}"
                 );
                 assert_eq!(shown.contains("A secret."), is_authorized);
-                assert_eq!(status.state, "healthy");
+                assert_eq!(status.state.to_string(), "healthy");
                 assert_eq!(
                     status.title == "All is well.",
                     kind.severity == Severity::Info && kind != portolan_cluster::MEMBER_ABSENT

@@ -2,7 +2,7 @@
 //! publishers once.
 
 use portolan_cli::{CommandGroup, PluginCommand};
-use portolan_inspection::items::NamePublishExplanation;
+use portolan_inspection::items::{NamePublishExplanation, PublicationState};
 
 use self::once::{PublishOnceOptions, names_to_take_over, run_cycles};
 mod once;
@@ -133,7 +133,7 @@ fn take_over(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> 
         for publication in parse_response::<ListPage<NamePublishExplanation>>(&body)?.items {
             lines.push(format!("{name}: {}", publication.text));
             lines.extend(publication.remedy.map(|remedy| format!("  {remedy}")));
-            if publication.state != "published" {
+            if publication.state != PublicationState::Published {
                 code = EXIT_DEGRADED;
             }
         }
@@ -153,7 +153,11 @@ fn list(options: &ServerOptions, server: &ServerConnectionArgs) -> anyhow::Resul
     let zones = parse_response::<ListPage<PublishedZoneReport>>(&body)?.items;
     show(server, &body, format_zones(&zones));
     let is_stuck = |zone: &PublishedZoneReport| {
-        zone.failure.is_some() || zone.names.iter().any(|name| name.state == "held")
+        zone.failure.is_some()
+            || zone
+                .names
+                .iter()
+                .any(|name| name.state == PublicationState::Held)
     };
     Ok(if zones.iter().any(is_stuck) {
         EXIT_DEGRADED
@@ -174,7 +178,7 @@ fn format_zones(zones: &[PublishedZoneReport]) -> Vec<String> {
         let left = report
             .names
             .iter()
-            .filter(|it| it.state != "published")
+            .filter(|it| it.state != PublicationState::Published)
             .count();
         let since = match (&report.elsewhere, &report.success) {
             (Some(member), _) => {
@@ -223,7 +227,7 @@ mod tests {
             elsewhere: None,
             names: vec![PublishedNameReport {
                 name: "app.example.org.".to_owned(),
-                state: "manual".to_owned(),
+                state: PublicationState::Manual,
                 since: "2026-01-01T00:00:00Z".to_owned(),
                 why: Some("it was created manually".to_owned()),
                 sources: vec!["container app".to_owned()],

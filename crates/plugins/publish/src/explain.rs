@@ -1,6 +1,8 @@
 //! Describes whether a name is published to external DNS servers, and if not, why.
 
-use portolan_inspection::items::NamePublishExplanation;
+use portolan_inspection::items::{NamePublishExplanation, PublicationState};
+
+use crate::plan::NamePublishStatusKind;
 
 /// The state of one name at one publisher.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,8 +31,8 @@ pub enum NamePublishState {
     Failing(PublishFailure),
     /// The publisher leaves the name unchanged.
     Skipped {
-        /// The identifier of the reason, such as `held`.
-        state: String,
+        /// The kind of reason.
+        state: NamePublishStatusKind,
         /// A clause that gives the reason.
         why: String,
     },
@@ -73,14 +75,14 @@ impl NamePublishState {
         let not = |why: &str| format!("{publisher} does not publish this name: {why}.");
         let (state, text, remedy) = match self {
             Self::Unwanted => (
-                "unwanted",
+                PublicationState::Unwanted,
                 not("no running container requests it"),
                 Some(format!(
                     "To publish it, give a container the label external-dns.io/hostname={name}."
                 )),
             ),
             Self::Unannotated => (
-                "unwanted",
+                PublicationState::Unwanted,
                 not("no object requests it"),
                 Some(format!(
                     "To publish it, annotate an object with \
@@ -88,50 +90,68 @@ impl NamePublishState {
                 )),
             ),
             Self::Mislabeled { owner, why } => (
-                "bad_labels",
+                PublicationState::BadLabels,
                 not(&format!("{owner} has labels that cannot be used: {why}")),
                 Some("Fix the labels.".to_owned()),
             ),
             Self::Pending => (
-                "pending",
+                PublicationState::Pending,
                 format!("{publisher} has not processed this name yet."),
                 None,
             ),
             Self::DryRun => (
-                "dry_run",
+                PublicationState::DryRun,
                 format!("{publisher} changes nothing: this is a dry run."),
                 Some("Remove dry_run to apply the changes.".to_owned()),
             ),
             Self::Elsewhere(member) => (
-                "elsewhere",
+                PublicationState::Elsewhere,
                 format!("{publisher} is on standby: the member {member} publishes."),
                 Some(format!("Run portolan explain on {member}.")),
             ),
             Self::Published => (
-                "published",
+                PublicationState::Published,
                 format!("{publisher} publishes this name."),
                 None,
             ),
             Self::Failing(failure) => (
-                "failing",
+                PublicationState::Failing,
                 format!("{publisher} cannot update its zone: {}.", failure.error),
                 Some(failure.remedy()),
             ),
             Self::Skipped { state, why } => {
-                let text = match &**state {
-                    "held" | "contested" => {
+                let text = match state {
+                    NamePublishStatusKind::Held | NamePublishStatusKind::Contested => {
                         format!("{publisher} does not delete this name: {why}.")
                     }
                     _ => not(why),
                 };
-                (&**state, text, remedy(publisher, state))
+                ((*state).into(), text, remedy(publisher, *state))
             }
         };
         NamePublishExplanation {
             publisher: publisher.to_owned(),
-            state: state.to_owned(),
+            state,
             text,
             remedy,
+        }
+    }
+}
+
+impl From<NamePublishStatusKind> for PublicationState {
+    fn from(kind: NamePublishStatusKind) -> Self {
+        match kind {
+            NamePublishStatusKind::Published => Self::Published,
+            NamePublishStatusKind::Manual => Self::Manual,
+            NamePublishStatusKind::Foreign => Self::Foreign,
+            NamePublishStatusKind::Conflict => Self::Conflict,
+            NamePublishStatusKind::Outside => Self::Outside,
+            NamePublishStatusKind::Private => Self::Private,
+            NamePublishStatusKind::Waiting => Self::Waiting,
+            NamePublishStatusKind::Held => Self::Held,
+            NamePublishStatusKind::Refused => Self::Refused,
+            NamePublishStatusKind::Unstable => Self::Unstable,
+            NamePublishStatusKind::Contested => Self::Contested,
         }
     }
 }
@@ -161,17 +181,23 @@ impl PublisherZoneStatus {
 }
 
 /// Returns the remedy for a skipped name, unless its reason already includes one.
-fn remedy(publisher: &str, state: &str) -> Option<String> {
+fn remedy(publisher: &str, state: NamePublishStatusKind) -> Option<String> {
     Some(match state {
-        "held" => format!("To allow the deletion, run portolan publish confirm {publisher}"),
-        "foreign" => "Choose another name, or take it over with adopt.".to_owned(),
-        "waiting" => {
+        NamePublishStatusKind::Held => {
+            format!("To allow the deletion, run portolan publish confirm {publisher}")
+        }
+        NamePublishStatusKind::Foreign => {
+            "Choose another name, or take it over with adopt.".to_owned()
+        }
+        NamePublishStatusKind::Waiting => {
             "Run portolan status to see which source or host is missing, or portolan wan for the \
              public address. Otherwise give the source of the name an address."
                 .to_owned()
         }
-        "refused" | "unstable" => "See the log of the DNS server that hosts the zone.".to_owned(),
-        "contested" => CONTESTED_REMEDY.to_owned(),
+        NamePublishStatusKind::Refused | NamePublishStatusKind::Unstable => {
+            "See the log of the DNS server that hosts the zone.".to_owned()
+        }
+        NamePublishStatusKind::Contested => CONTESTED_REMEDY.to_owned(),
         _ => return None,
     })
 }

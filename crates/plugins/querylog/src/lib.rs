@@ -50,7 +50,7 @@ pub use self::outcome::RecordedOutcome;
 pub use self::recording::recorder::QueryRecorder;
 pub use self::search::cursor::SearchCursor;
 pub use self::search::filter::{HistoryFilter, MAX_SEARCH_TEXT};
-pub use self::search::item::LoggedQuery;
+pub use self::search::item::{DnssecStatus, LoggedQuery};
 pub use self::search::request::{HistorySearch, HistorySearchResult, MissingMember};
 pub use self::search::top::QueryCount;
 pub use self::service::clear::HistoryClearReport;

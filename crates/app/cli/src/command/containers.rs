@@ -57,12 +57,13 @@ fn cells(item: &ContainerItem) -> [String; 7] {
     };
     let addresses = item.addresses.join(" ");
     let ports = item.ports.join(" ");
+    let state = item.state.to_string();
     let project = item.project.as_deref().unwrap_or_default();
     [
         &*item.host,
         project,
         &item.container,
-        &item.state,
+        &state,
         &name,
         &addresses,
         &ports,

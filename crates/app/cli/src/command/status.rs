@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use portolan_daemon::ServerOptions;
 use portolan_inspection::ServerStatus;
+use portolan_inspection::items::ServerState;
 
 use crate::admin_client::AdminApiAddress;
 use crate::api::{ServerConnectionArgs, api_path, parse_response, show};
@@ -48,7 +49,7 @@ pub(super) fn run(options: &ServerOptions, args: &StatusArgs) -> anyhow::Result<
             .and_then(|server| server.get(&api_path("status", &[])))
             .and_then(|body| Ok((parse_response::<ServerStatus>(&body)?, body)));
         let is_healthy = response.as_ref().is_ok_and(|(status, _)| {
-            status.state == "healthy" && !(args.all && status.has_malfunctions())
+            status.state == ServerState::Healthy && !(args.all && status.has_malfunctions())
         });
         if !is_healthy && Instant::now() < until {
             thread::sleep(POLL_INTERVAL);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use portolan_inspection::ClientItem;
+use portolan_inspection::items::ClientNameOrigin;
 use portolan_inspection::text::age::age;
 
 use super::columns::table;
@@ -32,13 +33,14 @@ fn cells(client: &ClientItem) -> [String; 5] {
         let more = client.addresses.len() - MAX_SHOWN_ADDRESSES;
         addresses.push_str(&format!(" and {more} more"));
     }
-    let source = client.source.as_deref().map(|source| match source {
-        "local_ptr" => "local PTR record",
-        "host" => "host name",
-        "same_mac" => "same MAC address",
-        "upstream_ptr" => "upstream PTR record",
-        other => other,
+    let source = client.source.as_ref().map(|source| match source {
+        ClientNameOrigin::LocalPtr => "local PTR record".to_owned(),
+        ClientNameOrigin::Host => "host name".to_owned(),
+        ClientNameOrigin::SameMac => "same MAC address".to_owned(),
+        ClientNameOrigin::UpstreamPtr => "upstream PTR record".to_owned(),
+        other => other.to_string(),
     });
+    let source = source.as_deref();
     let last_query = client.idle_s.map_or_else(
         || "none since the start".to_owned(),
         |seconds| format!("{} ago", age(Duration::from_secs(seconds))),

@@ -21,7 +21,7 @@ pub(crate) fn show_pools(pools: &[AddressPoolItem]) -> Vec<String> {
                 pool.name.clone(),
                 pool.label(&it.address),
                 it.tier.to_string(),
-                it.state.clone(),
+                it.state.to_string(),
                 if pool.container {
                     "-"
                 } else if pool.addresses.contains(&it.address) {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ContainerKey;
 use crate::RecordItem;
+use crate::items::ListedContainerState;
 use crate::text::display_name;
 
 /// The containers of all hosts.
@@ -35,7 +36,8 @@ pub struct ContainerItem {
     /// The state, where `held` means that its last known records are served, and `waiting` that its
     /// health check has not passed yet.
     #[schemars(extend("enum" = ["running", "held", "waiting", "unhealthy", "paused", "restarting", "stopped", "unknown"]))]
-    pub state: String,
+    #[schemars(with = "String")]
+    pub state: ListedContainerState,
     /// The DNS names that this server answers for it, without final dots. The first is the main name.
     pub names: Vec<String>,
     /// The addresses of the main name, or the target of that alias.
@@ -72,8 +74,22 @@ struct ServedName {
 }
 
 impl ContainerItem {
+    /// Returns whether its state is neither running nor unknown.
+    pub fn needs_attention(&self) -> bool {
+        !matches!(
+            self.state,
+            ListedContainerState::Running | ListedContainerState::Unknown
+        )
+    }
+
+    /// Returns whether its health check has not passed yet.
+    pub fn awaits_health_check(&self) -> bool {
+        self.state == ListedContainerState::Waiting
+    }
+
     /// Returns whether each word of `search` is part of one of its fields, ignoring case.
     pub fn matches(&self, search: &str) -> bool {
+        let state = self.state.to_string();
         search
             .split_whitespace()
             .map(str::to_lowercase)
@@ -81,7 +97,7 @@ impl ContainerItem {
                 [&self.names, &self.addresses, &self.ports]
                     .into_iter()
                     .flatten()
-                    .chain([&self.host, &self.container, &self.state])
+                    .chain([&self.host, &self.container, &state])
                     .chain(&self.project)
                     .any(|field| field.to_lowercase().contains(&word))
             })
@@ -150,14 +166,14 @@ impl ContainerFacts {
             )
         });
         let state = match summary.state {
-            ContainerState::Restarting => "restarting",
-            _ if !names.is_empty() && !self.has_active_record => "held",
-            ContainerState::Unknown => "unknown",
-            ContainerState::Paused => "paused",
-            ContainerState::Running => "running",
-            ContainerState::Waiting => "waiting",
-            ContainerState::Unhealthy => "unhealthy",
-            ContainerState::Stopped => "stopped",
+            ContainerState::Restarting => ListedContainerState::Restarting,
+            _ if !names.is_empty() && !self.has_active_record => ListedContainerState::Held,
+            ContainerState::Unknown => ListedContainerState::Unknown,
+            ContainerState::Paused => ListedContainerState::Paused,
+            ContainerState::Running => ListedContainerState::Running,
+            ContainerState::Waiting => ListedContainerState::Waiting,
+            ContainerState::Unhealthy => ListedContainerState::Unhealthy,
+            ContainerState::Stopped => ListedContainerState::Stopped,
         };
         let without_dot = |name: &String| name.trim_end_matches('.').to_owned();
         let missing = names.is_empty().then(|| {
@@ -191,7 +207,7 @@ impl ContainerFacts {
             host,
             container,
             id,
-            state: state.to_owned(),
+            state,
             names: names.iter().map(|(name, _)| without_dot(name)).collect(),
             url: names
                 .first()

@@ -154,6 +154,13 @@ impl Default for RecordOwnerKind {
     }
 }
 
+impl Default for ServerState {
+    /// Returns the empty word, for a status whose state has not been determined yet.
+    fn default() -> Self {
+        Self::Other(String::new())
+    }
+}
+
 impl RecordState {
     /// Returns the state of a record, given the reason why it is hidden if it is.
     pub fn from_reason(reason: Option<&UnservedRecordReason>) -> Self {
@@ -162,6 +169,131 @@ impl RecordState {
             None => Self::Served,
         }
     }
+}
+
+/// The state of a server, whatever the other members report.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ServerState {
+    /// The server has no malfunction of its own.
+    Healthy,
+    /// A configured feature does not work.
+    Degraded,
+    /// The server is starting.
+    Starting,
+    /// The server is stopping.
+    Stopping,
+    /// A word that this release does not know.
+    #[serde(untagged)]
+    Other(String),
+}
+
+/// The health of a target of a pool.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PoolTargetState {
+    /// The target has no result yet.
+    Unknown,
+    /// The target passes its health checks.
+    Up,
+    /// The target fails its health checks.
+    Down,
+    /// The target is disabled.
+    Off,
+    /// A word that this release does not know.
+    #[serde(untagged)]
+    Other(String),
+}
+
+/// The state of a container in the list of containers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ListedContainerState {
+    /// The container is running.
+    Running,
+    /// Its last known records are served.
+    Held,
+    /// Its health check has not passed yet.
+    Waiting,
+    /// Its health check fails.
+    Unhealthy,
+    /// The container is paused.
+    Paused,
+    /// The container is restarting.
+    Restarting,
+    /// The container has stopped.
+    Stopped,
+    /// Its engine has not reported its state.
+    Unknown,
+    /// A word that this release does not know.
+    #[serde(untagged)]
+    Other(String),
+}
+
+/// The origin of a client's name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClientNameOrigin {
+    /// The configuration names the client.
+    Configuration,
+    /// The run-time settings name the client.
+    Settings,
+    /// The client is a container.
+    Container,
+    /// A local PTR record has the name.
+    LocalPtr,
+    /// The client is a host that this server knows by name.
+    Host,
+    /// Another address with the same MAC address has the name.
+    SameMac,
+    /// An upstream's PTR record has the name.
+    UpstreamPtr,
+    /// A word that this release does not know.
+    #[serde(untagged)]
+    Other(String),
+}
+
+/// The state of a name at a publisher, which writes names to an external DNS server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PublicationState {
+    /// The name is published.
+    Published,
+    /// The name has a manually created record.
+    Manual,
+    /// The name's records belong to another owner id.
+    Foreign,
+    /// The records cannot coexist with another record.
+    Conflict,
+    /// The name is outside the publisher's zones or scope.
+    Outside,
+    /// The name has only addresses that are not published.
+    Private,
+    /// The name has no address yet, or a source that may want it is missing.
+    Waiting,
+    /// The name's deletion needs confirmation.
+    Held,
+    /// The provider refuses the change.
+    Refused,
+    /// The provider accepts the change but stores different values.
+    Unstable,
+    /// Another publisher with the same owner id keeps recreating the name.
+    Contested,
+    /// No source requests the name.
+    Unwanted,
+    /// A container requests the name with invalid labels.
+    BadLabels,
+    /// The publisher has not processed the name yet.
+    Pending,
+    /// The publisher changes nothing.
+    DryRun,
+    /// Another member publishes.
+    Elsewhere,
+    /// The zone cannot be read or changed.
+    Failing,
+    /// A word that this release does not know.
+    #[serde(untagged)]
+    Other(String),
 }
 
 /// Implements `Display` with the word that a value is serialized as.
@@ -176,6 +308,11 @@ macro_rules! display_as_word {
 }
 
 display_as_word!(
+    PublicationState,
+    ClientNameOrigin,
+    ListedContainerState,
+    PoolTargetState,
+    ServerState,
     NameChangeKind,
     UnservedRecordReason,
     RecordState,
@@ -227,6 +364,21 @@ mod tests {
             UnservedRecordReason::Other,
         );
         check_words("came went", NameChangeKind::Other);
+        check_words("healthy degraded starting stopping", ServerState::Other);
+        check_words("unknown up down off", PoolTargetState::Other);
+        check_words(
+            "running held waiting unhealthy paused restarting stopped unknown",
+            ListedContainerState::Other,
+        );
+        check_words(
+            "configuration settings container local_ptr host same_mac upstream_ptr",
+            ClientNameOrigin::Other,
+        );
+        check_words(
+            "published manual foreign conflict outside private waiting held refused unstable \
+             contested unwanted bad_labels pending dry_run elsewhere failing",
+            PublicationState::Other,
+        );
     }
 
     #[test]

@@ -3,10 +3,11 @@
 pub mod item;
 
 use portolan_docker::FailingContainerCheck;
-use portolan_pool::{PoolRegistry, PoolStatus};
+use portolan_pool::{PoolRegistry, PoolStatus, TargetHealthState};
 
 use self::item::{AddressPoolItem, PoolHostItem, PoolTargetItem};
 use crate::active::ActiveConfigSnapshot;
+use crate::items::PoolTargetState;
 
 /// Returns all pools, followed by the containers whose health checks fail.
 pub fn pool_items(
@@ -33,7 +34,12 @@ pub(crate) fn pool_item(pool: PoolStatus) -> AddressPoolItem {
         .map(|(target, cause)| PoolTargetItem {
             address: target.address.to_string(),
             tier: usize::from(target.tier) + 1,
-            state: target.state.as_str().to_owned(),
+            state: match target.state {
+                TargetHealthState::Unknown => PoolTargetState::Unknown,
+                TargetHealthState::Up => PoolTargetState::Up,
+                TargetHealthState::Down => PoolTargetState::Down,
+                TargetHealthState::Off => PoolTargetState::Off,
+            },
             votes_up: target.votes.up.into(),
             votes_down: target.votes.down.into(),
             cause,
@@ -68,7 +74,7 @@ fn container_item(checks: &[FailingContainerCheck]) -> Option<AddressPoolItem> {
     let targets = checks.iter().map(|check| PoolTargetItem {
         address: check.address.to_string(),
         tier: 1,
-        state: "down".to_owned(),
+        state: PoolTargetState::Down,
         votes_up: 0,
         votes_down: 1,
         cause: check.cause(),

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::etcd::EtcdSourceItem;
+use crate::items::ServerState;
 use crate::items::problem::ServerProblemItem;
 use crate::text::age::age;
 use crate::text::{count, join_list};
@@ -19,7 +20,8 @@ pub struct ServerStatus {
     /// This server's state, whatever the other members report: `healthy`, `degraded`, `starting` or
     /// `stopping`.
     #[schemars(extend("enum" = ["healthy", "degraded", "starting", "stopping"]))]
-    pub state: String,
+    #[schemars(with = "String")]
+    pub state: ServerState,
     /// The title of the worst problem, or a statement that there is none.
     pub title: String,
     /// The explanatory text that is shown after the headline in `title`.
@@ -285,14 +287,14 @@ impl ServerStatusOverview {
             .iter()
             .any(|problem| problem.is_malfunction() && !problem.remote);
         let state = match has_own {
-            _ if self.is_stopping => "stopping",
-            _ if self.is_starting => "starting",
-            false => "healthy",
-            true => "degraded",
+            _ if self.is_stopping => ServerState::Stopping,
+            _ if self.is_starting => ServerState::Starting,
+            false => ServerState::Healthy,
+            true => ServerState::Degraded,
         };
         let (title, text) = self.headline(malfunctions);
         ServerStatus {
-            state: state.to_owned(),
+            state,
             title,
             text,
             problem_count: self.problems.len().saturating_add(self.omitted_problems),
@@ -486,7 +488,7 @@ mod tests {
     fn all_is_well_without_problems() {
         let status = overview(&[]).describe(ServerStatus::default());
         assert_eq!(
-            (&*status.state, &*status.title),
+            (&*status.state.to_string(), &*status.title),
             ("healthy", "All is well.")
         );
         let text = "67 names from 2 hosts and 3 files. Both upstreams answer.";
@@ -535,7 +537,7 @@ mod tests {
             (&["info"], "healthy", "All is well."),
         ] {
             let status = overview(severities).describe(ServerStatus::default());
-            assert_eq!((&*status.state, &*status.title), (state, title));
+            assert_eq!((&*status.state.to_string(), &*status.title), (state, title));
             let (headline, others) = status.split_headline();
             assert_eq!(headline.is_some(), title.ends_with("problem."));
             assert_eq!(headline.iter().count() + others.len(), severities.len());

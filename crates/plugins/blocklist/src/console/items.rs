@@ -1,6 +1,7 @@
 //! The JSON types of the API for block lists. Fields are only ever added.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Instant;
 
 use portolan_clients::ClientNameRule;
@@ -43,7 +44,8 @@ pub(crate) struct BlockListItem {
     pub source: String,
     /// The use of the list: `blocklist` or `allowlist`.
     #[schemars(extend("enum" = ["blocklist", "allowlist"]))]
-    pub kind: String,
+    #[schemars(with = "String")]
+    pub kind: BlockListKind,
     /// The number of rules in use.
     pub rules: usize,
     /// The number of lines that were not understood.
@@ -85,7 +87,8 @@ pub(crate) struct BlockRuleItem {
     pub client: Option<String>,
     /// The effect: `allow` or `deny`.
     #[schemars(extend("enum" = ["allow", "deny"]))]
-    pub action: String,
+    #[schemars(with = "String")]
+    pub action: BlockRuleEffect,
     /// The author of the rule.
     pub author: String,
     /// The group to which the rule is limited, if any.
@@ -199,17 +202,66 @@ pub(crate) struct BlockingOverview {
     pub pauses: Option<Vec<BlockPauseItem>>,
 }
 
+/// The use of a list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum BlockListKind {
+    /// Its names are blocked.
+    Blocklist,
+    /// Its names are allowed.
+    Allowlist,
+    /// A word that this release does not know.
+    #[serde(untagged)]
+    Other(String),
+}
+
+/// The effect of a listed rule.
+///
+/// The variants are in the order of their words, by which rules are sorted.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum BlockRuleEffect {
+    /// The names are not blocked.
+    Allow,
+    /// The names are blocked.
+    Deny,
+    /// A word that this release does not know.
+    #[serde(untagged)]
+    Other(String),
+}
+
+impl Default for BlockListKind {
+    /// Returns the empty word, which stands for no kind.
+    fn default() -> Self {
+        Self::Other(String::new())
+    }
+}
+
+impl fmt::Display for BlockRuleEffect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
 impl BlockListItem {
+    pub(super) fn is_blocklist(&self) -> bool {
+        self.kind == BlockListKind::Blocklist
+    }
+
+    pub(super) fn is_allowlist(&self) -> bool {
+        self.kind == BlockListKind::Allowlist
+    }
+
     pub(super) fn new(list: &ListStatus, redact: fn(&str) -> String) -> Self {
         let kind = if list.is_allowlist {
-            "allowlist"
+            BlockListKind::Allowlist
         } else {
-            "blocklist"
+            BlockListKind::Blocklist
         };
         Self {
             name: redact(&list.name),
             source: redact(&list.source),
-            kind: kind.to_owned(),
+            kind,
             rules: list.rules,
             skipped_lines: list.skipped_lines,
             blocked_queries: list.blocked_queries,
@@ -248,7 +300,10 @@ impl BlockRuleItem {
                 .name()
                 .map_or_else(|| rule.names.to_string(), ToString::to_string),
             client: rule.audience.pattern().map(ToString::to_string),
-            action: rule.action.as_str().to_owned(),
+            action: match rule.action {
+                RuleAction::Allow => BlockRuleEffect::Allow,
+                RuleAction::Deny => BlockRuleEffect::Deny,
+            },
             author: author.to_owned(),
             group: rule.audience.group().map(|name| name.to_string()),
             exact: matches!(rule.names, NamePattern::Exact(_)),
@@ -265,6 +320,10 @@ impl BlockRuleItem {
         }
     }
 
+    pub(super) fn allows(&self) -> bool {
+        self.action == BlockRuleEffect::Allow
+    }
+
     pub(super) fn slot(&self) -> RuleSlot {
         match self.remaining_s {
             Some(_) => RuleSlot::Temporary,
@@ -277,7 +336,7 @@ impl BlockRuleItem {
     pub(super) fn removal_fields(&self) -> Vec<(&'static str, String)> {
         let mut fields = self.form_fields("forget");
         fields.push(("only", self.slot().as_str().to_owned()));
-        fields.push(("effect", self.action.clone()));
+        fields.push(("effect", self.action.to_string()));
         fields
     }
 
@@ -295,7 +354,7 @@ impl BlockRuleItem {
             ),
             ("for", self.remaining_s.map(|seconds| format!("{seconds}s"))),
         ];
-        let mut fields = self.form_fields(&self.action);
+        let mut fields = self.form_fields(&self.action.to_string());
         fields.extend(
             options
                 .into_iter()

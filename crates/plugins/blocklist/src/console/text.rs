@@ -10,8 +10,8 @@ use portolan_inspection::text::elapsed_since;
 use portolan_inspection::text::shell::shell_word;
 
 use super::items::{
-    BlockListItem, BlockPauseItem, BlockRuleItem, BlockingOverview, GroupItem, NamedClientItem,
-    ServiceItem,
+    BlockListItem, BlockPauseItem, BlockRuleEffect, BlockRuleItem, BlockingOverview, GroupItem,
+    NamedClientItem, ServiceItem,
 };
 use super::outlook::{ClockTime, Outlook};
 
@@ -30,7 +30,7 @@ pub(crate) fn show_blocking(overview: &BlockingOverview) -> Vec<String> {
         let rows = rules.iter().map(|rule| {
             let comment = rule.comment.as_deref().unwrap_or("-");
             [
-                &rule.action,
+                &rule.action.to_string(),
                 &rule.label_with_time(),
                 &rule.clients(),
                 &rule.author,
@@ -197,7 +197,7 @@ impl BlockListItem {
     /// Returns the source, with what sets the list apart from a block list for everyone.
     pub(super) fn label(&self) -> String {
         let marks = [
-            (self.kind == "allowlist").then(|| "allowlist".to_owned()),
+            self.is_allowlist().then(|| "allowlist".to_owned()),
             self.selection().map(|groups| format!("for {groups}")),
             self.always.then(|| "always".to_owned()),
             self.disabled.then(|| "disabled".to_owned()),
@@ -258,7 +258,7 @@ impl BlockRuleItem {
 
     /// Says that a pause does not lift the rule, or that it does not lift offline time.
     pub(super) fn mark(&self) -> Option<&'static str> {
-        match (self.action == "deny", self.always) {
+        match (self.action == BlockRuleEffect::Deny, self.always) {
             (true, true) => Some("also during a pause"),
             (false, false) if self.client.is_some() || self.group.is_some() => {
                 Some("except during offline time")

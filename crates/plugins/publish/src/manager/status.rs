@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use portolan_inspection::items::NamePublishExplanation;
+use portolan_inspection::items::{NamePublishExplanation, PublicationState};
 use portolan_inspection::text::format_timestamp;
 use portolan_proto::Name;
 use schemars::JsonSchema;
@@ -40,7 +40,8 @@ pub struct PublishedNameReport {
     /// The domain name.
     pub name: String,
     /// The state as one word, such as `published` or `held`.
-    pub state: String,
+    #[schemars(with = "String")]
+    pub state: PublicationState,
     /// The time at which the name entered this state.
     pub since: String,
     /// The reason why the name is not published, or `None` if it is published.
@@ -178,7 +179,7 @@ impl PublisherManager {
         Some(match (report.names.get(name), failure(report)) {
             (Some(entry), _) if entry.state != NamePublishStatusKind::Published => {
                 NamePublishState::Skipped {
-                    state: entry.state.to_string(),
+                    state: entry.state,
                     why: entry.why.clone(),
                 }
             }
@@ -220,7 +221,7 @@ fn zone((publisher, zone): &PublishReportKey, report: &ZonePublishStatus) -> Pub
 fn name(name: String, entry: &NamePublishStatus) -> PublishedNameReport {
     PublishedNameReport {
         name,
-        state: entry.state.to_string(),
+        state: entry.state.into(),
         since: format_timestamp(entry.since),
         why: Some(entry.why.clone()).filter(|why| !why.is_empty()),
         sources: entry.sources.to_vec(),

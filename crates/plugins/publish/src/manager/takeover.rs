@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use portolan_inspection::items::NamePublishExplanation;
+use portolan_inspection::items::{NamePublishExplanation, PublicationState};
 use portolan_proto::Name;
 use tokio::time::{Instant, timeout_at};
 
 use super::{PublisherManager, RunningPublisher};
 use crate::explain::NamePublishState;
+use crate::plan::NamePublishStatusKind;
 
 /// The time that a takeover request waits for the publishers. The command-line client's own timeout
 /// is longer.
@@ -21,7 +22,9 @@ impl PublisherManager {
             only.is_none_or(|only| only == running.directive.name)
                 && match self.publish_state(running, name) {
                     None | Some(NamePublishState::Unwanted) => false,
-                    Some(NamePublishState::Skipped { state, .. }) => state != "outside",
+                    Some(NamePublishState::Skipped { state, .. }) => {
+                        state != NamePublishStatusKind::Outside
+                    }
                     Some(_) => true,
                 }
         };
@@ -48,7 +51,7 @@ impl PublisherManager {
                 publications.push(NamePublishExplanation {
                     text: format!("{publisher} has not finished within {TIMEOUT:?}."),
                     remedy: Some("Check portolan status, and repeat the command.".to_owned()),
-                    state: "pending".to_owned(),
+                    state: PublicationState::Pending,
                     publisher,
                 });
             }

@@ -2,10 +2,11 @@
 
 use portolan_cli::show::columns::table;
 use portolan_inspection::text::grouped;
+use portolan_proto::Rcode;
 use portolan_server::UnlistedCause;
 
 use super::items::{LoggedQueryList, TopQueryList};
-use crate::{HistoryClearReport, LoggedQuery, MissingMember, RecordedOutcome};
+use crate::{DnssecStatus, HistoryClearReport, LoggedQuery, MissingMember, RecordedOutcome};
 
 /// The start of the source of a query that was blocked as part of a service.
 pub(super) const SERVICE_PREFIX: &str = portolan_household::service::ServiceId::PREFIX;
@@ -140,9 +141,9 @@ pub(super) fn result(item: &LoggedQuery) -> impl Iterator<Item = String> {
     let rcode = item
         .rcode
         .as_ref()
-        .filter(|it| *it != "NOERROR" && !is_blocked);
-    let status = match (item.dnssec.as_deref(), item.extended_error) {
-        (Some("secure"), _) => Some("DNSSEC validated".to_owned()),
+        .filter(|code| **code != Rcode::NOERROR.to_string() && !is_blocked);
+    let status = match (&item.dnssec, item.extended_error) {
+        (Some(DnssecStatus::Secure), _) => Some("DNSSEC validated".to_owned()),
         (Some(_), _) => Some("DNSSEC validation failed".to_owned()),
         (None, Some(code)) if !is_blocked => Some(format!("extended error {code}")),
         (None, _) => None,

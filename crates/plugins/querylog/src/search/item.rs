@@ -50,7 +50,8 @@ pub struct LoggedQuery {
     /// The code of the extended DNS error (RFC 8914).
     pub extended_error: Option<u16>,
     /// `secure` or `bogus`, if the response shows that an upstream validated the answer.
-    pub dnssec: Option<String>,
+    #[schemars(with = "Option<String>")]
+    pub dnssec: Option<DnssecStatus>,
     /// The time that it took to answer the first query, in microseconds.
     pub duration_us: u32,
     /// The directive that answered.
@@ -61,6 +62,19 @@ pub struct LoggedQuery {
     pub blocked_target: Option<String>,
     /// The first address in the answer.
     pub answer: Option<String>,
+}
+
+/// The result of an upstream's DNSSEC validation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DnssecStatus {
+    /// The answer was validated.
+    Secure,
+    /// The validation failed.
+    Bogus,
+    /// A word that this release does not know.
+    #[serde(untagged)]
+    Other(String),
 }
 
 /// The last time that RFC 3339 can express, in milliseconds since the Unix epoch.
@@ -89,7 +103,7 @@ impl LoggedQuery {
             outcome: details.outcome,
             rcode: details.rcode.map(|rcode| rcode.to_string()),
             extended_error: details.ede,
-            dnssec: dnssec_status(&details).map(str::to_owned),
+            dnssec: dnssec_status(&details),
             duration_us: entry.duration_us,
             directive: text(details.directive),
             source: text(details.source),
@@ -117,11 +131,11 @@ impl LoggedQuery {
     }
 }
 
-fn dnssec_status(details: &QueryDetails<'_>) -> Option<&'static str> {
+fn dnssec_status(details: &QueryDetails<'_>) -> Option<DnssecStatus> {
     match (details.rcode, details.ede) {
-        _ if details.is_authentic => Some("secure"),
+        _ if details.is_authentic => Some(DnssecStatus::Secure),
         // RFC 8914 §4.7 to §4.13 are the ways in which validation fails.
-        (Some(Rcode::SERVFAIL), Some(6..=12)) => Some("bogus"),
+        (Some(Rcode::SERVFAIL), Some(6..=12)) => Some(DnssecStatus::Bogus),
         _ => None,
     }
 }

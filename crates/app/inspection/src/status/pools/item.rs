@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::items::PoolTargetState;
 use crate::text::join_abridged;
 
 /// A pool, or a container whose health check fails, as listed in the API.
@@ -48,7 +49,8 @@ pub struct PoolTargetItem {
     pub tier: usize,
     /// The target's health: `unknown`, `up`, `down` or `off` (disabled).
     #[schemars(extend("enum" = ["unknown", "up", "down", "off"]))]
-    pub state: String,
+    #[schemars(with = "String")]
+    pub state: PoolTargetState,
     /// The number of cluster members that see the target as up.
     pub votes_up: usize,
     /// The number of cluster members that see the target as down.
@@ -65,7 +67,10 @@ impl AddressPoolItem {
     pub fn is_degraded(&self) -> bool {
         self.all_down
             || self.addresses.is_empty()
-            || self.targets.iter().any(|it| it.state == "down")
+            || self
+                .targets
+                .iter()
+                .any(|it| it.state == PoolTargetState::Down)
             || self.hosts.iter().any(|it| it.error.is_some())
     }
 
@@ -84,22 +89,16 @@ impl AddressPoolItem {
     /// Returns a sentence that lists the unavailable targets and the reasons; empty if there are
     /// none.
     pub(crate) fn unavailable_targets(&self) -> String {
-        let with = |state: &'static str| self.targets.iter().filter(move |it| it.state == state);
-        let clauses = with("down").chain(with("off")).filter_map(
-            |PoolTargetItem {
-                 address,
-                 state,
-                 cause,
-                 ..
-             }| match &**state {
-                "down" => Some(format!(
-                    "{address} is down ({})",
-                    cause.as_deref().unwrap_or("reported by other members")
-                )),
-                "off" => Some(format!("{address} is disabled")),
-                _ => None,
-            },
-        );
+        let with = |state: PoolTargetState| self.targets.iter().filter(move |it| it.state == state);
+        let down = with(PoolTargetState::Down).map(|target| {
+            let cause = target
+                .cause
+                .as_deref()
+                .unwrap_or("reported by other members");
+            format!("{} is down ({cause})", target.address)
+        });
+        let disabled =
+            with(PoolTargetState::Off).map(|target| format!("{} is disabled", target.address));
         let unresolved = self.hosts.iter().filter_map(|host| {
             Some(format!(
                 "{} cannot be resolved ({})",
@@ -107,7 +106,7 @@ impl AddressPoolItem {
                 host.error.as_ref()?
             ))
         });
-        match &clauses.chain(unresolved).collect::<Vec<_>>()[..] {
+        match &down.chain(disabled).chain(unresolved).collect::<Vec<_>>()[..] {
             [] => String::new(),
             clauses => format!("{}.", join_abridged(clauses, MAX_NAMED)),
         }

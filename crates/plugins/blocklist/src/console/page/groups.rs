@@ -99,7 +99,7 @@ impl BlockingConsole {
             .collect();
         let protections = PROTECTIONS.map(|[source, label, hint]| {
             let is_catalog_list = |list: &BlockListItem| {
-                list.kind == "blocklist"
+                list.is_blocklist()
                     && CATALOG
                         .iter()
                         .any(|entry| entry.name == source && entry.url == list.source)

@@ -93,7 +93,7 @@ impl BlockListItem {
 
     /// Says what the list does, as in `Blocks for kids`.
     pub(super) fn purpose(&self) -> String {
-        let verb = if self.kind == "allowlist" {
+        let verb = if self.is_allowlist() {
             "Allows"
         } else {
             "Blocks"
