@@ -1,6 +1,7 @@
 //! The active configuration, in the form in which it is inspected.
 
 pub mod block;
+pub mod directive;
 pub(crate) mod inspector;
 mod problems;
 mod rewrites;
@@ -22,6 +23,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use self::block::ActiveServerBlock;
+use self::directive::DirectiveKind;
 use self::inspector::{ContainerEngineHandle, RecordSourceInfo, RecordSourceInspector};
 
 /// A shared handle to the active configuration, which each reload replaces.
@@ -101,6 +103,14 @@ impl ActiveConfigSnapshot {
     /// `None` if the layer is unknown.
     pub(crate) fn inspector(&self, layer: TableLayerId) -> Option<&RecordSourceInspector> {
         self.source(layer).map(|source| &source.inspector)
+    }
+
+    /// Returns the kind of the directive with this name, in whichever block it is.
+    pub(crate) fn directive_kind(&self, name: &str) -> DirectiveKind {
+        self.blocks
+            .iter()
+            .find_map(|block| block.source_kind(name))
+            .map_or_else(|| DirectiveKind::from_name(name), DirectiveKind::Source)
     }
 
     fn source(&self, layer: TableLayerId) -> Option<&RecordSourceInfo> {

@@ -2,7 +2,7 @@
 //! component each.
 
 pub(crate) mod etcd;
-mod failures;
+pub(crate) mod failures;
 pub mod members;
 pub mod pools;
 pub mod problems;

@@ -3,9 +3,8 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use portolan_problems::{Problem, ProblemKind};
-
-pub(crate) const QUERYLOG_NOT_STORED: ProblemKind = ProblemKind::warning("querylog_not_stored");
+pub(crate) use portolan_inspection::items::problem::QUERYLOG_NOT_STORED;
+use portolan_problems::Problem;
 
 pub(crate) fn not_stored(directory: &Path, error: &io::Error) -> Problem {
     let remedy = match error.kind() {

@@ -10,6 +10,7 @@ use portolan_household::Stored;
 use portolan_household::record::CustomRrset;
 use portolan_inspection::ActiveConfigSnapshot;
 use portolan_inspection::items::{RecordState, UnservedRecordReason};
+use portolan_inspection::records::hidden::QueryDetour;
 use portolan_inspection::text::{display_name, format_timestamp};
 use portolan_members::ChangedSetting;
 use portolan_problems::CorefileAdvice;
@@ -175,21 +176,16 @@ type Obstacle = (UnservedRecordReason, String);
 
 /// Returns why a traced query for `name` did not get its custom records.
 fn obstacle_in(trace: &QueryTrace, name: &Name) -> Obstacle {
-    if trace.effective_name != *name {
-        let target = display_name(&trace.effective_name);
-        let text = format!("Queries for this name are rewritten to {target}.");
-        return (UnservedRecordReason::NotAsked, text);
-    }
-    match trace.plugin {
-        "" | "forward" | "cache" => (
-            UnservedRecordReason::NotAsked,
-            format!("The server block for this name lacks {PLUGIN}."),
-        ),
-        plugin => (
-            UnservedRecordReason::EarlierStage,
-            format!("The {plugin} directive answers first."),
-        ),
-    }
+    let detour = QueryDetour::from_trace(trace, name);
+    let text = match detour {
+        QueryDetour::Rewritten(target) => {
+            let target = display_name(target);
+            format!("Queries for this name are rewritten to {target}.")
+        }
+        QueryDetour::NoSource => format!("The server block for this name lacks {PLUGIN}."),
+        QueryDetour::AnsweredBy(plugin) => format!("The {plugin} directive answers first."),
+    };
+    (detour.reason(), text)
 }
 
 /// Applies an edit to the stored records.

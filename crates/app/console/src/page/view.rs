@@ -1,6 +1,7 @@
 //! View models for the templates, which contain no logic of their own.
 
 use portolan_admin::url::link;
+use portolan_inspection::active::directive::DirectiveKind;
 use portolan_inspection::clients::devices::Device;
 use portolan_inspection::items::{ExplanationStepResult, RecordState};
 use portolan_inspection::text::grouped;
@@ -220,9 +221,9 @@ impl NameChangeLine {
 
 impl ExplanationStepLine {
     pub(super) fn new(step: &ExplanationStep) -> Self {
-        let kind = match &*step.step {
-            "cache" => "cache",
-            "forward" => "upstream",
+        let kind = match DirectiveKind::from_name(&step.step) {
+            DirectiveKind::Cache => "cache",
+            DirectiveKind::Forward => "upstream",
             _ => "local",
         };
         let progress = match step.result {

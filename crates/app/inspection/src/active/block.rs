@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use portolan_authority::active_zones::{ActiveZone, ActiveZones};
 use portolan_config::{Located, PluginDirectives, ServerBlock, SourcePosition};
+use portolan_corefile::source::NameSourceKind;
 use portolan_forward::{ForwardConfig, Resolver};
 use portolan_problems::Problem;
 use portolan_proto::{Name, Opcode, Rtype};
@@ -12,6 +13,7 @@ use portolan_server::tsig::TsigRequirement;
 use portolan_server::{LocalRecordLayer, RuntimeServerBlock};
 use portolan_table::TableLayerId;
 
+use super::directive::DirectiveKind;
 use super::problems;
 use super::rewrites::NameRewrites;
 use super::states::PluginStates;
@@ -41,6 +43,8 @@ pub struct ActiveServerBlock {
     pub(crate) written: String,
     /// The directives that queries pass through, in order, each with its file and line.
     pub(crate) stages: Vec<(&'static str, String)>,
+    /// The name and the kind of each directive that answers from local data.
+    source_kinds: Vec<(&'static str, NameSourceKind)>,
     /// The record table layers that the server block answers from, in lookup order.
     pub layers: Vec<LocalRecordLayer>,
     /// The zones that it serves.
@@ -115,6 +119,11 @@ impl ActiveServerBlock {
             stages: stages
                 .iter()
                 .map(|stage| (stage.name, format_location(&stage.position)))
+                .collect(),
+            source_kinds: block
+                .sources()
+                .iter()
+                .map(|source| (source.name, source.kind))
                 .collect(),
             layers: layers.to_vec(),
             zones,
@@ -203,11 +212,19 @@ impl ActiveServerBlock {
         self.layers.iter().any(|it| it.layer == layer)
     }
 
+    /// Returns the kind of the block's source of names with this directive name, if it has one.
+    pub(crate) fn source_kind(&self, directive: &str) -> Option<NameSourceKind> {
+        self.source_kinds
+            .iter()
+            .find(|(name, _)| *name == directive)
+            .map(|(_, kind)| *kind)
+    }
+
     /// Returns the location of the block's `forward` directive with this index.
     pub(crate) fn stanza_location(&self, number: usize) -> Option<String> {
         self.stages
             .iter()
-            .filter(|(name, _)| *name == "forward")
+            .filter(|(name, _)| DirectiveKind::from_name(name) == DirectiveKind::Forward)
             .map(|(_, written)| written.clone())
             .nth(number)
     }

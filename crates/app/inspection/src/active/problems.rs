@@ -4,6 +4,8 @@ use portolan_config::{ServerBlock, StageReachability};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 
+use super::directive::DirectiveKind;
+
 const UNREACHABLE_BLOCK: ProblemKind = ProblemKind::warning("unreachable_block");
 const UNREACHABLE_DIRECTIVE: ProblemKind = ProblemKind::warning("unreachable_directive");
 
@@ -78,7 +80,8 @@ fn unreachable_directive(stage: &StageReachability, loses_public_names: bool) ->
             format!("The reason is that {note}."),
         )
     };
-    let consequence = if *name == "forward" && loses_public_names {
+    let is_forward = DirectiveKind::from_name(name) == DirectiveKind::Forward;
+    let consequence = if is_forward && loses_public_names {
         "Public names do not resolve. "
     } else {
         ""

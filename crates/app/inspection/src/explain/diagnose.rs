@@ -5,12 +5,14 @@ mod special;
 mod split;
 mod zone;
 
+use portolan_corefile::source::NameSourceKind;
 use portolan_proto::{Rcode, Rtype};
 
 use super::facts::{
-    ClientQueryOutcome, ConfigDirectiveRef, FormerNameSource, LocalRecordPresence, QueryFacts,
-    UnservedNameReason, UnservedNameSource,
+    ClientQueryOutcome, ConfigDirectiveRef, DecidingDirective, FormerNameSource,
+    LocalRecordPresence, QueryFacts, UnservedNameReason, UnservedNameSource,
 };
+use crate::active::directive::DirectiveKind;
 use crate::items::{AnswerCause, RecordOwnerKind, RecordProvenance, SecondaryAnswerCause};
 use crate::text::age::age;
 use crate::text::{capitalize, join_abridged, join_list};
@@ -99,11 +101,11 @@ impl QueryFacts {
         }
         // Directives that answer by themselves do not use the record table.
         let decider = self.decider.as_ref()?;
-        if self.zone.is_some() || is_lookup_directive(&decider.name) || is_catch_all(&decider.name)
-        {
+        let is_lookup = decider.kind.uses_record_table() || decider.kind.uses_upstreams();
+        if self.zone.is_some() || is_lookup || decider.kind == DirectiveKind::Whoami {
             return None;
         }
-        let text = format!("The answer comes from {}.", decider.phrase());
+        let text = format!("The answer comes from {}.", decider.directive.phrase());
         Some(QueryDiagnosis::new(
             AnswerCause::Directive,
             self.answer_title(),
@@ -259,11 +261,13 @@ impl QueryFacts {
         let name = &self.name;
         let effect = self.effect();
         let not_local = format!("{name} is not a local name.");
-        if let Some(decider) = self.decider.as_ref().filter(|it| is_catch_all(&it.name)) {
+        if let Some(decider) = &self.decider
+            && decider.kind == DirectiveKind::Whoami
+        {
             let title = format!("{name} resolves to the client's own address.");
             let text = format!(
                 "{} answers queries for all unknown names.",
-                decider.phrase()
+                decider.directive.phrase()
             );
             return QueryDiagnosis::new(AnswerCause::Whoami, title, text);
         }
@@ -292,7 +296,10 @@ impl QueryFacts {
             return QueryDiagnosis::new(AnswerCause::Nowhere, self.answer_title(), text)
                 .with_remedy(remedy);
         };
-        let decides = format!("{} has no fallthrough for this name.", decider.phrase());
+        let decides = format!(
+            "{} has no fallthrough for this name.",
+            decider.directive.phrase()
+        );
         let remedy = self.forwarding_remedy(decider);
         if self.result == ClientQueryOutcome::NoResponse {
             let text = format!("It is not a local name, and {decides}");
@@ -309,12 +316,12 @@ impl QueryFacts {
 
     /// Returns a suggested fix that lists all configuration changes needed to forward a name whose
     /// query the directive `decider` ends.
-    fn forwarding_remedy(&self, decider: &ConfigDirectiveRef) -> String {
+    fn forwarding_remedy(&self, decider: &DecidingDirective) -> String {
         // A pool has no `fallthrough` property: it passes names on whenever a stage follows it.
-        if decider.name == "pool" && self.lacks_forward {
+        if decider.kind == DirectiveKind::Source(NameSourceKind::Pools) && self.lacks_forward {
             return "Add forward to the server block to resolve unknown names upstream.".to_owned();
         }
-        let mut targets = vec![format!("to {}", decider.phrase())];
+        let mut targets = vec![format!("to {}", decider.directive.phrase())];
         for further in &self.further_deciders {
             targets.push(format!("to {}", further.phrase()));
         }
@@ -705,26 +712,6 @@ fn kind(owner: &RecordProvenance) -> &'static str {
         RecordOwnerKind::Traefik => "router",
         _ => "line",
     }
-}
-
-/// Returns whether a directive answers from the record table, the cache or upstreams.
-fn is_lookup_directive(directive: &str) -> bool {
-    matches!(
-        directive,
-        "hosts"
-            | "custom-records"
-            | "pool"
-            | "k8s_gateway"
-            | "docker-cluster"
-            | "traefik-externals"
-            | "cache"
-            | "forward"
-    )
-}
-
-/// Returns whether a directive answers all names that no other directive has.
-fn is_catch_all(directive: &str) -> bool {
-    directive == "whoami"
 }
 
 fn config_ref(name: &str, written: &Option<String>) -> ConfigDirectiveRef {

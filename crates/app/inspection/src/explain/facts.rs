@@ -10,10 +10,12 @@ pub mod zones;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use portolan_corefile::source::NameSourceKind;
 use portolan_docker::Linger;
 use portolan_proto::{Rcode, Rtype};
 use portolan_table::HoldReason;
 
+use crate::active::directive::DirectiveKind;
 use crate::items::{AnswerCause, RecordProvenance};
 use crate::sources::kubernetes::KubernetesFailure;
 use crate::sources::zones::ZoneState;
@@ -33,7 +35,7 @@ pub struct QueryFacts {
     /// The server block that handles the query, named by its zone; `None` if no block matches.
     pub(crate) block: Option<ConfigDirectiveRef>,
     /// The directive that ends the query instead of passing it on, if one does.
-    pub(crate) decider: Option<ConfigDirectiveRef>,
+    pub(crate) decider: Option<DecidingDirective>,
     /// The other directives that would also end the query, because they lack `fallthrough` for the
     /// name.
     pub(crate) further_deciders: Vec<ConfigDirectiveRef>,
@@ -140,6 +142,14 @@ pub(crate) struct ConfigDirectiveRef {
     pub(crate) written: Option<String>,
 }
 
+/// The directive that ends a query instead of passing it on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct DecidingDirective {
+    /// Its name and location.
+    pub(crate) directive: ConfigDirectiveRef,
+    pub(crate) kind: DirectiveKind,
+}
+
 /// The facts about the zone that contains a queried name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneFacts {
@@ -147,6 +157,8 @@ pub struct ZoneFacts {
     pub apex: String,
     /// The directive that serves the zone.
     pub(crate) directive: ConfigDirectiveRef,
+    /// The kind of that directive.
+    pub(crate) kind: Option<NameSourceKind>,
     /// The zone's state with respect to the queried name.
     pub state: ZoneState,
     /// The signing state, if this server signs the zone.
@@ -397,8 +409,8 @@ impl ZoneFacts {
 
     /// Returns the remedy for a zone that is not loaded or has expired.
     pub(crate) fn remedy(&self) -> &'static str {
-        match &*self.directive.name {
-            "secondary" => {
+        match self.kind {
+            Some(NameSourceKind::Secondary) => {
                 "Check that the primary is running and allows zone transfers to this host."
             }
             _ => "See the log for the error in the zone file.",

@@ -10,6 +10,7 @@ use portolan_table::{RecordSource, TableLayerId};
 use super::facts::collect::CollectedQueryFacts;
 use super::facts::rows::RecordWithProvenance;
 use crate::active::block::ActiveServerBlock;
+use crate::active::directive::DirectiveKind;
 use crate::items::{ExplanationStep, ExplanationStepResult, RecordItem, UnservedRecordReason};
 use crate::records::{record_item, type_and_value};
 use crate::status::upstreams::describe_state;
@@ -133,19 +134,25 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
 
 impl QueryStepKind {
     fn classify(block: &ActiveServerBlock, directive: &str) -> Self {
+        if layers(block, directive).next().is_some() {
+            return Self::Layers;
+        }
+        if has_zones(directive) {
+            return Self::Zones;
+        }
         let mut filters = block.plugins.at(DirectivePlace::BeforeCache);
-        match directive {
-            // This directive has no layer if the environment disables it.
-            "traefik-externals" => Self::Layers,
-            _ if layers(block, directive).next().is_some() => Self::Layers,
-            _ if has_zones(directive) => Self::Zones,
-            "dnssec" => Self::Signing,
-            _ if filters.any(|filter| filter.name == directive) => Self::ForwardFilter,
-            "cache" => Self::Cache,
-            "forward" => Self::Forward,
-            "dns64" => Self::Dns64,
-            "whoami" => Self::Last,
-            _ => Self::Other,
+        if filters.any(|filter| filter.name == directive) {
+            return Self::ForwardFilter;
+        }
+        match DirectiveKind::from_name(directive) {
+            // A source that the environment disables has no layer.
+            DirectiveKind::Source(_) => Self::Layers,
+            DirectiveKind::Dnssec => Self::Signing,
+            DirectiveKind::Cache => Self::Cache,
+            DirectiveKind::Forward => Self::Forward,
+            DirectiveKind::Dns64 => Self::Dns64,
+            DirectiveKind::Whoami => Self::Last,
+            DirectiveKind::Other => Self::Other,
         }
     }
 }

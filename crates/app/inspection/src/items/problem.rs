@@ -2,13 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use portolan_problems::Severity;
+use portolan_problems::{ProblemKind, Severity};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::AnswerCause;
 use crate::MAX_NAMED_MEMBERS;
+use crate::status::failures::{DEAD_DOMAIN, FAILURES, OVERLOADED};
 use crate::text::join_abridged;
+
+/// The problem of a query log that cannot be stored. The plugin `querylog` raises it, and it is
+/// declared here because it can follow from another problem.
+pub const QUERYLOG_NOT_STORED: ProblemKind = ProblemKind::warning("querylog_not_stored");
 
 /// The maximum number of listed problems with the same code.
 const MAX_PER_CODE: usize = 10;
@@ -71,6 +76,11 @@ impl ServerProblemItem {
         problem
     }
 
+    /// Returns whether the problem is of this kind.
+    pub fn is_kind(&self, kind: ProblemKind) -> bool {
+        self.code == kind.code
+    }
+
     /// Returns whether the problem's code is the word for a cause, so that both say the same.
     pub(crate) fn has_code_of(&self, cause: &AnswerCause) -> bool {
         self.code == cause.to_string()
@@ -99,12 +109,13 @@ impl ServerProblemItem {
         if !covers_members {
             return false;
         }
-        match &*self.code {
-            "failures" | "overloaded" => cause.stops_public_names(),
-            "dead_domain" => cause.code == "loop",
-            "querylog_not_stored" => cause.code == "state_directory_unusable",
-            _ => false,
+        if self.is_kind(FAILURES) || self.is_kind(OVERLOADED) {
+            return cause.stops_public_names();
         }
+        if self.is_kind(DEAD_DOMAIN) {
+            return cause.code == "loop";
+        }
+        self.is_kind(QUERYLOG_NOT_STORED) && cause.code == "state_directory_unusable"
     }
 
     fn stops_public_names(&self) -> bool {

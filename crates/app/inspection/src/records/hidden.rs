@@ -3,11 +3,13 @@
 use portolan_authority::active_zones::ActiveZone;
 use portolan_config::DirectivePlace;
 use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
+use portolan_server::QueryTrace;
 use portolan_table::{HiddenRecordReason, RecordServingStatus, TableSnapshot};
 use portolan_zone::Zone;
 
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
+use crate::active::directive::DirectiveKind;
 use crate::derived;
 use crate::items::UnservedRecordReason;
 use crate::sources::zones::{ZoneState, state_at};
@@ -117,6 +119,38 @@ impl TableRecordsOfName<'_> {
                 Some(UnservedRecordReason::EarlierStage)
             }
             _ => Some(UnservedRecordReason::ZoneData),
+        }
+    }
+}
+
+/// The place at which a traced query missed a local record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QueryDetour<'a> {
+    /// The query is rewritten to this name.
+    Rewritten(&'a Name),
+    /// No source of the server block takes the query.
+    NoSource,
+    /// The directive with this name answers first.
+    AnsweredBy(&'static str),
+}
+
+impl<'a> QueryDetour<'a> {
+    /// Finds out why a traced query for `owner` did not get a local record of that name.
+    pub fn from_trace(trace: &'a QueryTrace, owner: &Name) -> Self {
+        if trace.effective_name != *owner {
+            return Self::Rewritten(&trace.effective_name);
+        }
+        if trace.plugin.is_empty() || DirectiveKind::from_name(trace.plugin).uses_upstreams() {
+            return Self::NoSource;
+        }
+        Self::AnsweredBy(trace.plugin)
+    }
+
+    /// Returns the reason for which the record is then hidden.
+    pub fn reason(self) -> UnservedRecordReason {
+        match self {
+            Self::Rewritten(_) | Self::NoSource => UnservedRecordReason::NotAsked,
+            Self::AnsweredBy(_) => UnservedRecordReason::EarlierStage,
         }
     }
 }

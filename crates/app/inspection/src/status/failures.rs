@@ -10,9 +10,9 @@ use portolan_server::{FailedDomain, QueryTotals};
 use crate::ServerView;
 use crate::text::display_name;
 
-const FAILURES: ProblemKind = ProblemKind::critical("failures");
-const DEAD_DOMAIN: ProblemKind = ProblemKind::info("dead_domain");
-const OVERLOADED: ProblemKind = ProblemKind::critical("overloaded");
+pub(crate) const FAILURES: ProblemKind = ProblemKind::critical("failures");
+pub(crate) const DEAD_DOMAIN: ProblemKind = ProblemKind::info("dead_domain");
+pub(crate) const OVERLOADED: ProblemKind = ProblemKind::critical("overloaded");
 const QUERIES_REFUSED: ProblemKind = ProblemKind::warning("queries_refused");
 
 /// Failures are a problem once at least one in this many answers fails. The Prometheus alert uses

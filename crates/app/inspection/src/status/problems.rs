@@ -6,6 +6,7 @@ use portolan_proto::Name;
 use portolan_server::QueryTrace;
 use serde::{Deserialize, Serialize};
 
+use crate::active::directive::DirectiveKind;
 use crate::explain::facts::collect::CollectedQueryFacts;
 use crate::items::problem::ServerProblemItem;
 use crate::items::{AnswerCause, ExplanationStep, ExplanationStepResult};
@@ -70,7 +71,9 @@ pub(crate) fn affecting(
         })
         .map(|step| &*step.step)
         .collect();
-    reached.retain(|step| !(trace.is_special && *step == "forward"));
+    if trace.is_special {
+        reached.retain(|step| DirectiveKind::from_name(step) != DirectiveKind::Forward);
+    }
     // Upstreams also resolve the target of a local alias, and cause the failures that are cached.
     if trace.preview.is_some() || trace.cached.as_ref().is_some_and(|entry| entry.is_failure) {
         reached.push("forward");
@@ -125,9 +128,12 @@ fn affects(problem: &portolan_problems::Problem, names: &[&Name], reached: &[&st
     };
     let zone = format!("{}.", zone.strip_prefix("*.").unwrap_or(zone)).parse::<Name>();
     let is_within = zone.is_ok_and(|zone| names.iter().any(|name| name.is_within(&zone)));
+    let uses_upstreams = problem
+        .plugin
+        .is_some_and(|name| DirectiveKind::from_name(name).uses_upstreams());
     // Directives such as `publish` and `transfer` are never a step. A source of names matters also
     // where it is not reached, because the problem may be the reason for that.
-    is_within && (is_reached || !matches!(problem.plugin, Some("forward" | "cache")))
+    is_within && (is_reached || !uses_upstreams)
 }
 
 /// Converts a problem of the registry, without its private text.

@@ -61,7 +61,7 @@ impl QueryFacts {
             }
             _ => return found,
         };
-        let directive = decider.phrase();
+        let directive = decider.directive.phrase();
         let missing: Vec<String> = hidden.missing.iter().map(ToString::to_string).collect();
         if missing.is_empty() {
             let remedy = format!(

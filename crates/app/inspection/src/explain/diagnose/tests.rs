@@ -27,6 +27,17 @@ fn config_ref(name: &str, written: Option<&str>) -> ConfigDirectiveRef {
     }
 }
 
+/// Returns `docker-cluster`, or a directive that is not a source of names.
+fn decider(name: &str) -> DecidingDirective {
+    DecidingDirective {
+        directive: config_ref(name, Some("Corefile:5")),
+        kind: match name {
+            "docker-cluster" => DirectiveKind::Source(NameSourceKind::Containers),
+            _ => DirectiveKind::from_name(name),
+        },
+    }
+}
+
 /// Returns a container on this host, or on the host `attic`.
 fn container(name: &str, here: bool) -> RecordProvenance {
     RecordProvenance {
@@ -62,7 +73,7 @@ fn known(values: &[&str], owners: Vec<RecordProvenance>) -> QueryFacts {
     QueryFacts {
         result: response(Rcode::NOERROR, values),
         known: LocalRecordPresence::Records,
-        decider: Some(config_ref("docker-cluster", Some("Corefile:5"))),
+        decider: Some(decider("docker-cluster")),
         owners,
         ..facts()
     }
@@ -353,7 +364,7 @@ fn former_owners_unreachable_sources_and_typos_are_explained() {
 fn the_handling_of_unknown_names_is_explained() {
     let decided = |name: &str, result| QueryFacts {
         result,
-        decider: Some(config_ref(name, Some("Corefile:5"))),
+        decider: Some(decider(name)),
         ..facts()
     };
     for (facts, cause, expected) in [

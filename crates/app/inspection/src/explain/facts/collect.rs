@@ -13,9 +13,9 @@ use portolan_table::{
 use super::matches::NameSearchMatches;
 use super::rows::{RecordWithProvenance, attributed, name_blocking_wildcard};
 use super::{
-    CacheEntryFacts, ClientQueryOutcome, ConfigDirectiveRef, FormerNameSource, LocalRecordPresence,
-    QueryFacts, UnservedNameReason, UnservedNameSource, UpstreamFacts, ZoneFacts, kubernetes,
-    split, zones,
+    CacheEntryFacts, ClientQueryOutcome, ConfigDirectiveRef, DecidingDirective, FormerNameSource,
+    LocalRecordPresence, QueryFacts, UnservedNameReason, UnservedNameSource, UpstreamFacts,
+    ZoneFacts, kubernetes, split, zones,
 };
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
@@ -188,7 +188,10 @@ impl QueryFactCollector<'_> {
                 name: display_name(zone),
                 written: self.block.map(|block| block.written.clone()),
             }),
-            decider: (!trace.plugin.is_empty()).then(|| config_ref(trace.plugin)),
+            decider: (!trace.plugin.is_empty()).then(|| DecidingDirective {
+                directive: config_ref(trace.plugin),
+                kind: self.layout.directive_kind(trace.plugin),
+            }),
             further_deciders: self
                 .further_deciders()
                 .into_iter()

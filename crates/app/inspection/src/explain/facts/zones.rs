@@ -87,6 +87,7 @@ fn facts(block: &ActiveServerBlock, zone: &ActiveZone, name: &Name) -> ZoneFacts
             name: zone.plugin.to_owned(),
             written: block.zone_location(zone),
         },
+        kind: block.source_kind(zone.plugin),
         state: state_at(zone, name),
         has_doubled_name: has_doubled_name(zone, name),
         signing: signing::facts(zone),

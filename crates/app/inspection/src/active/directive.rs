@@ -1,0 +1,60 @@
+//! The kinds of directive that explanations and reports tell apart.
+
+use portolan_corefile::source::NameSourceKind;
+use portolan_files::traefik;
+
+/// The kind of a directive that queries pass through.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DirectiveKind {
+    /// A directive that answers from local data.
+    Source(NameSourceKind),
+    /// `dnssec`.
+    Dnssec,
+    /// `dns64`.
+    Dns64,
+    /// `cache`.
+    Cache,
+    /// `forward`.
+    Forward,
+    /// `whoami`, which answers all names that no other directive has.
+    Whoami,
+    /// Any other directive.
+    Other,
+}
+
+impl DirectiveKind {
+    /// Returns the kind of a directive as far as its name alone tells it. A source of names is
+    /// `Other` here, because it describes itself to its server block.
+    pub fn from_name(name: &str) -> Self {
+        match name {
+            "dnssec" => Self::Dnssec,
+            "dns64" => Self::Dns64,
+            "cache" => Self::Cache,
+            "forward" => Self::Forward,
+            "whoami" => Self::Whoami,
+            // This source has no description if the environment disables it.
+            traefik::PLUGIN => Self::Source(NameSourceKind::Traefik),
+            _ => Self::Other,
+        }
+    }
+
+    /// Returns whether the directive answers from the cache or from upstreams.
+    pub(crate) fn uses_upstreams(self) -> bool {
+        matches!(self, Self::Cache | Self::Forward)
+    }
+
+    /// Returns whether the directive answers from the record table.
+    pub(crate) fn uses_record_table(self) -> bool {
+        matches!(
+            self,
+            Self::Source(
+                NameSourceKind::Hosts
+                    | NameSourceKind::CustomRecords
+                    | NameSourceKind::Pools
+                    | NameSourceKind::Kubernetes
+                    | NameSourceKind::Containers
+                    | NameSourceKind::Traefik
+            )
+        )
+    }
+}
