@@ -294,12 +294,14 @@ fn raised_cause<'a>(
     facts: &QueryFacts,
     cause: &AnswerCause,
 ) -> Option<&'a ServerProblemItem> {
-    let stands_for_cause = |problem: &&ServerProblemItem| match (&*problem.code, &facts.hold) {
+    let stands_for_cause = |problem: &&ServerProblemItem| match (&*problem.code, &facts.local.hold)
+    {
         (DOCKER_AWAY, Some((HoldReason::EngineAway, _))) => {
-            facts.owners.iter().any(|owner| owner.here)
+            facts.local.owners.iter().any(|owner| owner.here)
         }
         (MEMBER_FAILED, Some((HoldReason::MemberDown, host))) => problem.subject == *host,
         (MEMBER_FAILED, _) if *cause == AnswerCause::MemberAway => facts
+            .missing
             .former_owner
             .as_ref()
             .is_some_and(|former| former.owner.host == problem.subject),

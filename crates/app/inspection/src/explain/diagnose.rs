@@ -1,6 +1,7 @@
 //! Determines the cause of an answer and describes it in sentences.
 
 mod hold;
+mod local;
 mod special;
 mod split;
 mod zone;
@@ -10,7 +11,7 @@ use portolan_proto::{Rcode, Rtype};
 
 use super::facts::{
     ClientQueryOutcome, ConfigDirectiveRef, DecidingDirective, FormerNameSource,
-    LocalRecordPresence, QueryFacts, UnservedNameReason, UnservedNameSource,
+    LocalRecordPresence, QueryFacts, RoutingFacts, UnservedNameReason, UnservedNameSource,
 };
 use crate::active::directive::DirectiveKind;
 use crate::items::{AnswerCause, RecordOwnerKind, RecordProvenance, SecondaryAnswerCause};
@@ -67,7 +68,7 @@ impl QueryFacts {
     /// for other queries.
     fn diagnose_before_lookup(&self) -> Option<QueryDiagnosis> {
         let name = &self.name;
-        if self.block.is_none() {
+        if self.routing.block.is_none() {
             let title = format!("No server block matches {name}.");
             if let Some(near_miss) = self.main_near_miss() {
                 let (_, text, remedy) = self.describe_near_miss(near_miss);
@@ -81,7 +82,7 @@ impl QueryFacts {
                 QueryDiagnosis::new(AnswerCause::NoBlock, title, self.effect()).with_remedy(remedy),
             );
         }
-        if matches!(self.rtype, Rtype::AXFR | Rtype::IXFR) && self.decider.is_none() {
+        if matches!(self.rtype, Rtype::AXFR | Rtype::IXFR) && self.routing.decider.is_none() {
             let title = format!("{name} is not transferred.");
             return Some(QueryDiagnosis::new(
                 AnswerCause::Transfer,
@@ -89,18 +90,22 @@ impl QueryFacts {
                 self.effect(),
             ));
         }
-        if self.awaits_kubernetes {
+        if self.missing.awaits_kubernetes {
             let text = format!(
                 "Kubernetes has not listed its objects yet. {}",
                 self.effect()
             );
             return Some(QueryDiagnosis {
-                remedy: self.kubernetes.as_ref().map(|failure| failure.describe().2),
+                remedy: self
+                    .missing
+                    .kubernetes
+                    .as_ref()
+                    .map(|failure| failure.describe().2),
                 ..QueryDiagnosis::new(AnswerCause::KubernetesAway, self.answer_title(), text)
             });
         }
         // Directives that answer by themselves do not use the record table.
-        let decider = self.decider.as_ref()?;
+        let decider = self.routing.decider.as_ref()?;
         let is_lookup = decider.kind.uses_record_table() || decider.kind.uses_upstreams();
         if self.zone.is_some() || is_lookup || decider.kind == DirectiveKind::Whoami {
             return None;
@@ -116,11 +121,11 @@ impl QueryFacts {
     /// Diagnoses a query for a local name. Returns `None` if the name is not local.
     fn diagnose_local(&self) -> Option<QueryDiagnosis> {
         let name = &self.name;
-        match &self.known {
+        match &self.local.known {
             LocalRecordPresence::Nothing => None,
             LocalRecordPresence::Loop => {
                 let mut chain = vec![name.clone()];
-                for alias in &self.aliases {
+                for alias in &self.local.aliases {
                     if chain.contains(alias) {
                         break;
                     }
@@ -129,16 +134,16 @@ impl QueryFacts {
                 let title = format!("{name} is an alias that leads back to itself.");
                 let text = format!("The CNAME chain is {}. {}", chain.join(", "), self.effect());
                 let found = QueryDiagnosis::new(AnswerCause::AliasLoop, title, text);
-                Some(match self.owners.first() {
+                Some(match self.local.owners.first() {
                     Some(owner) => {
                         found.with_remedy(format!("Change portolan.target of {}.", owner.short()))
                     }
                     None => found,
                 })
             }
-            _ if let Some(alias) = self.aliases.first() => {
+            _ if let Some(alias) = self.local.aliases.first() => {
                 let title = format!("{name} is an alias of {alias}.");
-                let text = format!("{} {}", self.attribution(""), self.effect());
+                let text = format!("{} {}", self.local.attribution(""), self.effect());
                 Some(QueryDiagnosis::new(AnswerCause::Alias, title, text))
             }
             LocalRecordPresence::OtherTypes(types) if types.is_empty() => {
@@ -159,45 +164,7 @@ impl QueryFacts {
                     text,
                 ))
             }
-            LocalRecordPresence::Records => Some(self.diagnose_local_records()),
-        }
-    }
-
-    /// Diagnoses a query that is answered with local records.
-    fn diagnose_local_records(&self) -> QueryDiagnosis {
-        let title = self.answer_title();
-        if let (Some(linger), [owner]) = (self.linger, &self.owners[..]) {
-            return hold::diagnose_linger(linger, title, owner);
-        }
-        if let Some((owner, before)) = &self.shadowed {
-            let text = format!(
-                "{} {} is shadowed by {before}, which runs first.",
-                self.attribution(""),
-                capitalize(&owner.phrase()),
-            );
-            let is_line = self
-                .owners
-                .first()
-                .is_some_and(|owner| owner.line.is_some());
-            let what = if is_line { "line" } else { "other record" };
-            let remedy = format!("Remove the {what} if the {} should answer.", kind(owner));
-            return QueryDiagnosis::new(AnswerCause::Covered, title, text).with_remedy(remedy);
-        }
-        let found = match &self.wildcard {
-            Some(wildcard) => {
-                let by = format!(", through the wildcard {wildcard}");
-                QueryDiagnosis::new(AnswerCause::Wildcard, title, self.attribution(&by))
-            }
-            None => QueryDiagnosis::new(AnswerCause::Known, title, self.attribution("")),
-        };
-        match &self.hold {
-            Some((reason, host)) => QueryDiagnosis::new(AnswerCause::Held, found.title, found.text)
-                .with_remedy(hold::remedy(*reason, host)),
-            None if let Some((network, address)) = &self.lan_address => found.with_remedy(format!(
-                "The container has its own address, {address}. To point the name there, add the \
-                 label portolan.target=container:{network}."
-            )),
-            None => found,
+            LocalRecordPresence::Records => Some(self.local.diagnose_records(self.answer_title())),
         }
     }
 
@@ -215,7 +182,7 @@ impl QueryFacts {
             let (cause, text, remedy) = self.describe_near_miss(near_miss);
             return Some(found(cause, text).with_remedy(remedy));
         }
-        if let Some(former) = &self.former_owner {
+        if let Some(former) = &self.missing.former_owner {
             let FormerNameSource {
                 owner,
                 ago,
@@ -234,21 +201,21 @@ impl QueryFacts {
                 found(AnswerCause::Removed, format!("{had}."))
             });
         }
-        if let Some(failure) = &self.kubernetes {
+        if let Some(failure) = &self.missing.kubernetes {
             let (cause, text, remedy) = failure.describe();
             return Some(found(cause, text).with_remedy(remedy));
         }
-        if let Some(duration) = self.docker_unreachable_for {
+        if let Some(duration) = self.missing.docker_unreachable_for {
             let duration = age(duration);
             let text = format!(
                 "Docker has been unreachable for {duration}, so new containers are not seen."
             );
             return Some(found(AnswerCause::DockerAway, text));
         }
-        if self.cached.is_some() {
+        if self.forwarding.cached.is_some() {
             return None;
         }
-        let (similar, _) = self.similar.iter().find(|(_, is_typo)| *is_typo)?;
+        let (similar, _) = self.missing.similar.iter().find(|(_, is_typo)| *is_typo)?;
         Some(found(
             AnswerCause::Misspelled,
             format!("Did you mean {similar}?"),
@@ -261,7 +228,7 @@ impl QueryFacts {
         let name = &self.name;
         let effect = self.effect();
         let not_local = format!("{name} is not a local name.");
-        if let Some(decider) = &self.decider
+        if let Some(decider) = &self.routing.decider
             && decider.kind == DirectiveKind::Whoami
         {
             let title = format!("{name} resolves to the client's own address.");
@@ -271,25 +238,25 @@ impl QueryFacts {
             );
             return QueryDiagnosis::new(AnswerCause::Whoami, title, text);
         }
-        if let Some(line) = &self.allow_line {
-            let client = &self.client;
+        if let Some(line) = &self.forwarding.allow_line {
+            let client = &self.forwarding.client;
             let text = format!("Queries from {client} are not forwarded, so it gets REFUSED.");
-            let forward = config_ref("forward", &self.forward).phrase();
+            let forward = config_ref("forward", &self.forwarding.forward).phrase();
             let remedy = format!("Add \"{line}\" to {forward}.");
             return QueryDiagnosis::new(AnswerCause::ClientRefused, not_local, text)
                 .with_remedy(remedy);
         }
-        if self.is_special {
+        if self.forwarding.is_special {
             let (title, text) = special::reason(name);
             return QueryDiagnosis::new(AnswerCause::Special, title, format!("{text} {effect}"));
         }
-        if let Some(cached) = self.cached {
+        if let Some(cached) = self.forwarding.cached {
             return self.diagnose_cached(cached.remaining, cached.is_failure);
         }
-        if !self.upstreams.is_empty() {
+        if !self.forwarding.upstreams.is_empty() {
             return self.diagnose_forwarded();
         }
-        let Some(decider) = &self.decider else {
+        let Some(decider) = &self.routing.decider else {
             let text =
                 format!("It is not a local name, and no upstream is configured for it. {effect}");
             let remedy = "Add forward to the server block, or remove fallthrough.";
@@ -300,7 +267,7 @@ impl QueryFacts {
             "{} has no fallthrough for this name.",
             decider.directive.phrase()
         );
-        let remedy = self.forwarding_remedy(decider);
+        let remedy = self.routing.forwarding_remedy(decider);
         if self.result == ClientQueryOutcome::NoResponse {
             let text = format!("It is not a local name, and {decides}");
             return QueryDiagnosis::new(AnswerCause::Dropped, self.answer_title(), text)
@@ -312,28 +279,6 @@ impl QueryFacts {
             format!("{decides} {effect}"),
         )
         .with_remedy(remedy)
-    }
-
-    /// Returns a suggested fix that lists all configuration changes needed to forward a name whose
-    /// query the directive `decider` ends.
-    fn forwarding_remedy(&self, decider: &DecidingDirective) -> String {
-        // A pool has no `fallthrough` property: it passes names on whenever a stage follows it.
-        if decider.kind == DirectiveKind::Source(NameSourceKind::Pools) && self.lacks_forward {
-            return "Add forward to the server block to resolve unknown names upstream.".to_owned();
-        }
-        let mut targets = vec![format!("to {}", decider.directive.phrase())];
-        for further in &self.further_deciders {
-            targets.push(format!("to {}", further.phrase()));
-        }
-        let forward = if self.lacks_forward {
-            ", and forward to the server block,"
-        } else {
-            ""
-        };
-        format!(
-            "Add fallthrough {}{forward} to resolve unknown names upstream.",
-            join_list(&targets)
-        )
     }
 
     /// Diagnoses an answer from the cache.
@@ -365,7 +310,7 @@ impl QueryFacts {
     /// Diagnoses a query that is forwarded to upstreams.
     fn diagnose_forwarded(&self) -> QueryDiagnosis {
         if let ClientQueryOutcome::Response { code, .. } = &self.result {
-            let text = match (&self.forward_failure, *code) {
+            let text = match (&self.forwarding.forward_failure, *code) {
                 (Some(failure), _) => {
                     format!("No upstream answered: {failure}. {}", self.effect())
                 }
@@ -376,7 +321,7 @@ impl QueryFacts {
             };
             return QueryDiagnosis::new(AnswerCause::Forwarded, self.answer_title(), text);
         }
-        let failures = self.upstreams.iter().map(|upstream| {
+        let failures = self.forwarding.upstreams.iter().map(|upstream| {
             let failure = upstream.failure.as_ref()?;
             Some(format!("{} {failure}", upstream.address))
         });
@@ -391,7 +336,12 @@ impl QueryFacts {
             return QueryDiagnosis::new(AnswerCause::NoUpstream, self.failure_title(), text)
                 .with_remedy(remedy);
         }
-        let order: Vec<&str> = self.upstreams.iter().map(|it| &*it.address).collect();
+        let order: Vec<&str> = self
+            .forwarding
+            .upstreams
+            .iter()
+            .map(|it| &*it.address)
+            .collect();
         let text = match &order[..] {
             [] => String::new(),
             [only] => format!("The query is sent to {only}."),
@@ -495,7 +445,7 @@ impl QueryFacts {
         let who = capitalize(&owner.short());
         let other = quoted(other).phrase();
         let has = format!("{who} has this name in the server block {other}");
-        let Some(query_block) = &self.block else {
+        let Some(query_block) = &self.routing.block else {
             let name = &self.name;
             let remedy = format!("Add the zone of {name} to the server block {other}.");
             return (AnswerCause::OtherBlock, format!("{has}."), remedy);
@@ -518,15 +468,15 @@ impl QueryFacts {
     /// Returns the source that mentions the queried name without providing it, if one qualifies as
     /// the main cause of the answer.
     fn main_near_miss(&self) -> Option<&UnservedNameSource> {
-        self.near_misses.first().filter(|it| {
-            self.block.is_some() || matches!(it.why, UnservedNameReason::OtherBlock(_))
+        self.missing.near_misses.first().filter(|it| {
+            self.routing.block.is_some() || matches!(it.why, UnservedNameReason::OtherBlock(_))
         })
     }
 
     /// Returns the secondary causes and similar names to list in addition to the main `cause`.
     fn secondary_causes(&self, cause: &AnswerCause) -> Vec<SecondaryAnswerCause> {
         let mut near: Vec<SecondaryAnswerCause> = Vec::new();
-        for (index, near_miss) in self.near_misses.iter().enumerate() {
+        for (index, near_miss) in self.missing.near_misses.iter().enumerate() {
             let (what, text, remedy) = self.describe_near_miss(near_miss);
             let is_main = index == 0 && self.main_near_miss().is_some();
             let matches_cause = what == *cause || *cause == AnswerCause::NoBlock;
@@ -548,7 +498,7 @@ impl QueryFacts {
                 | AnswerCause::Forwarded
                 | AnswerCause::Denied
         ) {
-            near.extend(self.unread.iter().map(|text| SecondaryAnswerCause {
+            near.extend(self.missing.unread.iter().map(|text| SecondaryAnswerCause {
                 cause: AnswerCause::NotRead,
                 text: text.clone(),
                 remedy: None,
@@ -556,15 +506,20 @@ impl QueryFacts {
         }
         near.extend(self.unmatched_wildcard());
         near.truncate(MAX_SECONDARY_CAUSES);
-        if self.known == LocalRecordPresence::Nothing
+        if self.local.known == LocalRecordPresence::Nothing
             && !matches!(cause, AnswerCause::Zone | AnswerCause::HiddenByZone)
         {
             // If the main cause is a typo, it already names the first suggestion.
             let main_index = match cause {
-                AnswerCause::Misspelled => self.similar.iter().position(|(_, is_typo)| *is_typo),
+                AnswerCause::Misspelled => self
+                    .missing
+                    .similar
+                    .iter()
+                    .position(|(_, is_typo)| *is_typo),
                 _ => None,
             };
             let others = self
+                .missing
                 .similar
                 .iter()
                 .enumerate()
@@ -584,7 +539,7 @@ impl QueryFacts {
         if self.zone.is_some() {
             return None;
         }
-        let deeper = self.deeper_name.as_ref()?;
+        let deeper = self.missing.deeper_name.as_ref()?;
         let other = &deeper.name;
         let wildcard = deeper.wildcard.as_ref()?;
         Some(SecondaryAnswerCause {
@@ -663,37 +618,29 @@ impl QueryFacts {
             ClientQueryOutcome::NoResponse | ClientQueryOutcome::Upstreams => None,
         }
     }
+}
 
-    /// Returns sentences that name the sources of the answer, with `how` appended to the first.
-    /// They also mention addresses that are only served for a while longer.
-    fn attribution(&self, how: &str) -> String {
-        let is_live = |owner: &&RecordProvenance| self.held.iter().all(|(held, _)| held != *owner);
-        let owners: Vec<String> = self
-            .owners
-            .iter()
-            .filter(is_live)
-            .map(RecordProvenance::phrase)
-            .collect();
-        let mut sentences = match owners.len() {
-            0 => Vec::new(),
-            _ => vec![format!(
-                "The answer comes from {}{how}.",
-                join_abridged(&owners, MAX_VALUES)
-            )],
+impl RoutingFacts {
+    /// Returns a suggested fix that lists all configuration changes needed to forward a name whose
+    /// query the directive `decider` ends.
+    fn forwarding_remedy(&self, decider: &DecidingDirective) -> String {
+        // A pool has no `fallthrough` property: it passes names on whenever a stage follows it.
+        if decider.kind == DirectiveKind::Source(NameSourceKind::Pools) && self.lacks_forward {
+            return "Add forward to the server block to resolve unknown names upstream.".to_owned();
+        }
+        let mut targets = vec![format!("to {}", decider.directive.phrase())];
+        for further in &self.further_deciders {
+            targets.push(format!("to {}", further.phrase()));
+        }
+        let forward = if self.lacks_forward {
+            ", and forward to the server block,"
+        } else {
+            ""
         };
-        sentences.extend(self.held.iter().take(MAX_VALUES).map(|(owner, left)| {
-            format!(
-                "{} has lost its addresses, and address_hold keeps the last ones for another {}.",
-                capitalize(&owner.phrase()),
-                age(*left)
-            )
-        }));
-        sentences.extend(
-            self.hold
-                .iter()
-                .map(|(reason, host)| hold::describe(*reason, host)),
-        );
-        sentences.join(" ")
+        format!(
+            "Add fallthrough {}{forward} to resolve unknown names upstream.",
+            join_list(&targets)
+        )
     }
 }
 

@@ -30,8 +30,23 @@ pub struct QueryFacts {
     pub(crate) qname: String,
     /// The queried type.
     pub(crate) rtype: Rtype,
-    /// The client's address.
-    pub(crate) client: String,
+    /// The result that the client gets.
+    pub(crate) result: ClientQueryOutcome,
+    /// The zone that answers, if one does.
+    pub zone: Option<ZoneFacts>,
+    /// The server block and the directives that decide about the query.
+    pub(crate) routing: RoutingFacts,
+    /// The local records of the name, and their sources.
+    pub local: LocalNameFacts,
+    /// The possible reasons why the name has no local records.
+    pub missing: MissingNameFacts,
+    /// The part that the cache and the upstreams have in the query.
+    pub(crate) forwarding: ForwardingFacts,
+}
+
+/// The server block and the directives that decide about a query.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RoutingFacts {
     /// The server block that handles the query, named by its zone; `None` if no block matches.
     pub(crate) block: Option<ConfigDirectiveRef>,
     /// The directive that ends the query instead of passing it on, if one does.
@@ -41,9 +56,12 @@ pub struct QueryFacts {
     pub(crate) further_deciders: Vec<ConfigDirectiveRef>,
     /// Whether the server block has no `forward`.
     pub(crate) lacks_forward: bool,
-    /// The result that the client gets.
-    pub(crate) result: ClientQueryOutcome,
-    /// The local records of the name.
+}
+
+/// The local records of a queried name, and their sources.
+#[derive(Clone, Debug, Default)]
+pub struct LocalNameFacts {
+    /// The kind of local data that the name has.
     pub known: LocalRecordPresence,
     /// The targets of the CNAME chain, in order.
     pub(crate) aliases: Vec<String>,
@@ -51,8 +69,6 @@ pub struct QueryFacts {
     pub owners: Vec<RecordProvenance>,
     /// A source whose records for the name are shadowed, and the directive that shadows them.
     pub(crate) shadowed: Option<(RecordProvenance, String)>,
-    /// The zone that answers, if one does.
-    pub zone: Option<ZoneFacts>,
     /// A source whose records for the name the zone ignores.
     pub(crate) hidden_by_zone: Option<RecordProvenance>,
     /// The wildcard that answers for the name, if any.
@@ -67,6 +83,13 @@ pub struct QueryFacts {
     /// The macvlan or ipvlan network of the name's only container and its address there, if the name
     /// points elsewhere.
     pub(crate) lan_address: Option<(String, IpAddr)>,
+    /// The setting that keeps queries for MX, TXT and similar types of the name from upstreams.
+    pub(crate) hidden_types: Option<HiddenRecordTypes>,
+}
+
+/// The possible reasons why a queried name has no local records.
+#[derive(Clone, Debug, Default)]
+pub struct MissingNameFacts {
     /// The sources that mention the queried name but do not provide it, such as a stopped
     /// container, most likely cause first.
     pub(crate) near_misses: Vec<UnservedNameSource>,
@@ -84,10 +107,19 @@ pub struct QueryFacts {
     pub(crate) awaits_kubernetes: bool,
     /// Similar known names, each with whether it differs only by a likely typo.
     pub(crate) similar: Vec<(String, bool)>,
-    /// The `allow_from` line that would admit the client, if it may not use the upstreams.
-    pub(crate) allow_line: Option<String>,
     /// Whether there are local names in the domain of a name that is not local itself.
     pub(crate) has_siblings: bool,
+    /// Another name whose existence causes the negative answer (RFC 4592 §2.2), if any.
+    pub deeper_name: Option<BlockingZoneName>,
+}
+
+/// The part that the cache and the upstreams have in a query.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ForwardingFacts {
+    /// The client's address.
+    pub(crate) client: String,
+    /// The `allow_from` line that would admit the client, if it may not use the upstreams.
+    pub(crate) allow_line: Option<String>,
     /// Whether the name is a special-use name, which is not forwarded.
     pub(crate) is_special: bool,
     /// The cache entry that answers, if any.
@@ -98,12 +130,8 @@ pub struct QueryFacts {
     pub(crate) forward: Option<String>,
     /// The reason why this server itself failed the query after forwarding it.
     pub(crate) forward_failure: Option<String>,
-    /// The setting that keeps queries for MX, TXT and similar types of the name from upstreams.
-    pub(crate) hidden_types: Option<HiddenRecordTypes>,
     /// A local name in the upstream's CNAME chain whose local records differ.
     pub(crate) bypassed: Option<BypassedLocalName>,
-    /// Another name whose existence causes the negative answer (RFC 4592 §2.2), if any.
-    pub deeper_name: Option<BlockingZoneName>,
 }
 
 /// Details of a directive that has only addresses for a name but answers all query types for it,
@@ -325,50 +353,6 @@ pub(crate) struct UpstreamFacts {
     pub(crate) address: String,
     /// A phrase such as "times out" if the upstream is failing.
     pub(crate) failure: Option<String>,
-}
-
-impl Default for QueryFacts {
-    fn default() -> Self {
-        Self {
-            name: String::new(),
-            qname: String::new(),
-            rtype: Rtype::A,
-            client: String::new(),
-            block: None,
-            decider: None,
-            further_deciders: Vec::new(),
-            lacks_forward: false,
-            result: ClientQueryOutcome::default(),
-            known: LocalRecordPresence::default(),
-            aliases: Vec::new(),
-            owners: Vec::new(),
-            shadowed: None,
-            zone: None,
-            hidden_by_zone: None,
-            wildcard: None,
-            linger: None,
-            held: Vec::new(),
-            hold: None,
-            lan_address: None,
-            near_misses: Vec::new(),
-            unread: Vec::new(),
-            former_owner: None,
-            docker_unreachable_for: None,
-            kubernetes: None,
-            awaits_kubernetes: false,
-            similar: Vec::new(),
-            allow_line: None,
-            has_siblings: false,
-            is_special: false,
-            cached: None,
-            upstreams: Vec::new(),
-            forward: None,
-            forward_failure: None,
-            hidden_types: None,
-            bypassed: None,
-            deeper_name: None,
-        }
-    }
 }
 
 impl UnservedNameReason {

@@ -36,7 +36,7 @@ pub(crate) fn explain(
             .filter(|entry| Some(entry.row.layer) == trace.local.decider)
     };
     // Otherwise a zone has answered from its own records.
-    let is_from_rows = explanation.records.is_empty() || !collected.facts.owners.is_empty();
+    let is_from_rows = explanation.records.is_empty() || !collected.facts.local.owners.is_empty();
     if !is_from_rows {
         return explanation;
     }

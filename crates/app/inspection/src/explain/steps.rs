@@ -44,7 +44,7 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
     };
     let mut steps = Vec::new();
     if collected.layout.blocks.len() > 1
-        && let Some(asked) = &collected.facts.block
+        && let Some(asked) = &collected.facts.routing.block
     {
         steps.push(ExplanationStep {
             step: "block".to_owned(),
@@ -293,7 +293,7 @@ fn local_summary(
     let decides = trace.local.decider.is_some_and(|it| mine.contains(&it));
     let is_in_zone = collected.facts.zone.is_some();
     let is_served = |entry: &RecordWithProvenance| {
-        mine.contains(&entry.row.layer) && collected.facts.owners.contains(&entry.owner)
+        mine.contains(&entry.row.layer) && collected.facts.local.owners.contains(&entry.owner)
     };
     let is_hidden =
         |entry: &RecordWithProvenance| mine.contains(&entry.row.layer) && entry.reason.is_some();

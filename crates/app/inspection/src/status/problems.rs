@@ -106,7 +106,7 @@ fn is_public(name: &Name, cause: &AnswerCause, collected: &CollectedQueryFacts) 
     if !is_in_public_domain(name.labels()) {
         return false;
     }
-    if !is_domain && collected.facts.has_siblings {
+    if !is_domain && collected.facts.missing.has_siblings {
         return false;
     }
     match cause {

@@ -66,7 +66,7 @@ pub(super) async fn explain(
         || trace.plugin == BlockedResponse::PLUGIN;
     let is_forwarded = has_reached_forwarding
         && !trace.is_special
-        && collected.facts.known == LocalRecordPresence::Nothing;
+        && collected.facts.local.known == LocalRecordPresence::Nothing;
     if !is_blocked && !is_forwarded {
         return;
     }

@@ -60,7 +60,7 @@ pub(crate) fn explain(
         rows.extend(query.explain_records(explanation, &wildcard, host));
     }
     query.fill_step(explanation, rows);
-    if let Some(deeper) = &collected.facts.deeper_name
+    if let Some(deeper) = &collected.facts.missing.deeper_name
         && explanation.cause == AnswerCause::DeeperName
     {
         query.explain_deeper_name(explanation, deeper);

@@ -85,7 +85,7 @@ fn is_decisive(
             });
         return facts.zone.is_none() && (trace.plugin == PLUGIN || has_answered);
     }
-    if facts.zone.is_none() || !facts.owners.is_empty() {
+    if facts.zone.is_none() || !facts.local.owners.is_empty() {
         return false;
     }
     // The zone's own records come first.

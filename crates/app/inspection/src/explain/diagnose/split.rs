@@ -15,7 +15,7 @@ impl QueryFacts {
         let BypassedLocalName {
             name: target,
             values,
-        } = self.bypassed.as_ref()?;
+        } = self.forwarding.bypassed.as_ref()?;
         let name = &self.name;
         let local = if values.is_empty() {
             format!("no {} record", self.rtype)
@@ -39,14 +39,15 @@ impl QueryFacts {
     /// Extends a diagnosis to say that the local name hides public records of other types, if that
     /// may be the case.
     pub(super) fn with_hidden_types(&self, found: QueryDiagnosis) -> QueryDiagnosis {
-        let (Some(hidden), Some(decider)) = (&self.hidden_types, &self.decider) else {
+        let (Some(hidden), Some(decider)) = (&self.local.hidden_types, &self.routing.decider)
+        else {
             return found;
         };
         let is_address = matches!(
             self.rtype,
             Rtype::A | Rtype::AAAA | Rtype::PTR | Rtype::HTTPS | Rtype::SVCB | Rtype::ANY
         );
-        let text = match &self.known {
+        let text = match &self.local.known {
             LocalRecordPresence::OtherTypes(types) if !is_address && !types.is_empty() => format!(
                 "The name has only {} records. Queries for a local name are not forwarded, so any {} record in the \
                  public zone is hidden.",
@@ -71,11 +72,12 @@ impl QueryFacts {
             return QueryDiagnosis { text, ..found }.with_remedy(remedy);
         }
         let mut changes = vec![format!("{} to {directive}", join_list(&missing))];
-        for further in &self.further_deciders {
+        for further in &self.routing.further_deciders {
             changes.push(format!("fallthrough to {}", further.phrase()));
         }
         changes.extend(
-            self.lacks_forward
+            self.routing
+                .lacks_forward
                 .then(|| "forward to the server block".to_owned()),
         );
         let remedy = format!(

@@ -3,7 +3,9 @@ use std::time::Duration;
 use portolan_docker::Linger;
 
 use super::*;
-use crate::explain::facts::{CacheEntryFacts, UpstreamFacts};
+use crate::explain::facts::{
+    CacheEntryFacts, ForwardingFacts, LocalNameFacts, MissingNameFacts, UpstreamFacts,
+};
 
 const NAME: &str = "app.example.org";
 
@@ -13,10 +15,18 @@ fn facts() -> QueryFacts {
         name: NAME.to_owned(),
         qname: NAME.to_owned(),
         rtype: Rtype::A,
-        client: "192.0.2.50".to_owned(),
-        block: Some(config_ref("example.org", Some("Corefile:20"))),
         result: ClientQueryOutcome::Upstreams,
-        ..QueryFacts::default()
+        forwarding: ForwardingFacts {
+            client: "192.0.2.50".to_owned(),
+            ..ForwardingFacts::default()
+        },
+        routing: RoutingFacts {
+            block: Some(config_ref("example.org", Some("Corefile:20"))),
+            ..RoutingFacts::default()
+        },
+        zone: None,
+        local: LocalNameFacts::default(),
+        missing: MissingNameFacts::default(),
     }
 }
 
@@ -72,9 +82,15 @@ fn response(code: Rcode, values: &[&str]) -> ClientQueryOutcome {
 fn known(values: &[&str], owners: Vec<RecordProvenance>) -> QueryFacts {
     QueryFacts {
         result: response(Rcode::NOERROR, values),
-        known: LocalRecordPresence::Records,
-        decider: Some(decider("docker-cluster")),
-        owners,
+        local: LocalNameFacts {
+            known: LocalRecordPresence::Records,
+            owners,
+            ..LocalNameFacts::default()
+        },
+        routing: RoutingFacts {
+            decider: Some(decider("docker-cluster")),
+            ..facts().routing
+        },
         ..facts()
     }
 }
@@ -126,7 +142,10 @@ fn local_answers_name_their_sources() {
         ),
         (
             QueryFacts {
-                linger: Some(Linger::Stopped(Duration::from_secs(3))),
+                local: LocalNameFacts {
+                    linger: Some(Linger::Stopped(Duration::from_secs(3))),
+                    ..known(&["192.0.2.10"], vec![web()]).local
+                },
                 ..known(&["192.0.2.10"], vec![web()])
             },
             "lingers",
@@ -134,7 +153,10 @@ fn local_answers_name_their_sources() {
         ),
         (
             QueryFacts {
-                linger: Some(Linger::Restarting),
+                local: LocalNameFacts {
+                    linger: Some(Linger::Restarting),
+                    ..known(&["192.0.2.10"], vec![web()]).local
+                },
                 ..known(&["192.0.2.10"], vec![web()])
             },
             "lingers",
@@ -142,7 +164,10 @@ fn local_answers_name_their_sources() {
         ),
         (
             QueryFacts {
-                shadowed: Some((web(), "hosts".to_owned())),
+                local: LocalNameFacts {
+                    shadowed: Some((web(), "hosts".to_owned())),
+                    ..known(&["192.0.2.99"], vec![line(3)]).local
+                },
                 ..known(&["192.0.2.99"], vec![line(3)])
             },
             "covered",
@@ -152,7 +177,10 @@ fn local_answers_name_their_sources() {
         ),
         (
             QueryFacts {
-                wildcard: Some("*.example.org".to_owned()),
+                local: LocalNameFacts {
+                    wildcard: Some("*.example.org".to_owned()),
+                    ..known(&["192.0.2.10"], vec![container("proxy", true)]).local
+                },
                 ..known(&["192.0.2.10"], vec![container("proxy", true)])
             },
             "wildcard",
@@ -172,8 +200,11 @@ fn aliases_and_other_types_are_explained() {
         (
             QueryFacts {
                 result: response(Rcode::SERVFAIL, &[]),
-                known: LocalRecordPresence::Loop,
-                aliases: aliases(&["b.example.org", NAME, "b.example.org"]),
+                local: LocalNameFacts {
+                    known: LocalRecordPresence::Loop,
+                    aliases: aliases(&["b.example.org", NAME, "b.example.org"]),
+                    ..known(&[], vec![web()]).local
+                },
                 ..known(&[], vec![web()])
             },
             "alias_loop",
@@ -183,7 +214,10 @@ fn aliases_and_other_types_are_explained() {
         (
             QueryFacts {
                 result: ClientQueryOutcome::Upstreams,
-                aliases: aliases(&["cdn.example.net"]),
+                local: LocalNameFacts {
+                    aliases: aliases(&["cdn.example.net"]),
+                    ..known(&[], vec![web()]).local
+                },
                 ..known(&[], vec![web()])
             },
             "alias",
@@ -193,7 +227,10 @@ fn aliases_and_other_types_are_explained() {
         (
             QueryFacts {
                 rtype: Rtype::AAAA,
-                known: LocalRecordPresence::OtherTypes(vec!["A".to_owned()]),
+                local: LocalNameFacts {
+                    known: LocalRecordPresence::OtherTypes(vec!["A".to_owned()]),
+                    ..known(&[], vec![web()]).local
+                },
                 ..known(&[], vec![web()])
             },
             "other_type",
@@ -289,7 +326,10 @@ fn near_misses_are_explained() {
             };
             let facts = QueryFacts {
                 result,
-                near_misses: vec![near_miss],
+                missing: MissingNameFacts {
+                    near_misses: vec![near_miss],
+                    ..MissingNameFacts::default()
+                },
                 ..facts()
             };
             let expected = format!("@ is not a local name. {}", expected.replace('%', effect));
@@ -301,11 +341,17 @@ fn near_misses_are_explained() {
 #[test]
 fn the_root_block_is_named_in_a_remedy() {
     let facts = QueryFacts {
-        block: Some(config_ref(".", None)),
-        near_misses: vec![UnservedNameSource {
-            owner: container("web", true),
-            why: UnservedNameReason::OtherBlock(config_ref("lan", None)),
-        }],
+        routing: RoutingFacts {
+            block: Some(config_ref(".", None)),
+            ..facts().routing
+        },
+        missing: MissingNameFacts {
+            near_misses: vec![UnservedNameSource {
+                owner: container("web", true),
+                why: UnservedNameReason::OtherBlock(config_ref("lan", None)),
+            }],
+            ..MissingNameFacts::default()
+        },
         ..facts()
     };
     let expected = "@ is not a local name. Container web has this name in the server block \"lan\", but the \
@@ -316,11 +362,14 @@ fn the_root_block_is_named_in_a_remedy() {
 #[test]
 fn former_owners_unreachable_sources_and_typos_are_explained() {
     let gone = |owner, is_member_unreachable| QueryFacts {
-        former_owner: Some(FormerNameSource {
-            owner,
-            ago: Duration::from_mins(5),
-            is_member_unreachable,
-        }),
+        missing: MissingNameFacts {
+            former_owner: Some(FormerNameSource {
+                owner,
+                ago: Duration::from_mins(5),
+                is_member_unreachable,
+            }),
+            ..MissingNameFacts::default()
+        },
         ..facts()
     };
     for (facts, cause, expected) in [
@@ -339,7 +388,10 @@ fn former_owners_unreachable_sources_and_typos_are_explained() {
         ),
         (
             QueryFacts {
-                docker_unreachable_for: Some(Duration::from_mins(5)),
+                missing: MissingNameFacts {
+                    docker_unreachable_for: Some(Duration::from_mins(5)),
+                    ..MissingNameFacts::default()
+                },
                 ..facts()
             },
             "docker_away",
@@ -348,7 +400,10 @@ fn former_owners_unreachable_sources_and_typos_are_explained() {
         ),
         (
             QueryFacts {
-                similar: vec![("api.example.org".to_owned(), true)],
+                missing: MissingNameFacts {
+                    similar: vec![("api.example.org".to_owned(), true)],
+                    ..MissingNameFacts::default()
+                },
                 ..facts()
             },
             "misspelled",
@@ -364,14 +419,20 @@ fn former_owners_unreachable_sources_and_typos_are_explained() {
 fn the_handling_of_unknown_names_is_explained() {
     let decided = |name: &str, result| QueryFacts {
         result,
-        decider: Some(decider(name)),
+        routing: RoutingFacts {
+            decider: Some(decider(name)),
+            ..facts().routing
+        },
         ..facts()
     };
     for (facts, cause, expected) in [
         (
             QueryFacts {
-                block: None,
                 result: response(Rcode::REFUSED, &[]),
+                routing: RoutingFacts {
+                    block: None,
+                    ..facts().routing
+                },
                 ..facts()
             },
             "no_block",
@@ -418,9 +479,12 @@ fn the_handling_of_unknown_names_is_explained() {
         ),
         (
             QueryFacts {
-                client: "203.0.113.7".to_owned(),
-                allow_line: Some("allow_from local 203.0.113.7/32".to_owned()),
-                forward: Some("Corefile:13".to_owned()),
+                forwarding: ForwardingFacts {
+                    client: "203.0.113.7".to_owned(),
+                    allow_line: Some("allow_from local 203.0.113.7/32".to_owned()),
+                    forward: Some("Corefile:13".to_owned()),
+                    ..ForwardingFacts::default()
+                },
                 ..decided("forward", response(Rcode::REFUSED, &[]))
             },
             "client_refused",
@@ -430,8 +494,11 @@ fn the_handling_of_unknown_names_is_explained() {
         (
             QueryFacts {
                 name: "printer.local".to_owned(),
-                is_special: true,
                 result: response(Rcode::NXDOMAIN, &[]),
+                forwarding: ForwardingFacts {
+                    is_special: true,
+                    ..facts().forwarding
+                },
                 ..facts()
             },
             "special",
@@ -447,19 +514,25 @@ fn the_handling_of_unknown_names_is_explained() {
 fn cached_and_forwarded_answers_are_explained() {
     let cached = |result, remaining| QueryFacts {
         result,
-        cached: Some(CacheEntryFacts {
-            remaining: Some(remaining),
-            is_failure: false,
-        }),
+        forwarding: ForwardingFacts {
+            cached: Some(CacheEntryFacts {
+                remaining: Some(remaining),
+                is_failure: false,
+            }),
+            ..facts().forwarding
+        },
         ..facts()
     };
     let upstreams = |failures: [Option<&str>; 2]| QueryFacts {
-        upstreams: [("127.0.0.2:53", failures[0]), ("127.0.0.3:53", failures[1])]
-            .map(|(address, failure)| UpstreamFacts {
-                address: address.to_owned(),
-                failure: failure.map(str::to_owned),
-            })
-            .into(),
+        forwarding: ForwardingFacts {
+            upstreams: [("127.0.0.2:53", failures[0]), ("127.0.0.3:53", failures[1])]
+                .map(|(address, failure)| UpstreamFacts {
+                    address: address.to_owned(),
+                    failure: failure.map(str::to_owned),
+                })
+                .into(),
+            ..facts().forwarding
+        },
         ..facts()
     };
     for (facts, cause, expected) in [

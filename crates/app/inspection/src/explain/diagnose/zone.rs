@@ -24,7 +24,7 @@ impl QueryFacts {
                     .with_remedy(zone.remedy()),
             );
         }
-        if let Some(owner) = &self.hidden_by_zone {
+        if let Some(owner) = &self.local.hidden_by_zone {
             return Some(self.diagnose_hidden(zone, owner));
         }
         if let Some(cut) = self.cut(zone) {
@@ -42,18 +42,18 @@ impl QueryFacts {
                 text,
             ));
         }
-        if self.known != LocalRecordPresence::Nothing {
+        if self.local.known != LocalRecordPresence::Nothing {
             return None;
         }
-        if self.near_misses.is_empty()
-            && let Some(deeper) = &self.deeper_name
+        if self.missing.near_misses.is_empty()
+            && let Some(deeper) = &self.missing.deeper_name
         {
             return Some(self.blocked_by(zone, deeper));
         }
-        if self.aliases.is_empty() && self.code() == Some(Rcode::NXDOMAIN) {
+        if self.local.aliases.is_empty() && self.code() == Some(Rcode::NXDOMAIN) {
             let text = format!("{subject} does not contain this name. {effect}");
             let denied = QueryDiagnosis::new(AnswerCause::NotInZone, self.answer_title(), text);
-            if self.near_misses.is_empty() && zone.file_error.is_some() {
+            if self.missing.near_misses.is_empty() && zone.file_error.is_some() {
                 return Some(denied.with_file_error(zone));
             }
             if zone.has_doubled_name {
@@ -66,7 +66,7 @@ impl QueryFacts {
             }
             return self.diagnose_near_miss().or(Some(denied));
         }
-        let text = if self.aliases.is_empty() {
+        let text = if self.local.aliases.is_empty() {
             format!("The answer comes from {}.", zone.phrase())
         } else {
             format!("The answer comes from {}. {effect}", zone.phrase())
@@ -138,7 +138,7 @@ impl QueryFacts {
 
     /// Returns a title that describes the zone's answer.
     fn zone_title(&self, zone: &ZoneFacts) -> String {
-        match self.aliases.first() {
+        match self.local.aliases.first() {
             _ if self.cut(zone).is_some() => format!("{} is delegated.", self.name),
             Some(alias) => format!("{} is an alias of {alias}.", self.name),
             None => self.answer_title(),

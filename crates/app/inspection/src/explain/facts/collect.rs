@@ -14,8 +14,9 @@ use super::matches::NameSearchMatches;
 use super::rows::{RecordWithProvenance, attributed, name_blocking_wildcard};
 use super::{
     CacheEntryFacts, ClientQueryOutcome, ConfigDirectiveRef, DecidingDirective, FormerNameSource,
-    LocalRecordPresence, QueryFacts, UnservedNameReason, UnservedNameSource, UpstreamFacts,
-    ZoneFacts, kubernetes, split, zones,
+    ForwardingFacts, LocalNameFacts, LocalRecordPresence, MissingNameFacts, QueryFacts,
+    RoutingFacts, UnservedNameReason, UnservedNameSource, UpstreamFacts, ZoneFacts, kubernetes,
+    split, zones,
 };
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
@@ -100,27 +101,27 @@ impl CollectedQueryFacts {
         }
         if let Some(block) = block {
             kubernetes::add_facts(&layout, block, trace, &mut facts);
-            if facts.zone.is_none() && facts.known == LocalRecordPresence::Nothing {
-                facts.deeper_name =
+            if facts.zone.is_none() && facts.local.known == LocalRecordPresence::Nothing {
+                facts.missing.deeper_name =
                     name_blocking_wildcard(view, block, &trace.effective_name).await;
             }
         }
         let (_, stats) = view.builder.counts().await;
-        if facts.known == LocalRecordPresence::Nothing
+        if facts.local.known == LocalRecordPresence::Nothing
             && trace.block.is_some()
             && let Some(listing) = view.list_rows().await
         {
             collector
-                .add_history_and_similar_names(listing, &mut facts)
+                .add_history_and_similar_names(listing, &mut facts.missing)
                 .await;
         }
-        facts.hold = rows
+        facts.local.hold = rows
             .iter()
-            .filter(|entry| entry.row.hidden.is_none() && facts.owners.contains(&entry.owner))
+            .filter(|entry| entry.row.hidden.is_none() && facts.local.owners.contains(&entry.owner))
             .find_map(|entry| Some((entry.row.held?, entry.owner.host.clone())));
-        if let [owner] = &facts.owners[..] {
+        if let [owner] = &facts.local.owners[..] {
             let of_owner = rows.iter().find(|entry| entry.owner == *owner);
-            facts.lan_address = source_matches
+            facts.local.lan_address = source_matches
                 .containers
                 .iter()
                 .find_map(|(_, found)| found.lan_address.clone())
@@ -128,7 +129,7 @@ impl CollectedQueryFacts {
                     owner.kind == RecordOwnerKind::Container
                         && rows.iter().all(|entry| entry.row.rdata != (*own).into())
                 });
-            facts.linger = match of_owner.map(|entry| &entry.row.source) {
+            facts.local.linger = match of_owner.map(|entry| &entry.row.source) {
                 Some(RecordSource::Container { id, .. } | RecordSource::Service { id, .. }) => {
                     layout.linger(id).await
                 }
@@ -160,30 +161,35 @@ impl CollectedQueryFacts {
 impl QueryFactCollector<'_> {
     /// Derives the facts that follow from the trace and the table's rows.
     fn facts(&self) -> QueryFacts {
+        let local = self.local_facts();
+        let missing = MissingNameFacts {
+            near_misses: match local.known {
+                LocalRecordPresence::Nothing => self.near_misses(),
+                _ => Vec::new(),
+            },
+            unread: self.source_matches.unread_hints(self.block),
+            ..MissingNameFacts::default()
+        };
+        QueryFacts {
+            name: display_name(&self.trace.effective_name),
+            qname: display_name(&self.trace_request.qname),
+            rtype: self.trace_request.qtype,
+            result: self.client_result(),
+            zone: None,
+            routing: self.routing_facts(),
+            local,
+            missing,
+            forwarding: self.forwarding_facts(),
+        }
+    }
+
+    fn routing_facts(&self) -> RoutingFacts {
         let trace = self.trace;
         let config_ref = |name: &str| ConfigDirectiveRef {
             name: name.to_owned(),
             written: self.block.and_then(|block| block.directive_location(name)),
         };
-        // Until this host has an address, the names of its containers exist without one.
-        let lacks_address = self
-            .source_matches
-            .containers
-            .iter()
-            .any(|(_, found)| found.reason == ContainerMatchReason::NoAddress);
-        let known = match self.known() {
-            LocalRecordPresence::OtherTypes(_) if lacks_address => LocalRecordPresence::Nothing,
-            known => known,
-        };
-        let preview = trace.preview.as_ref();
-        let first = preview.map(|it| it.stanza).or(trace.stanza);
-        let stanza = trace.answering_stanza.or(first).unwrap_or(0);
-        let upstreams = preview.into_iter().flat_map(|preview| &preview.upstreams);
-        QueryFacts {
-            name: display_name(&trace.effective_name),
-            qname: display_name(&self.trace_request.qname),
-            rtype: self.trace_request.qtype,
-            client: self.trace_request.client.to_string(),
+        RoutingFacts {
             block: trace.zone.as_ref().map(|zone| ConfigDirectiveRef {
                 name: display_name(zone),
                 written: self.block.map(|block| block.written.clone()),
@@ -200,7 +206,22 @@ impl QueryFactCollector<'_> {
             lacks_forward: self
                 .block
                 .is_some_and(|block| block.stanza_location(0).is_none()),
-            result: self.client_result(),
+        }
+    }
+
+    fn local_facts(&self) -> LocalNameFacts {
+        let trace = self.trace;
+        // Until this host has an address, the names of its containers exist without one.
+        let lacks_address = self
+            .source_matches
+            .containers
+            .iter()
+            .any(|(_, found)| found.reason == ContainerMatchReason::NoAddress);
+        let known = match self.known() {
+            LocalRecordPresence::OtherTypes(_) if lacks_address => LocalRecordPresence::Nothing,
+            known => known,
+        };
+        LocalNameFacts {
             aliases: match known {
                 LocalRecordPresence::Nothing => Vec::new(),
                 _ => trace.local.aliases.iter().map(display_name).collect(),
@@ -214,15 +235,24 @@ impl QueryFactCollector<'_> {
                 _ => None,
             },
             wildcard: self.wildcard(),
-            near_misses: match known {
-                LocalRecordPresence::Nothing => self.near_misses(),
-                _ => Vec::new(),
-            },
-            unread: self.source_matches.unread_hints(self.block),
             known,
+            hidden_types: self
+                .block
+                .and_then(|block| split::hidden_types(block, trace)),
+            ..LocalNameFacts::default()
+        }
+    }
+
+    fn forwarding_facts(&self) -> ForwardingFacts {
+        let trace = self.trace;
+        let preview = trace.preview.as_ref();
+        let first = preview.map(|preview| preview.stanza).or(trace.stanza);
+        let stanza = trace.answering_stanza.or(first).unwrap_or(0);
+        let upstreams = preview.into_iter().flat_map(|preview| &preview.upstreams);
+        ForwardingFacts {
+            client: self.trace_request.client.to_string(),
             allow_line: self.allow_line(stanza),
             forward_failure: preview.and_then(|_| trace.error.clone()),
-            hidden_types: self.block.and_then(|it| split::hidden_types(it, trace)),
             bypassed: split::bypassed(&self.view.server, self.trace_request, trace),
             is_special: trace.is_special,
             cached: trace.cached.as_ref().map(|entry| CacheEntryFacts {
@@ -238,7 +268,6 @@ impl QueryFactCollector<'_> {
             forward: self
                 .block
                 .and_then(|block| block.forward_location(stanza, &trace.effective_name)),
-            ..QueryFacts::default()
         }
     }
 
@@ -292,34 +321,34 @@ impl QueryFactCollector<'_> {
         };
         let served: Vec<&RecordWithProvenance> = rows.clone().filter(is_answered).collect();
         let mut hidden = rows.filter(|entry| entry.reason.is_some());
-        facts.aliases = answers
+        facts.local.aliases = answers
             .iter()
             .filter(|record| record.rtype == Rtype::CNAME)
             .map(|record| record.value.trim_end_matches('.').to_owned())
             .collect();
         facts.zone = Some(zone);
         if answers.is_empty() {
-            facts.deeper_name = self
+            facts.missing.deeper_name = self
                 .block
                 .and_then(|block| block.zones.enclosing(&self.trace.effective_name))
                 .and_then(|zone| zones::deeper_name(&zone, &self.trace.effective_name));
         }
         let Some(first) = served.first() else {
-            facts.hidden_by_zone = hidden
+            facts.local.hidden_by_zone = hidden
                 .find(|entry| entry.reason != Some(UnservedRecordReason::EarlierStage))
                 .map(|entry| entry.owner.clone());
             return;
         };
-        facts.known = LocalRecordPresence::Records;
-        facts.near_misses.clear();
+        facts.local.known = LocalRecordPresence::Records;
+        facts.missing.near_misses.clear();
         for entry in &served {
-            if !facts.owners.contains(&entry.owner) {
-                facts.owners.push(entry.owner.clone());
+            if !facts.local.owners.contains(&entry.owner) {
+                facts.local.owners.push(entry.owner.clone());
             }
         }
         let before = self.layout.plugin(first.row.layer).to_owned();
-        facts.shadowed = hidden.next().map(|entry| (entry.owner.clone(), before));
-        facts.wildcard =
+        facts.local.shadowed = hidden.next().map(|entry| (entry.owner.clone(), before));
+        facts.local.wildcard =
             (first.name != self.trace.effective_name).then(|| display_name(&first.name));
     }
 
@@ -595,7 +624,7 @@ impl QueryFactCollector<'_> {
     async fn add_history_and_similar_names(
         &self,
         listing: TableRecordListing,
-        facts: &mut QueryFacts,
+        facts: &mut MissingNameFacts,
     ) {
         let name = self.trace.effective_name.clone();
         facts.former_owner = self

@@ -33,16 +33,22 @@ pub(super) fn add_facts(
         }
         if !config.publish_only {
             add_held(handle, facts);
-            facts.unread.extend(describe_scope(config));
-            facts.awaits_kubernetes |=
+            facts.missing.unread.extend(describe_scope(config));
+            facts.missing.awaits_kubernetes |=
                 handle.awaits(&name.into()) && trace.rcode() == Some(Rcode::SERVFAIL);
-            facts.kubernetes = facts.kubernetes.take().or_else(|| errors_of(handle).next());
+            facts.missing.kubernetes = facts
+                .missing
+                .kubernetes
+                .take()
+                .or_else(|| errors_of(handle).next());
         }
         for (source, omission) in handle.omissions_for(name) {
             let cause = cause_of(omission.reason);
             let remedy = omission.remedy;
             let (list, why) = match omission.reason {
-                SkippedNameReason::OnlyPublished if facts.known != LocalRecordPresence::Nothing => {
+                SkippedNameReason::OnlyPublished
+                    if facts.local.known != LocalRecordPresence::Nothing =>
+                {
                     continue;
                 }
                 SkippedNameReason::OnlyPublished => (&mut published, omission.why.into_owned()),
@@ -50,7 +56,7 @@ pub(super) fn add_facts(
                     &mut published,
                     format!("it is not published: {}", omission.why),
                 ),
-                _ => (&mut facts.near_misses, omission.why.into_owned()),
+                _ => (&mut facts.missing.near_misses, omission.why.into_owned()),
             };
             list.push(UnservedNameSource {
                 owner: owner(&source, ""),
@@ -58,7 +64,7 @@ pub(super) fn add_facts(
             });
         }
     }
-    facts.near_misses.append(&mut published);
+    facts.missing.near_misses.append(&mut published);
 }
 
 fn cause_of(reason: SkippedNameReason) -> AnswerCause {
@@ -82,7 +88,7 @@ pub(super) fn replaces_docker(layout: &ActiveConfigSnapshot) -> bool {
 /// Adds to `facts` the Kubernetes objects in the answer that have lost their addresses, which are
 /// served only for a limited time.
 fn add_held(handle: &KubernetesHandle, facts: &mut QueryFacts) {
-    let mut values = facts.aliases.clone();
+    let mut values = facts.local.aliases.clone();
     if let ClientQueryOutcome::Response {
         values: answered, ..
     } = &facts.result
@@ -91,8 +97,10 @@ fn add_held(handle: &KubernetesHandle, facts: &mut QueryFacts) {
     }
     for (source, left) in handle.address_holds(&values) {
         let owner = owner(&source, "");
-        if facts.owners.contains(&owner) && facts.held.iter().all(|(it, _)| *it != owner) {
-            facts.held.push((owner, left));
+        if facts.local.owners.contains(&owner)
+            && facts.local.held.iter().all(|(it, _)| *it != owner)
+        {
+            facts.local.held.push((owner, left));
         }
     }
 }
