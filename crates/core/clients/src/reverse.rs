@@ -5,13 +5,14 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_corefile::source::NameSourceKind;
 use portolan_forward::{ForwardConfig, ForwardContext, QueryOrigin, Question, Resolver};
 use portolan_proto::{
     Class, DecodedReply, Flags, Name, Query, Rcode, ResponseWriter, Rtype, Section,
     is_documentation, is_private,
 };
 use portolan_server::{DnsRequest, QueryStage, QueryStageResult, RuntimeServerBlock, Transport};
-use portolan_table::RecordTable;
+use portolan_table::{RecordTable, TableLayerId};
 
 use crate::name::ClientName;
 use crate::table::address::{LocalReverseResult, UpstreamReverseResult};
@@ -65,11 +66,7 @@ impl ReverseLookups {
         let mut result = LocalReverseResult::Unknown;
         for block in self.routed_blocks(&reverse) {
             let found = block.instance.local_answer(&snapshot, &reverse, Rtype::PTR);
-            let is_service =
-                |plugin| matches!(plugin, Some("docker-cluster" | "traefik-externals"));
-            if is_host
-                && found.is_some_and(|(layer, _)| is_service(block.instance.layer_plugin(layer)))
-            {
+            if is_host && found.is_some_and(|(layer, _)| block.names_services(layer)) {
                 continue;
             }
             // Rules select the client by this name, so it must not depend on the order in a file.
@@ -124,6 +121,14 @@ impl fmt::Debug for ReverseLookups {
 }
 
 impl ReverseLookupBlock {
+    /// Returns whether the names in `layer` are those of services, and not of their hosts.
+    fn names_services(&self, layer: TableLayerId) -> bool {
+        matches!(
+            self.instance.layer_kind(layer),
+            Some(NameSourceKind::Containers | NameSourceKind::Traefik)
+        )
+    }
+
     /// Returns the response of the block's zones, or `None` if they pass the query on.
     fn zone_reply(&self, reverse: &Name) -> Option<DecodedReply> {
         if self.zones.is_empty() {

@@ -13,6 +13,7 @@ use portolan_proto::{Name, Qname, Rcode, Rrset, RrsetRef, Rtype};
 use portolan_table::{LayerLookupResult, MAX_CHAIN, NameEntries, TableLayerId, TableSnapshot};
 
 use crate::local::networks::is_address_type;
+use crate::pipeline::answerer::Answerer;
 use crate::{ClientNetworks, CustomRecordScope};
 
 /// One layer of the record table, with the settings by which a server block answers from it.
@@ -94,6 +95,12 @@ impl LocalLookupResult<'_> {
 }
 
 impl LocalRecordLayer {
+    /// Returns the directive to which answers from this layer are attributed.
+    #[inline]
+    pub(crate) fn answerer(&self) -> Answerer {
+        Answerer::Directive(self.source.name)
+    }
+
     /// Looks a name up in this layer, given its `entries` in the table. `name` is in lower-case wire form.
     #[inline]
     pub(crate) fn find<'a>(

@@ -12,6 +12,7 @@ use portolan_table::TableSnapshot;
 use self::QueryProgress::{Done, Pending};
 use crate::block::access::AccessRules;
 use crate::pipeline::aliases::with_question;
+use crate::pipeline::answerer::Answerer;
 use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
 use crate::pipeline::pending::{OriginalQuery, PendingQuery};
 use crate::pipeline::received::{ReceivedMessage, ServerState, response_params};
@@ -23,6 +24,7 @@ use crate::{
 };
 
 pub(crate) mod aliases;
+pub(crate) mod answerer;
 mod blocked;
 mod follow_up;
 pub(crate) mod handle;
@@ -145,7 +147,7 @@ impl QueryContext<'_> {
                 stages.run(rewritten.out, rewritten.missed)
             }
             Err(_) => {
-                let outcome = QueryOutcome::answered("", Rcode::SERVFAIL);
+                let outcome = QueryOutcome::new(Answerer::Nobody, Rcode::SERVFAIL);
                 return Done(refuse(
                     query,
                     &params,
@@ -164,7 +166,7 @@ impl QueryContext<'_> {
             // Restart from the original query once the condition is met.
             Pending(pending) if let Some(condition) = pending.wait_condition() => {
                 let block = Arc::clone(block);
-                let pending = PendingQuery::new(block, query, received, "");
+                let pending = PendingQuery::new(block, query, received, Answerer::Nobody);
                 Pending(Box::new(pending).retry_after(condition))
             }
             Pending(pending) => Pending(match reverts {

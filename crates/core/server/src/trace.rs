@@ -270,7 +270,7 @@ fn stanza(block: &RuntimeServerBlock, name: &Name, qtype: Rtype) -> Option<usize
 impl QueryTrace {
     /// Records the outcome of a query that needed no upstream.
     fn record_outcome(&mut self, outcome: QueryOutcome, out: Vec<u8>) {
-        self.plugin = outcome.plugin;
+        self.plugin = outcome.answerer.name();
         self.blocked = outcome.blocked;
         self.error = outcome.error.map(Into::into);
         self.is_client_refused = outcome.kind == QueryOutcomeKind::RecursionRefused;
@@ -297,7 +297,7 @@ impl QueryTrace {
         recorder: &QueryTraceRecorder,
         shared: &ServerState,
     ) {
-        self.plugin = pending.plugin();
+        self.plugin = pending.answerer().name();
         let original = blocks.original(pending.block());
         self.is_forwarded_by_other_block =
             original.map(Arc::as_ptr) != self.block.as_ref().map(Arc::as_ptr);

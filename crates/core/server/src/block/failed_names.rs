@@ -53,12 +53,9 @@ impl FailedNameLog {
         std::mem::take(&mut self.0.lock())
     }
 
-    /// Counts a failed query, unless that would mean waiting for another thread.
+    /// Counts a query that the resolver failed, unless that would mean waiting for another thread.
     #[cold]
     pub(crate) fn count(&self, event: &QueryEvent<'_>) {
-        if !matches!(event.plugin, "forward" | "cache") {
-            return;
-        }
         let Some(mut names) = self.0.try_lock() else {
             return;
         };

@@ -1,10 +1,11 @@
 //! Query totals for the status command and the console.
 
+use portolan_proto::Rcode;
 use prometheus::core::Collector as _;
 use prometheus::proto::Metric;
 
 use super::ServerMetrics;
-use crate::BlockedResponse;
+use crate::pipeline::answerer::Answerer;
 
 /// The number of queries since the start, by outcome, with their latency distribution.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -39,21 +40,7 @@ impl ServerMetrics {
         totals.rejected += self.pending_rejected.get();
         for family in self.responses.collect() {
             for metric in family.get_metric() {
-                let count = to_count(metric.get_counter().get_value());
-                if label(metric, "plugin") == BlockedResponse::PLUGIN {
-                    totals.blocked += count;
-                    continue;
-                }
-                let sum = match (label(metric, "rcode"), label(metric, "plugin")) {
-                    ("SERVFAIL", _) => &mut totals.failed,
-                    (_, "cache") => &mut totals.cached,
-                    (_, "forward") => &mut totals.upstream,
-                    _ => &mut totals.known,
-                };
-                *sum += count;
-                if label(metric, "rcode") == "REFUSED" {
-                    totals.refused += count;
-                }
+                totals.add_responses(metric);
             }
         }
         for family in self.duration.collect() {
@@ -71,6 +58,26 @@ impl ServerMetrics {
 }
 
 impl QueryTotals {
+    /// Adds the responses that one series of the counter of responses has counted.
+    fn add_responses(&mut self, series: &Metric) {
+        let count = to_count(series.get_counter().get_value());
+        let rcode = label(series, "rcode").parse::<Rcode>().ok();
+        let answerer = Answerer::in_forwarding(label(series, "plugin"));
+
+        let sum = match (answerer, rcode) {
+            (Some(Answerer::Blocklist), _) => &mut self.blocked,
+            (_, Some(Rcode::SERVFAIL)) => &mut self.failed,
+            (Some(Answerer::Cache), _) => &mut self.cached,
+            (Some(Answerer::Forward), _) => &mut self.upstream,
+            _ => &mut self.known,
+        };
+        *sum += count;
+
+        if rcode == Some(Rcode::REFUSED) && answerer != Some(Answerer::Blocklist) {
+            self.refused += count;
+        }
+    }
+
     /// Returns the total number of queries.
     pub fn all(&self) -> u64 {
         self.known + self.cached + self.upstream + self.blocked + self.failed

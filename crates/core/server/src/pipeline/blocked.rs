@@ -3,6 +3,7 @@
 use portolan_proto::{ExtendedDnsError, NegativeSoa, Query, Rcode, ResponseWriter, Rtype, Section};
 use smallvec::SmallVec;
 
+use crate::pipeline::answerer::Answerer;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::writer::ResponseParams;
 use crate::{BlockResponseKind, BlockedResponse};
@@ -42,7 +43,7 @@ pub(crate) fn write(
     writer.finish(query, rcode, &edns);
     QueryOutcome {
         blocked: Some(reason),
-        ..QueryOutcome::answered(BlockedResponse::PLUGIN, rcode)
+        ..QueryOutcome::new(Answerer::Blocklist, rcode)
     }
 }
 

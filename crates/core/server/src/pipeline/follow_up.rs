@@ -58,7 +58,7 @@ impl QueryContext<'_> {
         let mut response = Message::parse(self.out.clone()).ok();
         let mut layers = self.block.local().iter();
         if let Some(response) = &mut response
-            && layers.any(|layer| layer.source.name == outcome.plugin)
+            && layers.any(|layer| layer.answerer() == outcome.answerer)
         {
             // Drop the synthetic SOA of a local name: a container may start at any time.
             response.keep_answers();

@@ -16,6 +16,7 @@ use crate::clock::now;
 use crate::fast::{FastPathContext, FastPathResult};
 use crate::metrics::tally::WorkerMetrics;
 use crate::pipeline::QueryProgress::{Done, Pending};
+use crate::pipeline::answerer::Answerer;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::pending_update::PendingUpdate;
@@ -82,7 +83,7 @@ pub(crate) fn handle(
     let mut refuse = |rcode| {
         let frame = response_params(block.map(|block| &**block), &query, received);
         writer::empty(out, &query, &frame, rcode, false);
-        Done(QueryOutcome::answered("", rcode))
+        Done(QueryOutcome::new(Answerer::Nobody, rcode))
     };
     let progress = match block {
         _ if !is_supported_version => refuse(Rcode::BADVERS),

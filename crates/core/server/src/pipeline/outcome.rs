@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use portolan_proto::{ExtendedDnsError, Flags, Query, Rcode};
 
 use crate::metrics::tally::{QuerySample, WorkerMetrics};
+use crate::pipeline::answerer::Answerer;
 use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::writer::FLAGS_RANGE;
 use crate::{BlockReason, QueryEvent, ServerBlockTelemetry};
@@ -14,8 +15,7 @@ use crate::{BlockReason, QueryEvent, ServerBlockTelemetry};
 /// error.
 #[derive(Debug)]
 pub(crate) struct QueryOutcome {
-    /// The directive that answered.
-    pub(crate) plugin: &'static str,
+    pub(crate) answerer: Answerer,
     /// The code of the response in the buffer; `None` if no response is sent.
     pub(crate) rcode: Option<Rcode>,
     /// The message for the error log, if any.
@@ -44,15 +44,20 @@ pub(crate) enum QueryOutcomeKind {
 
 impl QueryOutcome {
     /// Creates an outcome with a response and nothing for the error log.
-    pub(crate) fn answered(plugin: &'static str, rcode: Rcode) -> Self {
+    pub(crate) fn new(answerer: Answerer, rcode: Rcode) -> Self {
         Self {
-            plugin,
+            answerer,
             rcode: Some(rcode),
             error: None,
             ede: None,
             blocked: None,
             kind: QueryOutcomeKind::Other,
         }
+    }
+
+    /// Creates such an outcome for a response from the directive `plugin`.
+    pub(crate) fn answered(plugin: &'static str, rcode: Rcode) -> Self {
+        Self::new(Answerer::Directive(plugin), rcode)
     }
 
     /// Records the extended DNS error, without a text, that the response was written with.
@@ -79,7 +84,7 @@ impl QueryOutcome {
 
     /// Returns whether no directive answered the query, or it was dropped or refused.
     pub(crate) fn is_unanswered(&self) -> bool {
-        self.plugin.is_empty() || matches!(self.rcode, None | Some(Rcode::REFUSED))
+        self.answerer == Answerer::Nobody || matches!(self.rcode, None | Some(Rcode::REFUSED))
     }
 
     /// Reports the outcome to the server block's metrics and logs.
@@ -97,7 +102,7 @@ impl QueryOutcome {
         if tallies.is_none() || hooks.log.is_some() {
             event.duration = elapsed(received.now);
         }
-        observe(hooks, &event, self.error.as_deref(), tallies);
+        self.observe(hooks, &event, self.error.as_deref(), tallies);
     }
 
     /// Builds the log event for a query and its response in `out`, with no upstream and a duration
@@ -123,7 +128,7 @@ impl QueryOutcome {
             rcode: self.rcode,
             flags: Flags(flags),
             response,
-            plugin: self.plugin,
+            plugin: self.answerer.name(),
             upstream: None,
             ede: self.extended_error().map(|(ede, _)| ede),
             blocked: self.blocked.as_ref(),
@@ -132,29 +137,32 @@ impl QueryOutcome {
             duration: Duration::ZERO,
         }
     }
-}
 
-/// Passes a query event to the server block's logs and metrics. Metrics are updated directly, or
-/// accumulated in the UDP worker's `tallies` if given.
-pub(crate) fn observe(
-    hooks: &ServerBlockTelemetry,
-    event: &QueryEvent<'_>,
-    error: Option<&str>,
-    tallies: Option<&mut WorkerMetrics>,
-) {
-    match (&hooks.metrics, tallies) {
-        (Some(metrics), Some(tallies)) => tallies.observe(metrics, QuerySample::from_event(event)),
-        (Some(metrics), None) => metrics.observe(event),
-        (None, _) => {}
-    }
-    if event.rcode == Some(Rcode::SERVFAIL) {
-        hooks.failed_names.count(event);
-    }
-    if let (Some(errors), Some(error)) = (&hooks.errors, error) {
-        errors.report(event.query, event.rcode.unwrap_or(Rcode::SERVFAIL), error);
-    }
-    if let Some(log) = &hooks.log {
-        log.log(event);
+    /// Passes the `event` of this outcome to the server block's logs and metrics. Metrics are updated
+    /// directly, or accumulated in the UDP worker's `tallies` if given.
+    pub(crate) fn observe(
+        &self,
+        hooks: &ServerBlockTelemetry,
+        event: &QueryEvent<'_>,
+        error: Option<&str>,
+        tallies: Option<&mut WorkerMetrics>,
+    ) {
+        match (&hooks.metrics, tallies) {
+            (Some(metrics), Some(tallies)) => {
+                tallies.observe(metrics, QuerySample::from_event(event));
+            }
+            (Some(metrics), None) => metrics.observe(event),
+            (None, _) => {}
+        }
+        if event.rcode == Some(Rcode::SERVFAIL) && self.answerer.is_resolver() {
+            hooks.failed_names.count(event);
+        }
+        if let (Some(errors), Some(error)) = (&hooks.errors, error) {
+            errors.report(event.query, event.rcode.unwrap_or(Rcode::SERVFAIL), error);
+        }
+        if let Some(log) = &hooks.log {
+            log.log(event);
+        }
     }
 }
 

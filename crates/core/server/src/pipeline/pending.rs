@@ -13,6 +13,7 @@ use smallvec::SmallVec;
 use tokio::time::sleep_until;
 
 use crate::block::tsig::TsigResponseSigner;
+use crate::pipeline::answerer::Answerer;
 use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::{ResponseRewriter, RuntimeServerBlock, Transport};
@@ -38,8 +39,7 @@ pub(crate) struct PendingQuery {
     /// Whether the client's query had a valid TSIG signature.
     is_signed: bool,
     has_awaited_client: bool,
-    /// The name of the directive that answers the query.
-    plugin: &'static str,
+    answerer: Answerer,
     /// The condition to wait for before the query is processed again.
     condition: Option<QueryWaitCondition>,
     /// The queries from which this one was derived by rewriting or by following CNAMEs, most recent
@@ -79,7 +79,7 @@ impl PendingQuery {
         block: Arc<RuntimeServerBlock>,
         query: &Query<'_>,
         received: &ReceivedMessage<'_>,
-        plugin: &'static str,
+        answerer: Answerer,
     ) -> Self {
         Self {
             block,
@@ -94,7 +94,7 @@ impl PendingQuery {
             upstream_alias: None,
             is_signed: received.is_signed,
             has_awaited_client: received.has_awaited_client,
-            plugin,
+            answerer,
             condition: None,
             originals: Vec::new(),
             signing: None,
@@ -147,14 +147,14 @@ impl PendingQuery {
         self
     }
 
-    /// Records that this query resolves the target of a CNAME or referral, which the directive
-    /// `plugin` returned for the query `sent`.
+    /// Records that this query resolves the target of a CNAME or referral, which `answerer` returned
+    /// for the query `sent`.
     pub(crate) fn chased_from(
         mut self: Box<Self>,
-        plugin: &'static str,
+        answerer: Answerer,
         sent: OriginalQuery,
     ) -> Box<Self> {
-        self.plugin = plugin;
+        self.answerer = answerer;
         if self.originals.is_empty() && !self.block.response_filters().is_empty() {
             self.originals.push(OriginalQuery {
                 block: Arc::clone(&self.block),
@@ -198,8 +198,8 @@ impl PendingQuery {
         &self.block
     }
 
-    pub(crate) fn plugin(&self) -> &'static str {
-        self.plugin
+    pub(crate) fn answerer(&self) -> Answerer {
+        self.answerer
     }
 
     pub(crate) fn resolver(&self) -> Option<&Resolver> {

@@ -20,6 +20,7 @@ use portolan_table::TableSnapshot;
 use crate::local::ttl_limit::{AnswerKind, ttl_limit};
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::{is_answered_by_cname, may_redirect};
+use crate::pipeline::answerer::Answerer;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::{ReceivedMessage, ServerState, response_params};
@@ -33,7 +34,7 @@ use crate::{
 
 /// A negative response that is sent only if no later directive has the queried name, with the
 /// directive that produced it.
-type FallbackNegativeReply = Option<(&'static str, DecodedReply)>;
+type FallbackNegativeReply = Option<(Answerer, DecodedReply)>;
 
 /// Runs the stages of a server block for one query, and writes the response.
 pub(crate) struct QueryStageRunner<'a> {
@@ -97,7 +98,7 @@ impl<'a> QueryStageRunner<'a> {
     fn run_all(&self, out: &mut Vec<u8>, missed: &mut Option<Question>) -> QueryProgress {
         let query = self.query;
         if !self.block.has_handler() || matches!(query.qtype, Rtype::AXFR | Rtype::IXFR) {
-            return Done(self.empty(out, "", Rcode::REFUSED));
+            return Done(self.empty(out, Answerer::Nobody, Rcode::REFUSED));
         }
         let mut denial = None;
         if let Some(done) = self.run_stages(self.block.early_stages(), &mut denial, out) {
@@ -116,7 +117,7 @@ impl<'a> QueryStageRunner<'a> {
             if self.received.aliases > 0 && !self.may_recurse(resolver, &query.qname.to_name()) {
                 // Only upstreams know whether the target exists, so the client gets the aliases
                 // alone and follows them itself (RFC 1034 §4.3.1).
-                return Done(self.empty(out, "forward", Rcode::NOERROR));
+                return Done(self.empty(out, Answerer::Forward, Rcode::NOERROR));
             }
             return self.forward(resolver, out, missed);
         }
@@ -126,16 +127,16 @@ impl<'a> QueryStageRunner<'a> {
             let mut stages = self.block.early_stages().iter();
             let is_chaos = query.qclass == Class::CH && stages.any(|it| it.serves_chaos_class());
             if is_chaos && self.block.zones().is_empty() {
-                let outcome = self.empty(out, "", Rcode::SERVFAIL);
+                let outcome = self.empty(out, Answerer::Nobody, Rcode::SERVFAIL);
                 return Done(outcome.with_error(NO_NEXT_PLUGIN));
             }
-            return Done(self.empty(out, "", Rcode::REFUSED));
+            return Done(self.empty(out, Answerer::Nobody, Rcode::REFUSED));
         }
         if let Some(done) = self.run_stages(self.block.late_stages(), &mut denial, out) {
             return done;
         }
-        if let Some((plugin, reply)) = &denial {
-            return Done(self.write(plugin, reply, None, out));
+        if let Some((answerer, reply)) = &denial {
+            return Done(self.write(answerer, reply, None, out));
         }
         let Query { qname, qtype, .. } = query;
         let fallthrough =
@@ -145,9 +146,9 @@ impl<'a> QueryStageRunner<'a> {
         }
         // An authoritative server refuses names outside its zones.
         if !self.block.zones().is_empty() {
-            return Done(self.empty(out, "", Rcode::REFUSED));
+            return Done(self.empty(out, Answerer::Nobody, Rcode::REFUSED));
         }
-        let outcome = self.empty(out, "", Rcode::SERVFAIL);
+        let outcome = self.empty(out, Answerer::Nobody, Rcode::SERVFAIL);
         Done(outcome.with_error(NO_NEXT_PLUGIN))
     }
 
@@ -161,7 +162,7 @@ impl<'a> QueryStageRunner<'a> {
         let request = self.received.request(self.query);
         let are_zones = ptr::eq(stages, self.block.zones());
         stages.iter().find_map(|stage| {
-            let plugin = stage.plugin();
+            let answerer = Answerer::Directive(stage.plugin());
             let mut result = stage.answer(&request);
             if are_zones
                 && let QueryStageResult::Reply(reply, _)
@@ -191,20 +192,22 @@ impl<'a> QueryStageRunner<'a> {
                     self.reply(&**stage, reply, ede, out)
                 }
                 QueryStageResult::Delayed(reply, after) => {
-                    Some(self.delay_reply(plugin, &reply, after, out))
+                    Some(self.delay_reply(answerer, &reply, after, out))
                 }
                 QueryStageResult::NoResponse => Some(Done(QueryOutcome {
                     rcode: None,
-                    ..QueryOutcome::answered(plugin, Rcode::NOERROR)
+                    ..QueryOutcome::new(answerer, Rcode::NOERROR)
                 })),
                 QueryStageResult::Denied(reply) => {
-                    denial.get_or_insert((plugin, reply));
+                    denial.get_or_insert((answerer, reply));
                     None
                 }
-                QueryStageResult::Chase(chase) => Some(self.redirect_and_chase(plugin, chase, out)),
+                QueryStageResult::Chase(chase) => {
+                    Some(self.redirect_and_chase(answerer, chase, out))
+                }
                 QueryStageResult::Unsigned(job) => Some(self.await_signatures(job, out)),
                 QueryStageResult::Failed(why) => {
-                    let outcome = self.empty(out, plugin, Rcode::SERVFAIL);
+                    let outcome = self.empty(out, answerer, Rcode::SERVFAIL);
                     Some(Done(outcome.with_error(why)))
                 }
             }
@@ -214,14 +217,14 @@ impl<'a> QueryStageRunner<'a> {
     /// Returns a pending query that sends a stage's reply after a delay.
     fn delay_reply(
         &self,
-        plugin: &'static str,
+        answerer: Answerer,
         reply: &DecodedReply,
         after: Duration,
         out: &mut Vec<u8>,
     ) -> QueryProgress {
         match reply.to_message(self.query.question) {
-            Some(message) => Pending(self.pending(plugin).with_delayed_response(message, after)),
-            None => Done(self.write(plugin, reply, None, out)),
+            Some(message) => Pending(self.pending(answerer).with_delayed_response(message, after)),
+            None => Done(self.write(answerer, reply, None, out)),
         }
     }
 
@@ -244,7 +247,7 @@ impl<'a> QueryStageRunner<'a> {
                 .iter()
                 .any(|layer| layer.source.serves(qname, *qtype))
         {
-            let pending = self.pending("");
+            let pending = self.pending(Answerer::Nobody);
             return Some(Pending(
                 pending.retry_after(QueryWaitCondition::Sources(startup.clone())),
             ));
@@ -313,7 +316,12 @@ impl<'a> QueryStageRunner<'a> {
         out: &mut Vec<u8>,
     ) -> Option<QueryProgress> {
         let Some(targets) = cnames_to_follow(&reply, self.query.qtype) else {
-            return Some(Done(self.write(stage.plugin(), &reply, ede, out)));
+            return Some(Done(self.write(
+                Answerer::Directive(stage.plugin()),
+                &reply,
+                ede,
+                out,
+            )));
         };
         let qname = self.query.qname.to_name();
         // Skip a template that would make the target an alias of itself.
@@ -334,19 +342,19 @@ impl<'a> QueryStageRunner<'a> {
             target: owner,
             kind,
         };
-        Some(self.redirect_and_chase(stage.plugin(), partial, out))
+        Some(self.redirect_and_chase(Answerer::Directive(stage.plugin()), partial, out))
     }
 
     /// Writes a query stage's reply to the response buffer without following its CNAMEs.
     fn write(
         &self,
-        plugin: &'static str,
+        answerer: Answerer,
         reply: &DecodedReply,
         ede: Option<(ExtendedDnsError, String)>,
         out: &mut Vec<u8>,
     ) -> QueryOutcome {
         let Some(message) = reply.to_message(self.query.question) else {
-            let outcome = self.empty(out, plugin, Rcode::SERVFAIL);
+            let outcome = self.empty(out, answerer, Rcode::SERVFAIL);
             return outcome.with_error("the records do not fit in a DNS message");
         };
         let params = self.params.with_optional_ede(ede.as_ref());
@@ -355,20 +363,25 @@ impl<'a> QueryStageRunner<'a> {
         ResponseWriter::relay(out, self.query, head, &message, params.limit, &edns);
         QueryOutcome {
             ede: ede.map(|(ede, text)| (ede, text.into())),
-            ..QueryOutcome::answered(plugin, reply.rcode)
+            ..QueryOutcome::new(answerer, reply.rcode)
         }
     }
 
     /// Copies the query into a `PendingQuery`.
-    fn pending(&self, plugin: &'static str) -> Box<PendingQuery> {
+    fn pending(&self, answerer: Answerer) -> Box<PendingQuery> {
         let block = Arc::clone(self.block);
-        Box::new(PendingQuery::new(block, self.query, self.received, plugin))
+        Box::new(PendingQuery::new(
+            block,
+            self.query,
+            self.received,
+            answerer,
+        ))
     }
 
     /// Writes a response without records.
-    fn empty(&self, out: &mut Vec<u8>, plugin: &'static str, rcode: Rcode) -> QueryOutcome {
+    fn empty(&self, out: &mut Vec<u8>, answerer: Answerer, rcode: Rcode) -> QueryOutcome {
         writer::empty(out, self.query, &self.params, rcode, false);
-        QueryOutcome::answered(plugin, rcode)
+        QueryOutcome::new(answerer, rcode)
     }
 }
 

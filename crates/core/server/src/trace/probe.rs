@@ -5,6 +5,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use portolan_corefile::source::NameSourceKind;
 use portolan_proto::{Name, Qname, Query, RrsetRef, Rtype};
 use portolan_table::{TableLayerId, TableSnapshot};
 
@@ -69,12 +70,12 @@ impl RuntimeServerBlock {
         }
     }
 
-    /// Returns the directive whose records are in a layer of the table, if this block has it.
-    pub fn layer_plugin(&self, layer: TableLayerId) -> Option<&'static str> {
+    /// Returns the kind of source whose records are in a layer of the table, if this block has it.
+    pub fn layer_kind(&self, layer: TableLayerId) -> Option<NameSourceKind> {
         self.local()
             .iter()
-            .find(|it| it.layer == layer)
-            .map(|it| it.source.name)
+            .find(|local| local.layer == layer)
+            .map(|local| local.source.kind)
     }
 }
 

@@ -143,7 +143,7 @@ impl PendingQuery {
     /// Makes `pending`, the query for a rewritten CNAME target, take over from this query.
     fn hand_over_to(&self, pending: Box<Self>, reply: DecodedReply) -> Box<Self> {
         let mut pending = pending.chased_from(
-            self.plugin,
+            self.answerer,
             OriginalQuery {
                 block: Arc::clone(&self.block),
                 message: self.message.to_vec(),

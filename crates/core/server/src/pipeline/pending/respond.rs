@@ -20,7 +20,7 @@ use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::stages::forward;
 use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::pipeline::writer::{NO_SIZE_LIMIT, ResponseParams};
-use crate::pipeline::{blocked, handle, outcome, received, relay, writer};
+use crate::pipeline::{blocked, handle, received, relay, writer};
 use crate::{
     ForwardPolicy, QueryEvent, QueryVerdict, ResponseVerdict, RuntimeServerBlock, pipeline,
 };
@@ -291,7 +291,7 @@ impl PendingQuery {
             }
         }
         let rcode = relay::write(out, query, params, message, *ede);
-        QueryOutcome::answered(self.plugin, rcode).with_ede(*ede)
+        QueryOutcome::new(self.answerer, rcode).with_ede(*ede)
     }
 
     /// Applies the forward policy to a response, unless the response is for a local name.
@@ -335,7 +335,7 @@ impl PendingQuery {
         let params = failure.ede.map_or(*params, |ede| params.with_ede(ede, ""));
         writer::empty(out, query, &params, failure.rcode, false);
         let summary = ResponseSummary {
-            outcome: QueryOutcome::answered(self.plugin, failure.rcode).with_ede(failure.ede),
+            outcome: QueryOutcome::new(self.answerer, failure.rcode).with_ede(failure.ede),
             upstream: None,
             error: Some(&failure.message),
             at,
@@ -398,7 +398,9 @@ impl PendingQuery {
             duration: summary.at.saturating_duration_since(self.received_at),
             ..summary.outcome.event(query, &self.received(), out)
         };
-        outcome::observe(block.hooks(), &event, summary.error, tallies);
+        summary
+            .outcome
+            .observe(block.hooks(), &event, summary.error, tallies);
     }
 }
 

@@ -17,6 +17,7 @@ use crate::pipeline::aliases::{
     CnameChain, MAX_ALIASES, is_answered_by_cname, may_redirect, may_repeat_lookup,
     query_for_target, redirect, redirected,
 };
+use crate::pipeline::answerer::Answerer;
 use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
 use crate::pipeline::pending::OriginalQuery;
 use crate::pipeline::received::ReceivedMessage;
@@ -28,12 +29,12 @@ impl QueryStageRunner<'_> {
     /// Applies any rewrite rule for CNAME targets to a partial response, then resolves its target.
     pub(super) fn redirect_and_chase(
         &self,
-        plugin: &'static str,
+        answerer: Answerer,
         chase: PartialResponse,
         out: &mut Vec<u8>,
     ) -> QueryProgress {
         let chase = self.redirect(chase);
-        self.chase_target(plugin, chase, out)
+        self.chase_target(answerer, chase, out)
     }
 
     /// Rewrites a CNAME target in the finished response in `out` if a rule matches it, and resolves
@@ -54,9 +55,9 @@ impl QueryStageRunner<'_> {
             return Done(outcome);
         };
         if is_answered_by_cname(self.query.qtype) {
-            return Done(self.write(outcome.plugin, &chase.reply, None, out));
+            return Done(self.write(outcome.answerer, &chase.reply, None, out));
         }
-        self.chase_target(outcome.plugin, chase, out)
+        self.chase_target(outcome.answerer, chase, out)
     }
 
     /// Returns `chase` with the target of its last CNAME rewritten, if a rewrite rule matches it.
@@ -84,7 +85,7 @@ impl QueryStageRunner<'_> {
     /// the one for the target.
     fn chase_target(
         &self,
-        plugin: &'static str,
+        answerer: Answerer,
         chase: PartialResponse,
         out: &mut Vec<u8>,
     ) -> QueryProgress {
@@ -99,14 +100,14 @@ impl QueryStageRunner<'_> {
             let resolver = self.block.resolver();
             let Some(resolver) = resolver.filter(|resolver| self.may_recurse(resolver, &target))
             else {
-                return Done(self.write(plugin, &reply, None, out));
+                return Done(self.write(answerer, &reply, None, out));
             };
             if target == self.query.qname.to_name() {
                 return self.forward(resolver, out, &mut None);
             }
         }
         if self.received.aliases >= MAX_ALIASES {
-            return Done(self.fail_cname_loop(plugin, out));
+            return Done(self.fail_cname_loop(answerer, out));
         }
         let mut message = query_for_target(&target, self.received.message, self.query);
         let adds_recursion = kind == PartialResponseKind::RecursiveAlias
@@ -127,7 +128,7 @@ impl QueryStageRunner<'_> {
             .as_ref()
             .and_then(|query| self.block.block_for_target(&received.request(query)));
         let (Some(block), Some(query)) = (block, &query) else {
-            return Done(self.write(plugin, &reply, None, out));
+            return Done(self.write(answerer, &reply, None, out));
         };
         self.has_chased.set(Arc::ptr_eq(&block, self.block));
         let progress = pipeline::run(QueryContext {
@@ -141,15 +142,17 @@ impl QueryStageRunner<'_> {
         });
         let chain = |reply| CnameChain::from_reply(reply).with_optional_target(adds_recursion);
         match progress {
-            Done(outcome) if outcome.is_unanswered() => Done(self.write(plugin, &reply, None, out)),
+            Done(outcome) if outcome.is_unanswered() => {
+                Done(self.write(answerer, &reply, None, out))
+            }
             Done(outcome) => {
                 let Ok(message) = Message::parse(mem::take(out)) else {
-                    return Done(self.write(plugin, &reply, None, out));
+                    return Done(self.write(answerer, &reply, None, out));
                 };
                 let mut whole = DecodedReply::from_message(&message);
                 chain(reply).revert(&mut whole);
                 let ede = message.ede().map(|ede| (ede, String::new()));
-                let written = self.write(plugin, &whole, ede, out);
+                let written = self.write(answerer, &whole, ede, out);
                 Done(QueryOutcome {
                     error: written.error.or(outcome.error),
                     ..written
@@ -157,9 +160,9 @@ impl QueryStageRunner<'_> {
             }
             // Restart the whole query once the condition is met.
             Pending(pending) => Pending(match pending.wait_condition() {
-                Some(condition) => self.pending("").retry_after(condition),
+                Some(condition) => self.pending(Answerer::Nobody).retry_after(condition),
                 None => pending.chased_from(
-                    plugin,
+                    answerer,
                     OriginalQuery {
                         block: Arc::clone(self.block),
                         message: self.received.message.to_vec(),
@@ -184,14 +187,14 @@ impl QueryStageRunner<'_> {
             records: vec![self.cname_record(target.as_wire(), ttl)],
         };
         let progress = if is_answered_by_cname(self.query.qtype) {
-            Done(self.write("forward", &reply, None, out))
+            Done(self.write(Answerer::Forward, &reply, None, out))
         } else {
             let chase = PartialResponse {
                 reply,
                 target,
                 kind: PartialResponseKind::Alias,
             };
-            self.chase_target("forward", chase, out)
+            self.chase_target(Answerer::Forward, chase, out)
         };
         match progress {
             Done(outcome) => Done(QueryOutcome {
@@ -236,9 +239,9 @@ impl QueryStageRunner<'_> {
     }
 
     /// Writes SERVFAIL for a CNAME chain that loops or is too long, and counts it.
-    pub(super) fn fail_cname_loop(&self, plugin: &'static str, out: &mut Vec<u8>) -> QueryOutcome {
+    pub(super) fn fail_cname_loop(&self, answerer: Answerer, out: &mut Vec<u8>) -> QueryOutcome {
         self.shared.families.cname_loops.inc();
-        let outcome = self.empty(out, plugin, Rcode::SERVFAIL);
+        let outcome = self.empty(out, answerer, Rcode::SERVFAIL);
         outcome.with_error("the CNAME chain loops or is too long")
     }
 }

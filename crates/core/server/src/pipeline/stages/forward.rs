@@ -9,6 +9,7 @@ use super::QueryStageRunner;
 use crate::local::describes_addresses;
 use crate::local::ttl_limit::AnswerKind;
 use crate::pipeline::QueryProgress::{Done, Pending};
+use crate::pipeline::answerer::Answerer;
 use crate::pipeline::other_types::ForwardedQuery;
 use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
 use crate::pipeline::wait_condition::QueryWaitCondition;
@@ -63,7 +64,7 @@ impl QueryStageRunner<'_> {
             return Done(QueryOutcome {
                 ede: Some((ExtendedDnsError::PROHIBITED, RECURSION_NOT_ALLOWED.into())),
                 kind: QueryOutcomeKind::RecursionRefused,
-                ..QueryOutcome::answered("forward", Rcode::REFUSED)
+                ..QueryOutcome::new(Answerer::Forward, Rcode::REFUSED)
             });
         }
         pass_options(question, query, self.block);
@@ -92,7 +93,7 @@ impl QueryStageRunner<'_> {
         }
 
         let Some(known) = resolver.immediate_answer(question, self.received.now) else {
-            return Pending(self.pending("forward"));
+            return Pending(self.pending(Answerer::Forward));
         };
         let limit = |message: &Message| self.ttl_limit([], AnswerKind::forwarded(message));
         let kind = match known {
@@ -123,7 +124,7 @@ impl QueryStageRunner<'_> {
         };
         Done(QueryOutcome {
             kind,
-            ..QueryOutcome::answered("cache", rcode).with_ede(ede)
+            ..QueryOutcome::new(Answerer::Cache, rcode).with_ede(ede)
         })
     }
 
@@ -132,10 +133,10 @@ impl QueryStageRunner<'_> {
     #[cold]
     fn await_client(&self, lookup: &dyn ClientLookup, out: &mut Vec<u8>) -> QueryProgress {
         let Some(end) = lookup.start(self.received.client.ip()) else {
-            let outcome = self.empty(out, "forward", Rcode::SERVFAIL);
+            let outcome = self.empty(out, Answerer::Forward, Rcode::SERVFAIL);
             return Done(outcome.with_error(TOO_MANY_HELD));
         };
-        let pending = self.pending("forward");
+        let pending = self.pending(Answerer::Forward);
         Pending(pending.retry_after(QueryWaitCondition::Client(end)))
     }
 }

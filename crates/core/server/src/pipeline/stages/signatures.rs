@@ -8,6 +8,7 @@ use super::QueryStageRunner;
 use crate::SigningJob;
 use crate::pipeline::QueryProgress;
 use crate::pipeline::QueryProgress::{Done, Pending};
+use crate::pipeline::answerer::Answerer;
 use crate::pipeline::wait_condition::QueryWaitCondition;
 
 impl QueryStageRunner<'_> {
@@ -21,14 +22,16 @@ impl QueryStageRunner<'_> {
         let why = if waited > MAX_WAIT {
             "signing timed out"
         } else if let Some(ready) = job.submit() {
-            let pending = self.pending("dnssec");
+            let pending = self.pending(SIGNER);
             return Pending(pending.retry_after(QueryWaitCondition::Signatures(ready)));
         } else {
             "too many queries are waiting for signatures"
         };
-        Done(self.empty(out, "dnssec", Rcode::SERVFAIL).with_error(why))
+        Done(self.empty(out, SIGNER, Rcode::SERVFAIL).with_error(why))
     }
 }
+
+const SIGNER: Answerer = Answerer::Directive("dnssec");
 
 /// The age after which a query fails instead of waiting for more DNSSEC signatures. It includes any
 /// time spent waiting for record sources to load.

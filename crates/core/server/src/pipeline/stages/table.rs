@@ -8,6 +8,7 @@ use crate::local::ttl_limit::{AnswerKind, cap_ttls};
 use crate::local::{CnameChainEnd, LocalLookupResult, LocalRecordLayer};
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::may_redirect;
+use crate::pipeline::answerer::Answerer;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::pipeline::writer::NegativeSoaParams;
@@ -19,7 +20,7 @@ impl QueryStageRunner<'_> {
     /// name gets `denial`, the negative response of an earlier stage, if there is one.
     pub(super) fn run_local(
         &self,
-        denial: Option<&(&'static str, DecodedReply)>,
+        denial: Option<&(Answerer, DecodedReply)>,
         out: &mut Vec<u8>,
     ) -> Option<QueryProgress> {
         let snapshot = self.snapshot;
@@ -29,7 +30,7 @@ impl QueryStageRunner<'_> {
         let startup = self.block.startup();
         if startup.was_waiting(self.received.snapshot_time) && self.may_appear_later(&found) {
             return Some(Pending(
-                self.pending("")
+                self.pending(Answerer::Nobody)
                     .retry_after(QueryWaitCondition::Sources(startup.clone())),
             ));
         }
@@ -49,7 +50,7 @@ impl QueryStageRunner<'_> {
                     && !self.stays_in_table(&chain, &end)
                 {
                     let partial = self.alias_response(target.to_name(), alias.ttl().min(limit));
-                    return Some(self.redirect_and_chase(layer.source.name, partial, out));
+                    return Some(self.redirect_and_chase(layer.answerer(), partial, out));
                 }
                 let outcome = self.answer_known(layer, &chain, &end, out);
                 cap_ttls(out, limit);
@@ -61,7 +62,7 @@ impl QueryStageRunner<'_> {
                 None
             }
             LocalLookupResult::Unknown { layer, exists } => Some(Done(match denial {
-                Some((plugin, reply)) => self.write(plugin, reply, None, out),
+                Some((answerer, reply)) => self.write(answerer, reply, None, out),
                 None => self.answer_unknown(layer, exists, out),
             })),
             LocalLookupResult::Next => None,
@@ -141,9 +142,9 @@ impl QueryStageRunner<'_> {
             CnameChainEnd::Any => writer::any(out, query, params),
             // The caller follows such a chain, unless its target is malformed.
             CnameChainEnd::External => writer::positive(out, query, params, chain, None, 0),
-            CnameChainEnd::Loop => return self.fail_cname_loop(layer.source.name, out),
+            CnameChainEnd::Loop => return self.fail_cname_loop(layer.answerer(), out),
         }
-        QueryOutcome::answered(layer.source.name, Rcode::NOERROR)
+        QueryOutcome::new(layer.answerer(), Rcode::NOERROR)
     }
 
     /// Answers a query for a name that is not in the record table and does not fall through to the
@@ -159,21 +160,21 @@ impl QueryStageRunner<'_> {
             (None, UnknownNameAction::Drop) => {
                 return QueryOutcome {
                     rcode: None,
-                    ..QueryOutcome::answered(layer.source.name, Rcode::NOERROR)
+                    ..QueryOutcome::new(layer.answerer(), Rcode::NOERROR)
                 };
             }
             (None, UnknownNameAction::ServFail) => {
-                let outcome = self.empty(out, layer.source.name, Rcode::SERVFAIL);
+                let outcome = self.empty(out, layer.answerer(), Rcode::SERVFAIL);
                 return outcome.with_error(
                     "the name is unknown, and there is no next directive to handle it",
                 );
             }
-            (None, _) => return self.empty(out, layer.source.name, Rcode::REFUSED),
+            (None, _) => return self.empty(out, layer.answerer(), Rcode::REFUSED),
         };
         let negative =
             NegativeSoaParams::for_name(&self.query.qname, layer, self.snapshot.serial());
         writer::negative(out, self.query, &self.params, rcode, &[], negative);
         cap_ttls(out, self.ttl_limit([], AnswerKind::Denial));
-        QueryOutcome::answered(layer.source.name, rcode)
+        QueryOutcome::new(layer.answerer(), rcode)
     }
 }
