@@ -8,8 +8,8 @@
 //! The choice is made for each query: in a block with rules, a query takes the fast path if no rule
 //! can affect it ([`RuntimeServerBlock::allows_fast_path`]).
 //!
-//! Queries that arrived together are first parsed together ([`FastPathContext::read`]), so that the
-//! memory accesses of their table lookups overlap.
+//! Queries that arrived together are first parsed together ([`FastPathContext::parse_batch`]), so
+//! that the memory accesses of their table lookups overlap.
 //!
 //! [`handle`]: crate::pipeline::handle::handle
 
@@ -110,7 +110,7 @@ impl<'a> FastPathContext<'a> {
     /// names in the table. `parsed` must be fresh. It is an out parameter because it is too large
     /// to return cheaply.
     #[inline]
-    pub(crate) fn read<'m>(
+    pub(crate) fn parse_batch<'m>(
         &self,
         messages: impl Iterator<Item = &'m [u8]>,
         qnames: &mut [Qname; MAX_PARSED_BATCH],
@@ -123,20 +123,22 @@ impl<'a> FastPathContext<'a> {
             count += 1;
             *query = FastPathQuery::read(message, qname);
         });
+
         let mut names = [&[][..]; MAX_PARSED_BATCH];
-        let read = qnames.iter().zip(queries.iter()).take(count);
-        for (name, (qname, query)) in names.iter_mut().zip(read) {
+        let filled_slots = qnames.iter().zip(queries.iter()).take(count);
+        for (name, (qname, query)) in names.iter_mut().zip(filled_slots) {
             if query.is_some() {
                 *name = qname.as_wire();
             }
         }
         let names = names.get(..count).unwrap_or_default();
-        let mut is_found = false;
+
+        let mut has_panicked = true;
         for_each_catching_panics(std::iter::once(names), |names| {
             self.snapshot.find_all(names, entries);
-            is_found = true;
+            has_panicked = false;
         });
-        if !is_found {
+        if has_panicked {
             *queries = [None; MAX_PARSED_BATCH];
         }
     }
@@ -146,13 +148,14 @@ impl<'a> FastPathContext<'a> {
     #[inline]
     pub(crate) fn answer<'m>(
         &self,
-        read: ParsedQuery<'_, '_, '_>,
-        (size, client): (usize, IpAddr),
+        parsed: ParsedQuery<'_, '_, '_>,
+        size: usize,
+        client: IpAddr,
         received: impl FnOnce() -> ReceivedMessage<'m>,
         tallies: &mut WorkerMetrics,
         out: &mut Vec<u8>,
     ) -> FastPathResult<'a> {
-        let ParsedQuery { query, qname, .. } = read;
+        let ParsedQuery { query, qname, .. } = parsed;
         let Some((_, block)) = self.routing.first_candidate(qname, query.qtype, client) else {
             return FastPathResult::Fallback;
         };
@@ -161,16 +164,18 @@ impl<'a> FastPathContext<'a> {
             return FastPathResult::Fallback;
         }
         if block.needs_request() {
-            return self.answer_with_rules(read, block, &received(), tallies, out);
+            return self.answer_with_rules(parsed, block, &received(), tallies, out);
         }
+
         let start = out.len();
-        let (plugin, rcode) = match self.look_up(read, block, out) {
+        let (plugin, rcode) = match self.answer_locally(parsed, block, out) {
             TableLookupResult::Response(plugin, rcode) => (plugin, rcode),
             TableLookupResult::Upstreams => return FastPathResult::Upstreams(block),
             TableLookupResult::Fallback => return FastPathResult::Fallback,
         };
+
         if let Some(metrics) = &block.hooks().metrics {
-            let count = QuerySample {
+            let sample = QuerySample {
                 v6: client.is_ipv6(),
                 qtype: query.qtype,
                 dnssec_ok: query.dnssec_ok(),
@@ -180,7 +185,7 @@ impl<'a> FastPathContext<'a> {
                 plugin,
                 duration: None,
             };
-            tallies.observe(metrics, count);
+            tallies.observe(metrics, sample);
         }
         FastPathResult::Response
     }
@@ -189,7 +194,7 @@ impl<'a> FastPathContext<'a> {
     #[inline(never)]
     fn answer_with_rules(
         &self,
-        read: ParsedQuery<'_, '_, '_>,
+        parsed: ParsedQuery<'_, '_, '_>,
         candidate: &'a Arc<RuntimeServerBlock>,
         received: &ReceivedMessage<'_>,
         tallies: &mut WorkerMetrics,
@@ -208,8 +213,9 @@ impl<'a> FastPathContext<'a> {
         let Some(block) = block.filter(|block| block.allows_fast_path(&request)) else {
             return FastPathResult::Fallback;
         };
+
         let start = out.len();
-        let result = match self.look_up(read, block, out) {
+        let result = match self.answer_locally(parsed, block, out) {
             TableLookupResult::Response(plugin, rcode) => {
                 let response = out.get(start..).unwrap_or_default();
                 let outcome = QueryOutcome::answered(plugin, rcode);
@@ -219,6 +225,7 @@ impl<'a> FastPathContext<'a> {
             TableLookupResult::Upstreams => FastPathResult::Upstreams(block),
             TableLookupResult::Fallback => return FastPathResult::Fallback,
         };
+
         for filter in block.query_filters() {
             filter.count_skipped();
         }
@@ -228,83 +235,117 @@ impl<'a> FastPathContext<'a> {
     /// Looks a query up in the zones and the record table, and appends the response to `out` if
     /// there is one.
     #[inline(always)]
-    fn look_up(
+    fn answer_locally(
         &self,
-        read: ParsedQuery<'_, '_, '_>,
+        parsed: ParsedQuery<'_, '_, '_>,
         block: &RuntimeServerBlock,
         out: &mut Vec<u8>,
     ) -> TableLookupResult {
-        let ParsedQuery { query, qname, .. } = read;
+        let ParsedQuery { query, qname, .. } = parsed;
         if !block.zones().is_empty()
-            && let Some(result) = self.look_up_zones(read, block, out)
+            && let Some(result) = self.answer_from_zones(parsed, block, out)
         {
             return result;
         }
+
         let found = local::look_up(
             block.local(),
             self.snapshot,
-            || read.entries,
+            || parsed.entries,
             qname,
             query.qtype,
         );
-        let head = authoritative_header(block);
-        let (layer, rcode) = match &found {
-            LocalLookupResult::Known { layer, .. }
-                if !read.entries.has(layer.layer)
-                    && self.ttl_limit(read, block, AnswerKind::Table) < u32::MAX =>
-            {
-                return TableLookupResult::Fallback;
+        let result = match &found {
+            LocalLookupResult::Known { layer, chain, end } if chain.is_empty() => {
+                self.answer_known(parsed, block, layer, end, out)
             }
-            LocalLookupResult::Known { layer, chain, end } if chain.is_empty() => match end {
-                CnameChainEnd::Answer(set)
-                    if layer.serves_whole_set(*set) && self.write_answer(read, *set, head, out) =>
-                {
-                    (*layer, Rcode::NOERROR)
-                }
-                CnameChainEnd::NoData if self.write_negative(read, layer, head, out) => {
-                    (*layer, Rcode::NOERROR)
-                }
-                _ => return TableLookupResult::Fallback,
-            },
-            LocalLookupResult::Unknown { layer, exists } => match layer.negative_rcode(*exists) {
-                Some(rcode)
-                    if self.ttl_limit(read, block, AnswerKind::Denial) >= layer.negative_ttl
-                        && self.write_negative(
-                            read,
-                            layer,
-                            ResponseHeader { rcode, ..head },
-                            out,
-                        ) =>
-                {
-                    (*layer, rcode)
-                }
-                _ => return TableLookupResult::Fallback,
-            },
-            LocalLookupResult::Next if block.claims(qname) => {
-                Self::count_lookup(block, query.qtype, &found);
-                return TableLookupResult::Upstreams;
+            LocalLookupResult::Unknown { layer, exists } => {
+                self.answer_unknown(parsed, block, layer, *exists, out)
             }
+            LocalLookupResult::Next if block.claims(qname) => TableLookupResult::Upstreams,
             LocalLookupResult::Known { .. } | LocalLookupResult::Next => {
-                return TableLookupResult::Fallback;
+                TableLookupResult::Fallback
             }
         };
-        Self::count_lookup(block, query.qtype, &found);
+
+        // After a fallback, the general path counts the lookup.
+        if !matches!(result, TableLookupResult::Fallback) {
+            Self::count_lookup(block, query.qtype, &found);
+        }
+        result
+    }
+
+    /// Appends the response for a name that `layer` has and that is not an alias, unless its records
+    /// need a shorter TTL or a selection for the client.
+    #[inline(always)]
+    fn answer_known(
+        &self,
+        parsed: ParsedQuery<'_, '_, '_>,
+        block: &RuntimeServerBlock,
+        layer: &LocalRecordLayer,
+        end: &CnameChainEnd<'_>,
+        out: &mut Vec<u8>,
+    ) -> TableLookupResult {
+        let is_from_wildcard = !parsed.entries.has(layer.layer);
+        if is_from_wildcard && self.ttl_limit(parsed, block, AnswerKind::Table) < u32::MAX {
+            return TableLookupResult::Fallback;
+        }
+
+        let head = authoritative_header(block);
+        let is_written = match end {
+            CnameChainEnd::Answer(set) if layer.serves_whole_set(*set) => {
+                self.write_answer(parsed, *set, head, out)
+            }
+            CnameChainEnd::NoData => self.write_negative(parsed, layer, head, out),
+            _ => false,
+        };
+        if !is_written {
+            return TableLookupResult::Fallback;
+        }
+        TableLookupResult::Response(layer.source.name, Rcode::NOERROR)
+    }
+
+    /// Appends the negative response of `layer` for a name that it lacks, unless that response has
+    /// no SOA record or needs a shorter TTL.
+    #[inline(always)]
+    fn answer_unknown(
+        &self,
+        parsed: ParsedQuery<'_, '_, '_>,
+        block: &RuntimeServerBlock,
+        layer: &LocalRecordLayer,
+        exists: bool,
+        out: &mut Vec<u8>,
+    ) -> TableLookupResult {
+        let Some(rcode) = layer.negative_rcode(exists) else {
+            return TableLookupResult::Fallback;
+        };
+        if self.ttl_limit(parsed, block, AnswerKind::Denial) < layer.negative_ttl {
+            return TableLookupResult::Fallback;
+        }
+
+        let head = ResponseHeader {
+            rcode,
+            ..authoritative_header(block)
+        };
+        if !self.write_negative(parsed, layer, head, out) {
+            return TableLookupResult::Fallback;
+        }
         TableLookupResult::Response(layer.source.name, rcode)
     }
 
     /// Offers a query to the block's zones. Returns `None` if none of them contains its name.
     #[inline(never)]
-    fn look_up_zones(
+    fn answer_from_zones(
         &self,
-        read: ParsedQuery<'_, '_, '_>,
+        parsed: ParsedQuery<'_, '_, '_>,
         block: &RuntimeServerBlock,
         out: &mut Vec<u8>,
     ) -> Option<TableLookupResult> {
-        if self.ttl_limit(read, block, AnswerKind::Zone) < u32::MAX {
+        if self.ttl_limit(parsed, block, AnswerKind::Zone) < u32::MAX {
             return Some(TableLookupResult::Fallback);
         }
 
-        let ParsedQuery { query, qname, .. } = read;
+        let ParsedQuery { query, qname, .. } = parsed;
         let start = out.len();
         let simple = SimpleStageQuery {
             query,
@@ -319,7 +360,7 @@ impl<'a> FastPathContext<'a> {
             .find_map(|stage| match stage.answer_simple(&simple, out) {
                 SimpleStageResult::Next => None,
                 SimpleStageResult::Response(Rcode::NXDOMAIN)
-                    if self.ttl_limit(read, block, AnswerKind::Denial) < u32::MAX =>
+                    if self.ttl_limit(parsed, block, AnswerKind::Denial) < u32::MAX =>
                 {
                     out.truncate(start);
                     Some(TableLookupResult::Fallback)
@@ -335,14 +376,14 @@ impl<'a> FastPathContext<'a> {
     #[inline(never)]
     fn ttl_limit(
         &self,
-        read: ParsedQuery<'_, '_, '_>,
+        parsed: ParsedQuery<'_, '_, '_>,
         block: &RuntimeServerBlock,
         kind: AnswerKind,
     ) -> u32 {
         ttl_limit(
             block.local(),
             self.snapshot,
-            (read.qname, read.query.qtype),
+            (parsed.qname, parsed.query.qtype),
             kind,
             false,
         )

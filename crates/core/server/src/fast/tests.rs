@@ -263,7 +263,7 @@ impl PathFixture {
             ..
         } = &mut self.scratch;
         let mut parsed = ParsedQueryBatch::default();
-        batch.read(messages.iter().copied(), qnames, &mut parsed);
+        batch.parse_batch(messages.iter().copied(), qnames, &mut parsed);
         let mut responses = Vec::new();
         for (message, read) in messages.iter().zip(parsed.queries(qnames)) {
             let ips = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
@@ -278,7 +278,8 @@ impl PathFixture {
             let fast_path = match read {
                 Some(read) if self.is_fast => Some(batch.answer(
                     read,
-                    (message.len(), client.ip()),
+                    message.len(),
+                    client.ip(),
                     || received,
                     tallies,
                     &mut out,

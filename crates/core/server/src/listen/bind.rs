@@ -134,11 +134,11 @@ fn with_port(text: &str) -> Option<(IpAddr, &str)> {
 fn is_interface_name(text: &str) -> bool {
     // A name that begins with a digit and has dots is a mistyped address
     // rather than an interface.
-    let mistyped = text.starts_with(|c: char| c.is_ascii_digit()) && text.contains('.');
-    (1..=MAX_INTERFACE_NAME).contains(&text.len())
-        && !mistyped
-        && !text.contains(['/', ':', ','])
-        && !text.contains(char::is_whitespace)
+    if text.starts_with(|c: char| c.is_ascii_digit()) && text.contains('.') {
+        return false;
+    }
+    let is_forbidden = |c: char| matches!(c, '/' | ':' | ',') || c.is_whitespace();
+    (1..=MAX_INTERFACE_NAME).contains(&text.len()) && !text.contains(is_forbidden)
 }
 
 /// The maximum length of an interface name: `IFNAMSIZ` without the terminating NUL.

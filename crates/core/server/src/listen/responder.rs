@@ -66,7 +66,7 @@ impl QueryBatchResponder {
         };
         for messages in messages.chunks(MAX_PARSED_BATCH) {
             let mut parsed = ParsedQueryBatch::default();
-            batch.read(messages.iter().copied(), &mut scratch.qnames, &mut parsed);
+            batch.parse_batch(messages.iter().copied(), &mut scratch.qnames, &mut parsed);
             let UdpWorkerBuffers {
                 qnames,
                 missed,
@@ -89,7 +89,7 @@ impl QueryBatchResponder {
                     has_awaited_client: false,
                 };
                 let fast_path = read.map_or(FastPathResult::Fallback, |read| {
-                    batch.answer(read, (message.len(), client.ip()), received, tallies, out)
+                    batch.answer(read, message.len(), client.ip(), received, tallies, out)
                 });
                 let step = handle::continue_after_fast_path(
                     &batch, fast_path, received, out, missed, tallies,

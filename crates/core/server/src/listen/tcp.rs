@@ -44,7 +44,7 @@ pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: std::net::Tcp
     };
     while let Some(accepted) = listener.stop.run_until_cancelled(socket.accept()).await {
         match accepted {
-            Ok((stream, client)) => open(&listener, stream, client),
+            Ok((stream, client)) => spawn_connection(&listener, stream, client),
             Err(error) if is_connection_error(&error) => {}
             Err(error) => {
                 // One accepted connection does not prove recovery, so the problem expires by time
@@ -58,7 +58,7 @@ pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: std::net::Tcp
 }
 
 /// Registers a new connection and spawns the task that serves it.
-fn open(listener: &Arc<ListenerContext>, stream: TcpStream, client: SocketAddr) {
+fn spawn_connection(listener: &Arc<ListenerContext>, stream: TcpStream, client: SocketAddr) {
     let Ok(local) = stream.local_addr() else {
         return;
     };

@@ -117,11 +117,8 @@ impl UdpWorker {
     fn serve<P: PeerAddr>(&self) {
         // Cache hits may start a refresh on the query runtime.
         let _runtime = self.queries.enter();
-        // Without GRO, the kernel delivers each datagram separately. The option is also set to turn
-        // it off, because an inherited socket keeps the setting of the previous process.
-        let gro = sockopt::UdpGroSegment;
-        let coalesced = setsockopt(&self.socket, gro, &self.segments).is_ok() && self.segments;
-        let mut inbox = UdpReceiveBatch::<P>::new(coalesced);
+        let is_coalescing = self.configure_coalescing();
+        let mut inbox = UdpReceiveBatch::<P>::new(is_coalescing);
         let mut scratch = UdpWorkerBuffers::default();
         let mut outgoing = UdpWorkerSender::<P> {
             outbox: UdpSendBatch::new(self.segments),
@@ -129,12 +126,14 @@ impl UdpWorker {
             waiting: PendingQueryGaugeGuard::new(&self.shared, 0),
             is_stopping: false,
         };
+
         for turn in (0..CLEANUP_INTERVAL_BATCHES).cycle() {
             // Block on the socket only if no inline query is waiting for an upstream.
             let may_block = outgoing.forwarder.is_idle();
             if self.is_inherited && may_block && self.stop.is_cancelled() {
                 return;
             }
+
             let received = inbox.receive(&self.socket, may_block);
             match received {
                 Ok(()) => self.answer_all(&inbox, &mut outgoing, &mut scratch),
@@ -146,14 +145,23 @@ impl UdpWorker {
                 // still usable.
                 Err(_) => {}
             }
+
+            let had_no_queries = received.is_err();
             if !outgoing.forwarder.is_idle() {
-                self.relay_answers(&mut outgoing, received.is_err(), &mut scratch);
+                self.relay_answers(&mut outgoing, had_no_queries, &mut scratch);
             }
             outgoing.waiting.set(outgoing.forwarder.waiting());
-            if received.is_err() || turn == 0 {
+            if had_no_queries || turn == 0 {
                 outgoing.forwarder.sweep_idle();
             }
         }
+    }
+
+    /// Asks the kernel to coalesce datagrams (UDP GRO) or not, as configured, and returns whether it
+    /// will. Otherwise an inherited socket would keep the setting of the previous process.
+    fn configure_coalescing(&self) -> bool {
+        let is_set = setsockopt(&self.socket, sockopt::UdpGroSegment, &self.segments).is_ok();
+        is_set && self.segments
     }
 
     /// Waits without a timeout for a datagram or the stop. That costs a system call, so a busy worker
@@ -181,6 +189,7 @@ impl UdpWorker {
         {
             self.shared.top_names.sample(inbox.octets(first), now);
         }
+
         let routing = self.routing.load();
         // Check this before taking the snapshot, so that a snapshot after startup contains all
         // sources' records.
@@ -191,43 +200,66 @@ impl UdpWorker {
             routing: &routing,
             snapshot: &snapshot,
         };
-        let limiter = routing.settings().rate_limiter.as_ref();
-        let mut direct = inbox.queries();
-        if let Some(proxies) = &routing.settings().proxies
-            && direct.iter().any(|query| has_header(inbox.octets(query)))
-        {
-            self.answer_proxied(&batch, proxies, inbox, now, outgoing, scratch);
-            direct = &[];
+
+        match &routing.settings().proxies {
+            Some(proxies) if has_any_proxy_header(inbox) => {
+                self.answer_proxied(&batch, proxies, inbox, now, outgoing, scratch);
+            }
+            _ => self.answer_direct(&batch, has_started, inbox, now, outgoing, scratch),
         }
-        for queries in direct.chunks(MAX_PARSED_BATCH) {
+
+        if scratch.tallies.has_any() {
+            scratch.tallies.flush(outcome::elapsed(now));
+        }
+        self.flush(&mut outgoing.outbox);
+    }
+
+    /// Answers a batch without PROXY protocol headers. Each query tries the fast path first, if the
+    /// server `has_started`.
+    #[inline(always)]
+    fn answer_direct<P: PeerAddr>(
+        &self,
+        batch: &FastPathContext<'_>,
+        has_started: bool,
+        inbox: &UdpReceiveBatch<P>,
+        now: Instant,
+        outgoing: &mut UdpWorkerSender<P>,
+        scratch: &mut UdpWorkerBuffers,
+    ) {
+        let UdpWorkerBuffers {
+            qnames,
+            response,
+            missed,
+            tallies,
+        } = scratch;
+        let limiter = batch.routing.settings().rate_limiter.as_ref();
+
+        for queries in inbox.queries().chunks(MAX_PARSED_BATCH) {
             let messages = queries.iter().map(|query| inbox.octets(query));
-            let mut parsed = ParsedQueryBatch::default();
-            batch.read(messages, &mut scratch.qnames, &mut parsed);
-            let UdpWorkerBuffers {
-                qnames,
-                response,
-                missed,
-                tallies,
-            } = scratch;
-            let read = parsed.queries(qnames);
-            for_each_catching_panics(queries.iter().zip(read), |(query, read)| {
+            let mut parsed_batch = ParsedQueryBatch::default();
+            batch.parse_batch(messages, qnames, &mut parsed_batch);
+
+            let parsed_queries = queries.iter().zip(parsed_batch.queries(qnames));
+            for_each_catching_panics(parsed_queries, |(query, parsed)| {
                 let client = query.peer.ip();
                 let message = inbox.octets(query);
-                if let Some(limiter) = limiter.filter(|it| it.is_remote(client)) {
+                let received = || self.received_message(query, message, now);
+
+                if let Some(limiter) = limiter.filter(|limiter| limiter.is_remote(client)) {
                     let query = RemoteClientQuery {
                         datagram: query,
-                        received: self.received(query, message, now),
-                        read: if has_started { read } else { None },
+                        received: received(),
+                        parsed: if has_started { parsed } else { None },
                     };
-                    self.answer_remote(&batch, limiter, query, (response, tallies), outgoing);
+                    self.answer_remote(batch, limiter, query, response, tallies, outgoing);
                     return self.flush_if_full(&mut outgoing.outbox);
                 }
-                let received = || self.received(query, message, now);
+
                 let mut fast_path = FastPathResult::Fallback;
-                if has_started && let Some(read) = read {
+                if has_started && let Some(parsed) = parsed {
                     outgoing.outbox.write(query.peer, query.local, |out| {
                         fast_path =
-                            batch.answer(read, (message.len(), client), received, tallies, out);
+                            batch.answer(parsed, message.len(), client, received, tallies, out);
                         matches!(fast_path, FastPathResult::Response)
                     });
                 }
@@ -235,27 +267,13 @@ impl UdpWorker {
                     // The response is already in the outbox.
                     return self.flush_if_full(&mut outgoing.outbox);
                 }
-                let step = handle::continue_after_fast_path(
-                    &batch, fast_path, received, response, missed, tallies,
+
+                let disposition = handle::continue_after_fast_path(
+                    batch, fast_path, received, response, missed, tallies,
                 );
-                match step {
-                    MessageDisposition::Respond => {
-                        outgoing.outbox.push(response, query.peer, query.local);
-                    }
-                    MessageDisposition::Resolve(pending) => {
-                        self.resolve(*pending, missed.as_ref(), query, outgoing);
-                    }
-                    MessageDisposition::Update(update) => self.await_update(update, query),
-                    // Multi-message transfers do not occur over UDP.
-                    MessageDisposition::NoResponse | MessageDisposition::Transfer(_) => {}
-                }
-                self.flush_if_full(&mut outgoing.outbox);
+                self.dispatch(disposition, query, response, missed.as_ref(), outgoing);
             });
         }
-        if scratch.tallies.has_any() {
-            scratch.tallies.flush(outcome::elapsed(now));
-        }
-        self.flush(&mut outgoing.outbox);
     }
 
     /// Answers a batch that contains PROXY protocol headers, without the fast path. Responses go to
@@ -283,37 +301,54 @@ impl UdpWorker {
                 self.shared.families.malformed.inc();
                 return;
             };
-            let mut received = self.received(query, octets.get(length..).unwrap_or_default(), now);
+            let message = octets.get(length..).unwrap_or_default();
+            let mut received = self.received_message(query, message, now);
             received.client = client.unwrap_or(received.client);
-            let limiter = batch.routing.settings().rate_limiter.as_ref();
-            if let Some(limiter) = limiter.filter(|it| it.is_remote(received.client.ip())) {
+
+            if let Some(limiter) = &batch.routing.settings().rate_limiter
+                && limiter.is_remote(received.client.ip())
+            {
                 let query = RemoteClientQuery {
                     datagram: query,
                     received,
-                    read: None,
+                    parsed: None,
                 };
-                self.answer_remote(batch, limiter, query, (response, tallies), outgoing);
+                self.answer_remote(batch, limiter, query, response, tallies, outgoing);
                 return self.flush_if_full(&mut outgoing.outbox);
             }
-            match handle::continue_after_fast_path(
+
+            let disposition = handle::continue_after_fast_path(
                 batch,
                 FastPathResult::Fallback,
                 || received,
                 response,
                 missed,
                 tallies,
-            ) {
-                MessageDisposition::Respond => {
-                    outgoing.outbox.push(response, query.peer, query.local);
-                }
-                MessageDisposition::Resolve(pending) => {
-                    self.resolve(*pending, missed.as_ref(), query, outgoing);
-                }
-                MessageDisposition::Update(update) => self.await_update(update, query),
-                MessageDisposition::NoResponse | MessageDisposition::Transfer(_) => {}
-            }
-            self.flush_if_full(&mut outgoing.outbox);
+            );
+            self.dispatch(disposition, query, response, missed.as_ref(), outgoing);
         });
+    }
+
+    /// Queues the `response` to a query, or starts the work for which the query has to wait.
+    #[inline(always)]
+    fn dispatch<P: PeerAddr>(
+        &self,
+        disposition: MessageDisposition,
+        query: &QueryDatagram<P>,
+        response: &[u8],
+        missed: Option<&Question>,
+        outgoing: &mut UdpWorkerSender<P>,
+    ) {
+        match disposition {
+            MessageDisposition::Respond => outgoing.outbox.push(response, query.peer, query.local),
+            MessageDisposition::Resolve(pending) => {
+                self.forward_or_hand_off(*pending, missed, query, outgoing);
+            }
+            MessageDisposition::Update(update) => self.await_update(update, query),
+            // Multi-message transfers do not occur over UDP.
+            MessageDisposition::NoResponse | MessageDisposition::Transfer(_) => {}
+        }
+        self.flush_if_full(&mut outgoing.outbox);
     }
 
     /// Sends the queued responses if the outbox has no room for another one.
@@ -342,8 +377,9 @@ impl UdpWorker {
             response, tallies, ..
         } = scratch;
         *is_stopping = self.stop.is_cancelled();
+
         for_each_catching_panics(std::iter::once(()), |()| {
-            let each = |forwarded: ForwardedQuery<P>, arrival| match arrival {
+            let relay = |forwarded: ForwardedQuery<P>, outcome| match outcome {
                 InlineForwardOutcome::Answer { answer, at } => {
                     response.clear();
                     let tallies = Some(&mut *tallies);
@@ -351,20 +387,19 @@ impl UdpWorker {
                         .pending
                         .respond(&self.shared, Ok(answer), at, tallies, response);
                     outbox.push(response, forwarded.peer, forwarded.local);
-                    if outbox.is_full() {
-                        self.flush(outbox);
-                    }
+                    self.flush_if_full(outbox);
                 }
                 InlineForwardOutcome::Unfinished(started) => {
                     self.hand_off(forwarded, Some(started));
                 }
             };
             if *is_stopping {
-                forwarder.hand_over_all(each);
+                forwarder.hand_over_all(relay);
             } else {
-                forwarder.poll(may_block.then(|| self.socket.as_fd()), each);
+                forwarder.poll(may_block.then(|| self.socket.as_fd()), relay);
             }
         });
+
         if tallies.has_any() {
             tallies.flush(Duration::ZERO);
         }
@@ -372,7 +407,7 @@ impl UdpWorker {
     }
 
     /// Attaches the reception details of a datagram to its `message`.
-    fn received<'a, P: PeerAddr>(
+    fn received_message<'a, P: PeerAddr>(
         &self,
         query: &QueryDatagram<P>,
         message: &'a [u8],
@@ -396,7 +431,7 @@ impl UdpWorker {
     }
 
     /// Forwards a pending query on this thread if possible, and otherwise in an async task.
-    fn resolve<P: PeerAddr>(
+    fn forward_or_hand_off<P: PeerAddr>(
         &self,
         pending: PendingQuery,
         missed: Option<&Question>,
@@ -426,7 +461,7 @@ impl UdpWorker {
         forwarded: ForwardedQuery<P>,
         started: Option<Box<UnfinishedQuery>>,
     ) {
-        let respond = self.sender(forwarded.peer.to_std(), forwarded.local);
+        let respond = self.response_sender(forwarded.peer.to_std(), forwarded.local);
         self.queries
             .spawn(&self.shared, Box::new(forwarded.pending), started, respond);
     }
@@ -434,12 +469,16 @@ impl UdpWorker {
     /// Passes an update to an async task, which responds when the update has been applied.
     #[cold]
     fn await_update<P: PeerAddr>(&self, update: Box<PendingUpdate>, query: &QueryDatagram<P>) {
-        let respond = self.sender(query.peer.to_std(), query.local);
+        let respond = self.response_sender(query.peer.to_std(), query.local);
         self.queries.spawn_update(update, respond);
     }
 
     /// Returns a function that sends one response from another thread.
-    fn sender(&self, peer: SocketAddr, local: Option<LocalAddress>) -> impl FnOnce(&[u8]) + use<> {
+    fn response_sender(
+        &self,
+        peer: SocketAddr,
+        local: Option<LocalAddress>,
+    ) -> impl FnOnce(&[u8]) + use<> {
         let socket = Arc::clone(&self.socket);
         let errors = self.shared.families.send_errors.clone();
         move |response| {
@@ -460,6 +499,13 @@ impl UdpWorker {
 /// The number of batches between two cleanups of upstream sockets that must not be reused. A
 /// cleanup also runs whenever the worker is idle.
 const CLEANUP_INTERVAL_BATCHES: u32 = 1024;
+
+fn has_any_proxy_header<P: PeerAddr>(inbox: &UdpReceiveBatch<P>) -> bool {
+    inbox
+        .queries()
+        .iter()
+        .any(|query| has_header(inbox.octets(query)))
+}
 
 /// Sends one response, and returns whether the kernel accepted it.
 fn send(

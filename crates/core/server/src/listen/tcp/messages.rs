@@ -130,43 +130,57 @@ async fn read_all(
         stream,
         connection.reserve(ConnectionBufferKind::Unfinished, 0),
     );
-    let limits = connection.limits;
-    let permits = Arc::new(Semaphore::new(limits.pipelined));
+    let permits = Arc::new(Semaphore::new(connection.limits.pipelined));
     let mut closed = pin!(connection.close.cancelled());
-    let queries = connection.settings.timeouts.queries;
-    for count in 0..queries.map_or(u32::MAX, NonZeroU32::get) {
-        let mut next = pin!(async {
-            let permit = Arc::clone(&permits).acquire_owned().await.ok()?;
-            loop {
-                match frames.next(limits.idle, limits.read).await {
-                    Ok(message) => return Some((permit, message)),
-                    // RFC 7766 §6.2.3: idle means nothing outstanding.
-                    Err(error)
-                        if error.kind() == io::ErrorKind::TimedOut
-                            && !frames.has_partial_message()
-                            && permits.available_permits() + 1 < limits.pipelined => {}
-                    Err(_) => return None,
-                }
-            }
-        });
+    let max_queries = connection.settings.timeouts.queries;
+
+    for count in 0..max_queries.map_or(u32::MAX, NonZeroU32::get) {
+        let mut reading = pin!(next_message(connection, &mut frames, &permits));
         let next = tokio::select! {
-            next = &mut next => next,
+            next = &mut reading => next,
             () = &mut closed => {
                 if count > 0 || !connection.listener.stop.is_cancelled() {
                     return;
                 }
-                timeout(FIRST_QUERY_GRACE, next).await.ok().flatten()
+                timeout(FIRST_QUERY_GRACE, reading).await.ok().flatten()
             }
         };
         let Some((permit, message)) = next else {
             return;
         };
+
         connection.await_zone_version(&message).await;
         connection.wait_for_buffer_space().await;
         answer(connection, &message, &sender, permit);
         if connection.unsent() > YIELD_THRESHOLD {
             // Let the writer catch up before reading more queries.
             tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// Waits until the pipelining limit allows another query, and reads it. Returns `None` if the
+/// connection has ended, failed or timed out.
+async fn next_message(
+    connection: &ClientConnection,
+    frames: &mut FrameReader<impl AsyncRead + Unpin>,
+    permits: &Arc<Semaphore>,
+) -> Option<(OwnedSemaphorePermit, Vec<u8>)> {
+    let limits = &connection.limits;
+    let permit = Arc::clone(permits).acquire_owned().await.ok()?;
+    loop {
+        let error = match frames.next(limits.idle, limits.read).await {
+            Ok(message) => return Some((permit, message)),
+            Err(error) => error,
+        };
+        if error.kind() != io::ErrorKind::TimedOut || frames.has_partial_message() {
+            return None;
+        }
+
+        // RFC 7766 §6.2.3: a connection is idle only if no query is outstanding.
+        let has_outstanding_queries = permits.available_permits() + 1 < limits.pipelined;
+        if !has_outstanding_queries {
+            return None;
         }
     }
 }
@@ -182,8 +196,8 @@ fn answer(
         queries, shared, ..
     } = &*connection.listener;
     let is_padded = connection.should_pad(message);
-    let (step, out) = connection.handle(message, connection.client);
-    match step {
+    let (disposition, out) = connection.handle(message, connection.client);
+    match disposition {
         MessageDisposition::NoResponse => {}
         MessageDisposition::Respond => sender.send(&out, is_padded, permit),
         MessageDisposition::Transfer(sending) => {

@@ -202,8 +202,9 @@ fn run_length<P: PeerAddr>(responses: &[OutgoingDatagram<P>], max: usize) -> usi
     let mut count = 1;
     for next in responses.iter().skip(1).take(max.saturating_sub(1)) {
         let length = next.range.len();
-        let fits = next.range.end - first.range.start <= MAX_RUN_SIZE;
-        if next.peer != first.peer || next.local != first.local || length > segment || !fits {
+        let has_same_route = next.peer == first.peer && next.local == first.local;
+        let fits = length <= segment && next.range.end - first.range.start <= MAX_RUN_SIZE;
+        if !has_same_route || !fits {
             break;
         }
         count += 1;

@@ -24,24 +24,26 @@ pub(super) struct RemoteClientQuery<'a, 'm, 's, P> {
     pub(super) datagram: &'a QueryDatagram<P>,
     pub(super) received: ReceivedMessage<'a>,
     /// The query as parsed for the fast path, or `None` if it cannot take that path.
-    pub(super) read: Option<ParsedQuery<'a, 'm, 's>>,
+    pub(super) parsed: Option<ParsedQuery<'a, 'm, 's>>,
 }
 
 impl UdpWorker {
-    /// Answers a remote query. `response` is a scratch buffer.
+    /// Answers a remote query, unless the rate limits drop it or its response. `response`
+    /// is a scratch buffer.
     #[inline(never)]
     pub(super) fn answer_remote<P: PeerAddr>(
         &self,
         batch: &FastPathContext<'_>,
         limiter: &Arc<RateLimiter>,
         query: RemoteClientQuery<'_, '_, '_, P>,
-        (response, tallies): (&mut Vec<u8>, &mut WorkerMetrics),
+        response: &mut Vec<u8>,
+        tallies: &mut WorkerMetrics,
         outgoing: &mut UdpWorkerSender<P>,
     ) {
         let RemoteClientQuery {
             datagram,
             received,
-            read,
+            parsed,
         } = query;
         let peer = datagram.peer;
         let local = datagram.local;
@@ -49,7 +51,8 @@ impl UdpWorker {
         let Some(admission) = limiter.admit(batch.routing.zones(), &received) else {
             return;
         };
-        let step = if admission.is_malformed
+
+        let disposition = if admission.is_malformed
             && let Ok(query) = DnsQuery::read(received.message)
         {
             self.shared.families.malformed.inc();
@@ -58,8 +61,8 @@ impl UdpWorker {
         } else {
             let size = received.message.len();
             let client = received.client.ip();
-            let fast_path = read.map_or(FastPathResult::Fallback, |read| {
-                batch.answer(read, (size, client), || received, tallies, response)
+            let fast_path = parsed.map_or(FastPathResult::Fallback, |parsed| {
+                batch.answer(parsed, size, client, || received, tallies, response)
             });
             handle::continue_after_fast_path(
                 batch,
@@ -70,8 +73,9 @@ impl UdpWorker {
                 tallies,
             )
         };
+
         let send_limited = |admission: RateLimitTicket| {
-            let send = self.sender(peer.to_std(), local);
+            let send = self.response_sender(peer.to_std(), local);
             move |response: &[u8]| {
                 let mut response = response.to_vec();
                 if admission.finish(&mut response, now()) {
@@ -79,7 +83,7 @@ impl UdpWorker {
                 }
             }
         };
-        match step {
+        match disposition {
             MessageDisposition::Respond => {
                 if admission.finish(response, received.now) {
                     outgoing.outbox.push(response, peer, local);

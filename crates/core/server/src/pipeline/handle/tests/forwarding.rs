@@ -103,15 +103,9 @@ fn forward_via_fast_path(
     let message = received.message;
     let client = received.client.ip();
     let mut parsed = ParsedQueryBatch::default();
-    batch.read(std::iter::once(message), &mut qnames, &mut parsed);
+    batch.parse_batch(std::iter::once(message), &mut qnames, &mut parsed);
     let read = parsed.queries(&qnames).next().flatten().unwrap();
-    let fast_path = batch.answer(
-        read,
-        (message.len(), client),
-        || *received,
-        &mut tallies,
-        out,
-    );
+    let fast_path = batch.answer(read, message.len(), client, || *received, &mut tallies, out);
     let FastPathResult::Upstreams(block) = fast_path else {
         panic!("it leads elsewhere: {fast_path:?}");
     };
