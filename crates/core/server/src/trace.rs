@@ -263,7 +263,7 @@ fn trace_over(
 /// Returns the index of the first `forward` directive that covers a name.
 fn stanza(block: &RuntimeServerBlock, name: &Name, qtype: Rtype) -> Option<usize> {
     let message = query(name, qtype);
-    let question = forward::question(block, &Query::read(&message).ok()?, Transport::Udp);
+    let question = forward::upstream_question(block, &Query::read(&message).ok()?, Transport::Udp);
     Some(block.resolver()?.preview(&question)?.stanza)
 }
 

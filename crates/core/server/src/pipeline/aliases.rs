@@ -58,13 +58,13 @@ impl ResponseRewriter for CnameChain {
         reply.records.splice(0..0, self.records.iter().cloned());
         // RFC 1035 §4.1.1: AA refers to the first name. AD is cleared because the prepended CNAMEs
         // were not validated.
-        let others = Flags::AUTHENTIC_DATA | Flags::AUTHORITATIVE;
-        let own = if self.is_authoritative {
+        let cleared = Flags::AUTHENTIC_DATA | Flags::AUTHORITATIVE;
+        let authoritative = if self.is_authoritative {
             Flags::AUTHORITATIVE
         } else {
             0
         };
-        reply.flags = Flags(reply.flags.0 & !others | own);
+        reply.flags = Flags(reply.flags.0 & !cleared | authoritative);
     }
 }
 
@@ -99,8 +99,14 @@ pub(crate) fn with_question(message: &[u8], query: &Query<'_>, question: &[u8]) 
 }
 
 /// Returns the rewritten form of the CNAME `target`, or `None` if no rewrite rule matches it.
-pub(crate) fn redirect(reverts: &[Arc<dyn ResponseRewriter>], target: &Name) -> Option<Name> {
-    reverts.iter().rev().find_map(|it| it.redirect(target))
+pub(crate) fn rewritten_target(
+    reverts: &[Arc<dyn ResponseRewriter>],
+    target: &Name,
+) -> Option<Name> {
+    reverts
+        .iter()
+        .rev()
+        .find_map(|revert| revert.redirect(target))
 }
 
 /// Returns whether any of the response rewriters can change CNAME targets.
@@ -113,7 +119,7 @@ pub(crate) fn may_redirect(reverts: &[Arc<dyn ResponseRewriter>]) -> bool {
 ///
 /// A rule that leaves the target unchanged counts only with `may_repeat`, and only in a response
 /// that is not an error.
-pub(crate) fn redirected(
+pub(crate) fn redirect_first_match(
     reverts: &[Arc<dyn ResponseRewriter>],
     message: &Message,
     may_repeat: bool,
@@ -127,22 +133,23 @@ pub(crate) fn redirected(
         .filter(|(_, record)| record.section == Section::Answer && record.rtype == Rtype::CNAME)
         .find_map(|(at, record)| {
             let target = Name::from_wire(&record.rdata).ok()?;
-            let other = redirect(reverts, &target)?;
-            if other == target {
-                return may_repeat.then(|| (at, other, Some(record.owner.clone())));
+            let new_target = rewritten_target(reverts, &target)?;
+            if new_target == target {
+                return may_repeat.then(|| (at, new_target, Some(record.owner.clone())));
             }
-            record.rdata = other.as_wire().to_vec();
-            Some((at, other, None))
+            record.rdata = new_target.as_wire().to_vec();
+            Some((at, new_target, None))
         });
     let (last, target, unchanged_alias) = first_match?;
 
     let rest = reply.records.split_off(last + 1);
     if let Some(alias) = unchanged_alias {
         // The signature and the wildcard proof of an unchanged record stay valid.
-        let signs_alias = |it: &ReplyRecord| it.owner == alias && covered_type(it) == Rtype::CNAME;
+        let signs_alias =
+            |record: &ReplyRecord| record.owner == alias && covered_type(record) == Rtype::CNAME;
         let valid = rest
             .into_iter()
-            .filter(|it| signs_alias(it) || is_proof(it));
+            .filter(|record| signs_alias(record) || is_proof(record));
         reply.records.extend(valid);
     }
     reply.rcode = Rcode::NOERROR;

@@ -32,9 +32,11 @@ use crate::{
     RuntimeServerBlock, local,
 };
 
-/// A negative response that is sent only if no later directive has the queried name, with the
-/// directive that produced it.
-type FallbackNegativeReply = Option<(Answerer, DecodedReply)>;
+/// A negative response that is sent only if no later directive has the queried name.
+struct DeferredDenial {
+    answerer: Answerer,
+    reply: DecodedReply,
+}
 
 /// Runs the stages of a server block for one query, and writes the response.
 pub(crate) struct QueryStageRunner<'a> {
@@ -98,65 +100,85 @@ impl<'a> QueryStageRunner<'a> {
     fn run_all(&self, out: &mut Vec<u8>, missed: &mut Option<Question>) -> QueryProgress {
         let query = self.query;
         if !self.block.has_handler() || matches!(query.qtype, Rtype::AXFR | Rtype::IXFR) {
-            return Done(self.empty(out, Answerer::Nobody, Rcode::REFUSED));
+            return Done(self.write_empty(out, Answerer::Nobody, Rcode::REFUSED));
         }
+
         let mut denial = None;
-        if let Some(done) = self.run_stages(self.block.early_stages(), &mut denial, out) {
-            return done;
+        if let Some(progress) = self.run_stages(self.block.early_stages(), &mut denial, out) {
+            return progress;
         }
-        let internet = query.qclass == Class::IN;
-        if internet {
-            let zones = self.run_zones(&mut denial, out);
-            if let Some(done) = zones.or_else(|| self.run_local(denial.as_ref(), out)) {
-                return done;
+
+        let is_internet_class = query.qclass == Class::IN;
+        if is_internet_class {
+            if let Some(progress) = self.run_zones(&mut denial, out) {
+                return progress;
+            }
+            if let Some(progress) = self.run_local(denial.as_ref(), out) {
+                return progress;
             }
         }
+
         if let Some(resolver) = self.block.resolver()
             && resolver.claims(&query.qname)
         {
-            if self.received.aliases > 0 && !self.may_recurse(resolver, &query.qname.to_name()) {
+            let is_alias_target = self.received.aliases > 0;
+            if is_alias_target && !self.may_recurse(resolver, &query.qname.to_name()) {
                 // Only upstreams know whether the target exists, so the client gets the aliases
                 // alone and follows them itself (RFC 1034 §4.3.1).
-                return Done(self.empty(out, Answerer::Forward, Rcode::NOERROR));
+                return Done(self.write_empty(out, Answerer::Forward, Rcode::NOERROR));
             }
             return self.forward(resolver, out, missed);
         }
-        if !internet {
-            // An unknown CH name in a block with `chaos` is a failure rather than a refusal,
-            // because the client reached the right server.
-            let mut stages = self.block.early_stages().iter();
-            let is_chaos = query.qclass == Class::CH && stages.any(|it| it.serves_chaos_class());
-            if is_chaos && self.block.zones().is_empty() {
-                let outcome = self.empty(out, Answerer::Nobody, Rcode::SERVFAIL);
-                return Done(outcome.with_error(NO_NEXT_PLUGIN));
-            }
-            return Done(self.empty(out, Answerer::Nobody, Rcode::REFUSED));
+
+        if !is_internet_class {
+            return Done(self.reject_other_class(out));
         }
-        if let Some(done) = self.run_stages(self.block.late_stages(), &mut denial, out) {
-            return done;
+        if let Some(progress) = self.run_stages(self.block.late_stages(), &mut denial, out) {
+            return progress;
         }
-        if let Some((answerer, reply)) = &denial {
-            return Done(self.write(answerer, reply, None, out));
+        Done(self.answer_unhandled(denial.as_ref(), out))
+    }
+
+    /// Writes the error for a query of a class other than IN that no directive has answered.
+    fn reject_other_class(&self, out: &mut Vec<u8>) -> QueryOutcome {
+        // An unknown CH name in a block with `chaos` is a failure rather than a refusal, because the
+        // client reached the right server.
+        let mut stages = self.block.early_stages().iter();
+        let is_chaos =
+            self.query.qclass == Class::CH && stages.any(|stage| stage.serves_chaos_class());
+        if is_chaos && self.block.zones().is_empty() {
+            let outcome = self.write_empty(out, Answerer::Nobody, Rcode::SERVFAIL);
+            return outcome.with_error(NO_NEXT_PLUGIN);
         }
-        let Query { qname, qtype, .. } = query;
+        self.write_empty(out, Answerer::Nobody, Rcode::REFUSED)
+    }
+
+    /// Writes the denial or the error for a query that has passed all stages without an answer.
+    fn answer_unhandled(&self, denial: Option<&DeferredDenial>, out: &mut Vec<u8>) -> QueryOutcome {
+        if let Some(denial) = denial {
+            return self.write_reply(denial.answerer, &denial.reply, None, out);
+        }
+
+        let Query { qname, qtype, .. } = self.query;
         let fallthrough =
             local::unhandled_fallthrough(self.block.local(), self.snapshot, qname, *qtype);
         if let Some((layer, exists)) = fallthrough {
-            return Done(self.answer_unknown(layer, exists, out));
+            return self.answer_unknown(layer, exists, out);
         }
+
         // An authoritative server refuses names outside its zones.
         if !self.block.zones().is_empty() {
-            return Done(self.empty(out, Answerer::Nobody, Rcode::REFUSED));
+            return self.write_empty(out, Answerer::Nobody, Rcode::REFUSED);
         }
-        let outcome = self.empty(out, Answerer::Nobody, Rcode::SERVFAIL);
-        Done(outcome.with_error(NO_NEXT_PLUGIN))
+        let outcome = self.write_empty(out, Answerer::Nobody, Rcode::SERVFAIL);
+        outcome.with_error(NO_NEXT_PLUGIN)
     }
 
     /// Runs `stages` in order until one answers. Returns `None` if none does.
     fn run_stages(
         &self,
         stages: &[Arc<dyn QueryStage>],
-        denial: &mut FallbackNegativeReply,
+        denial: &mut Option<DeferredDenial>,
         out: &mut Vec<u8>,
     ) -> Option<QueryProgress> {
         let request = self.received.request(self.query);
@@ -171,25 +193,18 @@ impl<'a> QueryStageRunner<'a> {
             {
                 self.limit_zone_ttls(reply);
             }
+
             match result {
                 QueryStageResult::Next => None,
                 QueryStageResult::Reply(mut reply, ede) => {
-                    // Zones include the names of the local layers, so select their addresses by
-                    // network too.
-                    if let Some(networks) = self.block.networks() {
-                        networks.retain_for_client(self.received.client.ip(), &mut reply);
-                    }
+                    self.select_addresses_for_client(&mut reply);
                     if are_zones && !self.reverts.is_empty() {
-                        // Under a rewritten name, the zone's NS records would announce a zone cut
-                        // that does not exist.
-                        reply
-                            .records
-                            .retain(|it| it.section != Section::Authority || it.rtype != Rtype::NS);
+                        remove_name_servers(&mut reply);
                     }
                     if stage.rotates_addresses() && self.block.rotates_addresses() {
                         self.rotate_addresses(&mut reply);
                     }
-                    self.reply(&**stage, reply, ede, out)
+                    self.write_or_chase(&**stage, reply, ede, out)
                 }
                 QueryStageResult::Delayed(reply, after) => {
                     Some(self.delay_reply(answerer, &reply, after, out))
@@ -199,7 +214,7 @@ impl<'a> QueryStageRunner<'a> {
                     ..QueryOutcome::new(answerer, Rcode::NOERROR)
                 })),
                 QueryStageResult::Denied(reply) => {
-                    denial.get_or_insert((answerer, reply));
+                    denial.get_or_insert(DeferredDenial { answerer, reply });
                     None
                 }
                 QueryStageResult::Chase(chase) => {
@@ -207,7 +222,7 @@ impl<'a> QueryStageRunner<'a> {
                 }
                 QueryStageResult::Unsigned(job) => Some(self.await_signatures(job, out)),
                 QueryStageResult::Failed(why) => {
-                    let outcome = self.empty(out, answerer, Rcode::SERVFAIL);
+                    let outcome = self.write_empty(out, answerer, Rcode::SERVFAIL);
                     Some(Done(outcome.with_error(why)))
                 }
             }
@@ -223,8 +238,11 @@ impl<'a> QueryStageRunner<'a> {
         out: &mut Vec<u8>,
     ) -> QueryProgress {
         match reply.to_message(self.query.question) {
-            Some(message) => Pending(self.pending(answerer).with_delayed_response(message, after)),
-            None => Done(self.write(answerer, reply, None, out)),
+            Some(message) => Pending(
+                self.pending_query(answerer)
+                    .with_delayed_response(message, after),
+            ),
+            None => Done(self.write_reply(answerer, reply, None, out)),
         }
     }
 
@@ -232,29 +250,51 @@ impl<'a> QueryStageRunner<'a> {
     /// `None` if the query goes on to the next stage. During startup, an NXDOMAIN is delayed.
     fn run_zones(
         &self,
-        denial: &mut FallbackNegativeReply,
+        denial: &mut Option<DeferredDenial>,
         out: &mut Vec<u8>,
     ) -> Option<QueryProgress> {
-        let done = self.run_stages(self.block.zones(), denial, out)?;
-        let startup = self.block.startup();
-        let Query { qname, qtype, .. } = self.query;
-        // Startup may have ended during the lookup, so its state before the lookup counts.
-        if matches!(&done, Done(outcome) if outcome.rcode == Some(Rcode::NXDOMAIN))
-            && startup.was_waiting(self.received.snapshot_time)
-            && self
-                .block
-                .local()
-                .iter()
-                .any(|layer| layer.source.serves(qname, *qtype))
-        {
-            let pending = self.pending(Answerer::Nobody);
-            return Some(Pending(
-                pending.retry_after(QueryWaitCondition::Sources(startup.clone())),
-            ));
+        let progress = self.run_stages(self.block.zones(), denial, out)?;
+        let is_denied =
+            matches!(&progress, Done(outcome) if outcome.rcode == Some(Rcode::NXDOMAIN));
+        if is_denied && self.were_sources_loading() && self.has_source_for_name() {
+            return Some(self.await_sources());
         }
-        Some(done)
+        Some(progress)
     }
 
+    /// Returns whether queries had to wait for sources when the snapshot was taken. Startup may have
+    /// ended during the lookup, so its state before the lookup counts.
+    #[inline]
+    fn were_sources_loading(&self) -> bool {
+        self.block
+            .startup()
+            .was_waiting(self.received.snapshot_time)
+    }
+
+    /// Returns whether the question is looked up in any of the block's record table layers.
+    fn has_source_for_name(&self) -> bool {
+        let Query { qname, qtype, .. } = self.query;
+        self.block
+            .local()
+            .iter()
+            .any(|layer| layer.source.serves(qname, *qtype))
+    }
+
+    /// Returns a pending query that starts again once the sources have made progress.
+    fn await_sources(&self) -> QueryProgress {
+        let condition = QueryWaitCondition::Sources(self.block.startup().clone());
+        Pending(self.pending_query(Answerer::Nobody).retry_after(condition))
+    }
+
+    /// Keeps the addresses in the client's network. Zones include the names of the local layers, so
+    /// their replies need this too.
+    fn select_addresses_for_client(&self, reply: &mut DecodedReply) {
+        if let Some(networks) = self.block.networks() {
+            networks.retain_for_client(self.received.client.ip(), reply);
+        }
+    }
+
+    /// Shortens the TTLs of a zone's reply if a local name may soon replace it.
     fn limit_zone_ttls(&self, reply: &mut DecodedReply) {
         let kind = match reply.rcode {
             Rcode::NXDOMAIN => AnswerKind::Denial,
@@ -293,41 +333,44 @@ impl<'a> QueryStageRunner<'a> {
     /// Rotates the addresses in the answer round-robin.
     fn rotate_addresses(&self, reply: &mut DecodedReply) {
         let Query { qname, qtype, .. } = self.query;
-        let is_answer = |r: &ReplyRecord| r.section == Section::Answer && r.rtype == *qtype;
-        let mut sets = reply
+        if !matches!(*qtype, Rtype::A | Rtype::AAAA) {
+            return;
+        }
+
+        let is_address =
+            |record: &ReplyRecord| record.section == Section::Answer && record.rtype == *qtype;
+        let addresses = reply
             .records
-            .chunk_by_mut(|a, b| is_answer(a) == is_answer(b));
-        let addresses = sets.find(|set| set.first().is_some_and(&is_answer));
-        if let Some(addresses) = addresses.filter(|set| set.len() > 1)
-            && matches!(*qtype, Rtype::A | Rtype::AAAA)
+            .chunk_by_mut(|one, next| is_address(one) == is_address(next))
+            .find(|run| run.first().is_some_and(&is_address));
+        if let Some(addresses) = addresses
+            && addresses.len() > 1
         {
-            let turn = self.shared.rotation.next_offset(qname, *qtype);
-            addresses.rotate_left(turn % addresses.len());
+            let offset = self.shared.rotation.next_offset(qname, *qtype);
+            addresses.rotate_left(offset % addresses.len());
         }
     }
 
     /// Writes a query stage's reply. If the reply consists only of CNAMEs, their target is resolved
     /// first. Returns `None` if the query goes on to the next stage.
-    fn reply(
+    fn write_or_chase(
         &self,
         stage: &dyn QueryStage,
         mut reply: DecodedReply,
         ede: Option<(ExtendedDnsError, String)>,
         out: &mut Vec<u8>,
     ) -> Option<QueryProgress> {
+        let answerer = Answerer::Directive(stage.plugin());
         let Some(targets) = cnames_to_follow(&reply, self.query.qtype) else {
-            return Some(Done(self.write(
-                Answerer::Directive(stage.plugin()),
-                &reply,
-                ede,
-                out,
-            )));
+            return Some(Done(self.write_reply(answerer, &reply, ede, out)));
         };
         let qname = self.query.qname.to_name();
         // Skip a template that would make the target an alias of itself.
         if self.received.aliases > 0 && targets.contains(&qname) {
             return None;
         }
+
+        // Each alias is owned by the target of the previous one.
         let mut owner = qname;
         for (record, target) in reply.records.iter_mut().zip(targets) {
             record.owner = std::mem::replace(&mut owner, target);
@@ -342,11 +385,11 @@ impl<'a> QueryStageRunner<'a> {
             target: owner,
             kind,
         };
-        Some(self.redirect_and_chase(Answerer::Directive(stage.plugin()), partial, out))
+        Some(self.redirect_and_chase(answerer, partial, out))
     }
 
     /// Writes a query stage's reply to the response buffer without following its CNAMEs.
-    fn write(
+    fn write_reply(
         &self,
         answerer: Answerer,
         reply: &DecodedReply,
@@ -354,7 +397,7 @@ impl<'a> QueryStageRunner<'a> {
         out: &mut Vec<u8>,
     ) -> QueryOutcome {
         let Some(message) = reply.to_message(self.query.question) else {
-            let outcome = self.empty(out, answerer, Rcode::SERVFAIL);
+            let outcome = self.write_empty(out, answerer, Rcode::SERVFAIL);
             return outcome.with_error("the records do not fit in a DNS message");
         };
         let params = self.params.with_optional_ede(ede.as_ref());
@@ -368,7 +411,7 @@ impl<'a> QueryStageRunner<'a> {
     }
 
     /// Copies the query into a `PendingQuery`.
-    fn pending(&self, answerer: Answerer) -> Box<PendingQuery> {
+    fn pending_query(&self, answerer: Answerer) -> Box<PendingQuery> {
         let block = Arc::clone(self.block);
         Box::new(PendingQuery::new(
             block,
@@ -379,10 +422,18 @@ impl<'a> QueryStageRunner<'a> {
     }
 
     /// Writes a response without records.
-    fn empty(&self, out: &mut Vec<u8>, answerer: Answerer, rcode: Rcode) -> QueryOutcome {
+    fn write_empty(&self, out: &mut Vec<u8>, answerer: Answerer, rcode: Rcode) -> QueryOutcome {
         writer::empty(out, self.query, &self.params, rcode, false);
         QueryOutcome::new(answerer, rcode)
     }
+}
+
+/// Removes a zone's NS records from the authority section. Under a rewritten name, they would
+/// announce a zone cut that does not exist.
+fn remove_name_servers(reply: &mut DecodedReply) {
+    reply
+        .records
+        .retain(|record| record.section != Section::Authority || record.rtype != Rtype::NS);
 }
 
 /// Returns the targets of the reply's records if all are CNAMEs that should be followed for a query of

@@ -27,7 +27,7 @@ impl PendingQuery {
     fn redirected(&self, answer: &ForwardAnswer) -> Option<PartialResponse> {
         let qtype = Query::read(&self.message).ok()?.qtype;
         let may_repeat = aliases::may_repeat_lookup(qtype, self.aliases);
-        aliases::redirected(self.reverts(), &answer.message, may_repeat)
+        aliases::redirect_first_match(self.reverts(), &answer.message, may_repeat)
     }
 
     /// Rewrites a CNAME target in `answer` and adds the records of the new target. Returns `None`

@@ -250,7 +250,7 @@ impl PendingQuery {
     /// Builds the question for the upstreams.
     pub(crate) fn question(&self) -> Option<Question> {
         let query = Query::read(&self.message).ok()?;
-        let mut question = forward::question(&self.block, &query, self.transport);
+        let mut question = forward::upstream_question(&self.block, &query, self.transport);
         if let Some(resolver) = self.block.resolver() {
             resolver.admit(&mut question, self.client.ip());
         }

@@ -15,11 +15,11 @@ use super::QueryStageRunner;
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::{
     CnameChain, MAX_ALIASES, is_answered_by_cname, may_redirect, may_repeat_lookup,
-    query_for_target, redirect, redirected,
+    query_for_target, redirect_first_match, rewritten_target,
 };
 use crate::pipeline::answerer::Answerer;
 use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
-use crate::pipeline::pending::OriginalQuery;
+use crate::pipeline::pending::{OriginalQuery, PendingQuery};
 use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::writer::write_flags;
 use crate::pipeline::{QueryContext, QueryProgress};
@@ -33,7 +33,7 @@ impl QueryStageRunner<'_> {
         chase: PartialResponse,
         out: &mut Vec<u8>,
     ) -> QueryProgress {
-        let chase = self.redirect(chase);
+        let chase = self.redirect_last_alias(chase);
         self.chase_target(answerer, chase, out)
     }
 
@@ -50,34 +50,32 @@ impl QueryStageRunner<'_> {
         let message = Message::parse(out.clone()).ok();
         let may_repeat =
             !self.has_chased.get() && may_repeat_lookup(self.query.qtype, self.received.aliases);
-        let chase = message.and_then(|message| redirected(self.reverts, &message, may_repeat));
+        let chase =
+            message.and_then(|message| redirect_first_match(self.reverts, &message, may_repeat));
         let Some(chase) = chase else {
             return Done(outcome);
         };
         if is_answered_by_cname(self.query.qtype) {
-            return Done(self.write(outcome.answerer, &chase.reply, None, out));
+            return Done(self.write_reply(outcome.answerer, &chase.reply, None, out));
         }
         self.chase_target(outcome.answerer, chase, out)
     }
 
     /// Returns `chase` with the target of its last CNAME rewritten, if a rewrite rule matches it.
-    fn redirect(&self, mut chase: PartialResponse) -> PartialResponse {
-        let other = match chase.kind {
-            PartialResponseKind::Alias | PartialResponseKind::RecursiveAlias => {
-                redirect(self.reverts, &chase.target)
-            }
-            PartialResponseKind::Referral => None,
-        };
-        let alias = chase
-            .reply
-            .records
-            .iter_mut()
-            .rfind(|it| it.rtype == Rtype::CNAME);
-        let Some((other, alias)) = other.zip(alias) else {
+    fn redirect_last_alias(&self, mut chase: PartialResponse) -> PartialResponse {
+        if chase.kind == PartialResponseKind::Referral {
             return chase;
-        };
-        alias.rdata = other.as_wire().to_vec();
-        chase.target = other;
+        }
+
+        let records = &mut chase.reply.records;
+        if let Some(target) = rewritten_target(self.reverts, &chase.target)
+            && let Some(alias) = records
+                .iter_mut()
+                .rfind(|record| record.rtype == Rtype::CNAME)
+        {
+            alias.rdata = target.as_wire().to_vec();
+            chase.target = target;
+        }
         chase
     }
 
@@ -100,7 +98,7 @@ impl QueryStageRunner<'_> {
             let resolver = self.block.resolver();
             let Some(resolver) = resolver.filter(|resolver| self.may_recurse(resolver, &target))
             else {
-                return Done(self.write(answerer, &reply, None, out));
+                return Done(self.write_reply(answerer, &reply, None, out));
             };
             if target == self.query.qname.to_name() {
                 return self.forward(resolver, out, &mut None);
@@ -109,6 +107,7 @@ impl QueryStageRunner<'_> {
         if self.received.aliases >= MAX_ALIASES {
             return Done(self.fail_cname_loop(answerer, out));
         }
+
         let mut message = query_for_target(&target, self.received.message, self.query);
         let adds_recursion = kind == PartialResponseKind::RecursiveAlias
             && !self.query.flags.has(Flags::RECURSION_DESIRED);
@@ -123,13 +122,15 @@ impl QueryStageRunner<'_> {
             aliases: self.received.aliases + 1,
             ..*self.received
         };
+
         let query = Query::read(&message).ok();
         let block = query
             .as_ref()
             .and_then(|query| self.block.block_for_target(&received.request(query)));
         let (Some(block), Some(query)) = (block, &query) else {
-            return Done(self.write(answerer, &reply, None, out));
+            return Done(self.write_reply(answerer, &reply, None, out));
         };
+
         self.has_chased.set(Arc::ptr_eq(&block, self.block));
         let progress = pipeline::run(QueryContext {
             shared: self.shared,
@@ -140,37 +141,58 @@ impl QueryStageRunner<'_> {
             out,
             missed: &mut None,
         });
+
         let chain = |reply| CnameChain::from_reply(reply).with_optional_target(adds_recursion);
         match progress {
             Done(outcome) if outcome.is_unanswered() => {
-                Done(self.write(answerer, &reply, None, out))
+                Done(self.write_reply(answerer, &reply, None, out))
             }
-            Done(outcome) => {
-                let Ok(message) = Message::parse(mem::take(out)) else {
-                    return Done(self.write(answerer, &reply, None, out));
-                };
-                let mut whole = DecodedReply::from_message(&message);
-                chain(reply).revert(&mut whole);
-                let ede = message.ede().map(|ede| (ede, String::new()));
-                let written = self.write(answerer, &whole, ede, out);
-                Done(QueryOutcome {
-                    error: written.error.or(outcome.error),
-                    ..written
-                })
-            }
-            // Restart the whole query once the condition is met.
-            Pending(pending) => Pending(match pending.wait_condition() {
-                Some(condition) => self.pending(Answerer::Nobody).retry_after(condition),
-                None => pending.chased_from(
-                    answerer,
-                    OriginalQuery {
-                        block: Arc::clone(self.block),
-                        message: self.received.message.to_vec(),
-                        reverts: vec![Arc::new(chain(reply))],
-                    },
-                ),
+            Done(outcome) => Done(match Message::parse(mem::take(out)) {
+                Ok(response) => {
+                    let written = self.write_after_aliases(answerer, &chain(reply), &response, out);
+                    QueryOutcome {
+                        error: written.error.or(outcome.error),
+                        ..written
+                    }
+                }
+                Err(_) => self.write_reply(answerer, &reply, None, out),
             }),
+            Pending(pending) => Pending(self.await_target(answerer, chain(reply), pending)),
         }
+    }
+
+    /// Writes the aliases in `chain`, followed by the `response` for their target.
+    fn write_after_aliases(
+        &self,
+        answerer: Answerer,
+        chain: &CnameChain,
+        response: &Message,
+        out: &mut Vec<u8>,
+    ) -> QueryOutcome {
+        let mut whole = DecodedReply::from_message(response);
+        chain.revert(&mut whole);
+        let ede = response.ede().map(|ede| (ede, String::new()));
+        self.write_reply(answerer, &whole, ede, out)
+    }
+
+    /// Returns the pending query that answers this one, whose aliases in `chain` lead to a `target`
+    /// that has to wait.
+    fn await_target(
+        &self,
+        answerer: Answerer,
+        chain: CnameChain,
+        target: Box<PendingQuery>,
+    ) -> Box<PendingQuery> {
+        // Restart the whole query once the condition is met.
+        if let Some(condition) = target.wait_condition() {
+            return self.pending_query(Answerer::Nobody).retry_after(condition);
+        }
+        let original = OriginalQuery {
+            block: Arc::clone(self.block),
+            message: self.received.message.to_vec(),
+            reverts: vec![Arc::new(chain)],
+        };
+        target.chased_from(answerer, original)
     }
 
     /// Answers a query that would be forwarded with a CNAME record, and resolves its target.
@@ -187,7 +209,7 @@ impl QueryStageRunner<'_> {
             records: vec![self.cname_record(target.as_wire(), ttl)],
         };
         let progress = if is_answered_by_cname(self.query.qtype) {
-            Done(self.write(Answerer::Forward, &reply, None, out))
+            Done(self.write_reply(Answerer::Forward, &reply, None, out))
         } else {
             let chase = PartialResponse {
                 reply,
@@ -241,7 +263,7 @@ impl QueryStageRunner<'_> {
     /// Writes SERVFAIL for a CNAME chain that loops or is too long, and counts it.
     pub(super) fn fail_cname_loop(&self, answerer: Answerer, out: &mut Vec<u8>) -> QueryOutcome {
         self.shared.families.cname_loops.inc();
-        let outcome = self.empty(out, answerer, Rcode::SERVFAIL);
+        let outcome = self.write_empty(out, answerer, Rcode::SERVFAIL);
         outcome.with_error("the CNAME chain loops or is too long")
     }
 }

@@ -1,9 +1,9 @@
 //! Answers from the cache, and the questions that are sent to upstreams.
 
 use portolan_forward::{
-    ForwardAnswer, ImmediateAnswer, Question, Resolver, Transport as UpstreamTransport,
+    CacheHit, ForwardAnswer, ImmediateAnswer, Question, Resolver, Transport as UpstreamTransport,
 };
-use portolan_proto::{ExtendedDnsError, Message, Query, Rcode};
+use portolan_proto::{ExtendedDnsError, Query, Rcode};
 
 use super::QueryStageRunner;
 use crate::local::describes_addresses;
@@ -43,6 +43,8 @@ impl QueryStageRunner<'_> {
         progress
     }
 
+    /// Checks that the client may use the upstreams and that the forward policy lets the query pass,
+    /// then answers it if that needs no upstream.
     #[inline]
     fn consult_resolver(
         &self,
@@ -55,17 +57,7 @@ impl QueryStageRunner<'_> {
         let question = missed.get_or_insert_default();
         question.refill(query, upstream_transport(self.received.transport));
         if !resolver.admit(question, client) {
-            let refused = &self.block.hooks().refused_clients;
-            refused.log(resolver, &query.qname, client, self.received.now);
-            let params = self
-                .params
-                .with_ede(ExtendedDnsError::PROHIBITED, RECURSION_NOT_ALLOWED);
-            writer::empty(out, query, &params, Rcode::REFUSED, false);
-            return Done(QueryOutcome {
-                ede: Some((ExtendedDnsError::PROHIBITED, RECURSION_NOT_ALLOWED.into())),
-                kind: QueryOutcomeKind::RecursionRefused,
-                ..QueryOutcome::new(Answerer::Forward, Rcode::REFUSED)
-            });
+            return Done(self.refuse_recursion(resolver, out));
         }
         pass_options(question, query, self.block);
 
@@ -92,40 +84,67 @@ impl QueryStageRunner<'_> {
             }
         }
 
-        let Some(known) = resolver.immediate_answer(question, self.received.now) else {
-            return Pending(self.pending(Answerer::Forward));
+        let Some(answer) = resolver.immediate_answer(question, self.received.now) else {
+            return Pending(self.pending_query(Answerer::Forward));
         };
-        let limit = |message: &Message| self.ttl_limit([], AnswerKind::forwarded(message));
-        let kind = match known {
-            ImmediateAnswer::Cached(_) => QueryOutcomeKind::Other,
-            ImmediateAnswer::Synthesized(_) => QueryOutcomeKind::Withheld,
-        };
-        let (rcode, ede) = match known {
-            ImmediateAnswer::Cached(kept) => {
-                let mut max_ttl = limit(kept.message());
-                match policy.map(|policy| policy.check_response(&request, kept.message())) {
-                    None | Some(ResponseVerdict::Pass) => {}
-                    Some(ResponseVerdict::LimitTtl(ttl)) => max_ttl = max_ttl.min(ttl),
-                    Some(ResponseVerdict::Block(blocked)) => {
-                        return Done(blocked::write(out, query, &self.params, blocked));
-                    }
-                }
-                let rcode = relay::write_cached(out, query, &self.params, &kept, max_ttl);
-                (rcode, kept.ede())
-            }
-            made @ ImmediateAnswer::Synthesized(_) => {
-                let ForwardAnswer {
-                    mut message, ede, ..
-                } = made.into_answer();
-                let max_ttl = limit(&message);
-                message.map_ttls(|ttl| ttl.min(max_ttl));
-                (relay::write(out, query, &self.params, &message, ede), ede)
-            }
-        };
-        Done(QueryOutcome {
-            kind,
-            ..QueryOutcome::new(Answerer::Cache, rcode).with_ede(ede)
+        Done(match answer {
+            ImmediateAnswer::Cached(hit) => self.write_cache_hit(&hit, policy, &request, out),
+            ImmediateAnswer::Synthesized(answer) => self.write_withheld(answer, out),
         })
+    }
+
+    /// Writes REFUSED for a client that may not use the upstreams, and logs the client.
+    fn refuse_recursion(&self, resolver: &Resolver, out: &mut Vec<u8>) -> QueryOutcome {
+        let client = self.received.client.ip();
+        let refused_clients = &self.block.hooks().refused_clients;
+        refused_clients.log(resolver, &self.query.qname, client, self.received.now);
+
+        let params = self
+            .params
+            .with_ede(ExtendedDnsError::PROHIBITED, RECURSION_NOT_ALLOWED);
+        writer::empty(out, self.query, &params, Rcode::REFUSED, false);
+        QueryOutcome {
+            ede: Some((ExtendedDnsError::PROHIBITED, RECURSION_NOT_ALLOWED.into())),
+            kind: QueryOutcomeKind::RecursionRefused,
+            ..QueryOutcome::new(Answerer::Forward, Rcode::REFUSED)
+        }
+    }
+
+    /// Writes a response from the cache, unless `policy` blocks it.
+    #[inline(always)]
+    fn write_cache_hit(
+        &self,
+        hit: &CacheHit,
+        policy: Option<&dyn ForwardPolicy>,
+        request: &DnsRequest<'_>,
+        out: &mut Vec<u8>,
+    ) -> QueryOutcome {
+        let mut max_ttl = self.ttl_limit([], AnswerKind::forwarded(hit.message()));
+        match policy.map(|policy| policy.check_response(request, hit.message())) {
+            None | Some(ResponseVerdict::Pass) => {}
+            Some(ResponseVerdict::LimitTtl(ttl)) => max_ttl = max_ttl.min(ttl),
+            Some(ResponseVerdict::Block(blocked)) => {
+                return blocked::write(out, self.query, &self.params, blocked);
+            }
+        }
+
+        let rcode = relay::write_cached(out, self.query, &self.params, hit, max_ttl);
+        QueryOutcome::new(Answerer::Cache, rcode).with_ede(hit.ede())
+    }
+
+    /// Writes the resolver's own answer for a name that it does not forward.
+    fn write_withheld(&self, answer: ForwardAnswer, out: &mut Vec<u8>) -> QueryOutcome {
+        let ForwardAnswer {
+            mut message, ede, ..
+        } = answer;
+        let max_ttl = self.ttl_limit([], AnswerKind::forwarded(&message));
+        message.map_ttls(|ttl| ttl.min(max_ttl));
+
+        let rcode = relay::write(out, self.query, &self.params, &message, ede);
+        QueryOutcome {
+            kind: QueryOutcomeKind::Withheld,
+            ..QueryOutcome::new(Answerer::Cache, rcode).with_ede(ede)
+        }
     }
 
     /// Holds the query while its client is looked up. If too many are held, it fails, because a
@@ -133,10 +152,10 @@ impl QueryStageRunner<'_> {
     #[cold]
     fn await_client(&self, lookup: &dyn ClientLookup, out: &mut Vec<u8>) -> QueryProgress {
         let Some(end) = lookup.start(self.received.client.ip()) else {
-            let outcome = self.empty(out, Answerer::Forward, Rcode::SERVFAIL);
+            let outcome = self.write_empty(out, Answerer::Forward, Rcode::SERVFAIL);
             return Done(outcome.with_error(TOO_MANY_HELD));
         };
-        let pending = self.pending(Answerer::Forward);
+        let pending = self.pending_query(Answerer::Forward);
         Pending(pending.retry_after(QueryWaitCondition::Client(end)))
     }
 }
@@ -155,7 +174,7 @@ pub(crate) fn check_query(
 }
 
 /// Builds the question that `block` sends to its upstreams for `query`.
-pub(crate) fn question(
+pub(crate) fn upstream_question(
     block: &RuntimeServerBlock,
     query: &Query<'_>,
     transport: Transport,

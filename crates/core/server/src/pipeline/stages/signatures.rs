@@ -22,12 +22,15 @@ impl QueryStageRunner<'_> {
         let why = if waited > MAX_WAIT {
             "signing timed out"
         } else if let Some(ready) = job.submit() {
-            let pending = self.pending(SIGNER);
+            let pending = self.pending_query(SIGNER);
             return Pending(pending.retry_after(QueryWaitCondition::Signatures(ready)));
         } else {
             "too many queries are waiting for signatures"
         };
-        Done(self.empty(out, SIGNER, Rcode::SERVFAIL).with_error(why))
+        Done(
+            self.write_empty(out, SIGNER, Rcode::SERVFAIL)
+                .with_error(why),
+        )
     }
 }
 

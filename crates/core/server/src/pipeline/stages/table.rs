@@ -1,16 +1,14 @@
 //! Answers from the record table.
 
 use portolan_corefile::unknown_action::UnknownNameAction;
-use portolan_proto::{DecodedReply, Qname, Query, Rcode, Rrset, RrsetRef};
+use portolan_proto::{Qname, Query, Rcode, Rrset, RrsetRef};
 
-use super::QueryStageRunner;
+use super::{DeferredDenial, QueryStageRunner};
 use crate::local::ttl_limit::{AnswerKind, cap_ttls};
 use crate::local::{CnameChainEnd, LocalLookupResult, LocalRecordLayer};
-use crate::pipeline::QueryProgress::{Done, Pending};
+use crate::pipeline::QueryProgress::Done;
 use crate::pipeline::aliases::may_redirect;
-use crate::pipeline::answerer::Answerer;
 use crate::pipeline::outcome::QueryOutcome;
-use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::pipeline::writer::NegativeSoaParams;
 use crate::pipeline::{QueryProgress, writer};
 use crate::{DnsRequest, local};
@@ -20,53 +18,65 @@ impl QueryStageRunner<'_> {
     /// name gets `denial`, the negative response of an earlier stage, if there is one.
     pub(super) fn run_local(
         &self,
-        denial: Option<&(Answerer, DecodedReply)>,
+        denial: Option<&DeferredDenial>,
         out: &mut Vec<u8>,
     ) -> Option<QueryProgress> {
         let snapshot = self.snapshot;
         let Query { qname, qtype, .. } = self.query;
         let find = || snapshot.find(qname.as_wire());
         let found = local::look_up(self.block.local(), snapshot, find, qname, *qtype);
-        let startup = self.block.startup();
-        if startup.was_waiting(self.received.snapshot_time) && self.may_appear_later(&found) {
-            return Some(Pending(
-                self.pending(Answerer::Nobody)
-                    .retry_after(QueryWaitCondition::Sources(startup.clone())),
-            ));
+        if self.were_sources_loading() && self.may_appear_later(&found) {
+            return Some(self.await_sources());
         }
+
+        let is_alias_target = self.received.aliases > 0;
         if let Some(lookups) = &self.block.hooks().lookups
-            && self.received.aliases == 0
+            && !is_alias_target
         {
             lookups.record_lookup(*qtype, found.plugin());
         }
+
         match found {
             LocalLookupResult::Known { layer, chain, end } => {
-                let limit = self.ttl_limit(
-                    chain.iter().filter_map(|alias| alias.target()),
-                    AnswerKind::Table,
-                );
-                if let Some(alias) = chain.first()
-                    && let Some(target) = alias.target()
-                    && !self.stays_in_table(&chain, &end)
-                {
-                    let partial = self.alias_response(target.to_name(), alias.ttl().min(limit));
-                    return Some(self.redirect_and_chase(layer.answerer(), partial, out));
-                }
-                let outcome = self.answer_known(layer, &chain, &end, out);
-                cap_ttls(out, limit);
-                Some(Done(outcome))
+                Some(self.answer_or_chase(layer, &chain, &end, out))
             }
             LocalLookupResult::Unknown { layer, exists }
-                if self.received.aliases > 0 && !self.denies_target(layer, exists) =>
+                if is_alias_target && !self.denies_target(layer, exists) =>
             {
                 None
             }
             LocalLookupResult::Unknown { layer, exists } => Some(Done(match denial {
-                Some((answerer, reply)) => self.write(answerer, reply, None, out),
+                Some(denial) => self.write_reply(denial.answerer, &denial.reply, None, out),
                 None => self.answer_unknown(layer, exists, out),
             })),
             LocalLookupResult::Next => None,
         }
+    }
+
+    /// Answers for a name that `layer` has. If its aliases may lead out of the table, the first
+    /// target is resolved like a client's query.
+    #[inline]
+    fn answer_or_chase(
+        &self,
+        layer: &LocalRecordLayer,
+        chain: &[RrsetRef<'_>],
+        end: &CnameChainEnd<'_>,
+        out: &mut Vec<u8>,
+    ) -> QueryProgress {
+        let targets = chain.iter().filter_map(|alias| alias.target());
+        let max_ttl = self.ttl_limit(targets, AnswerKind::Table);
+
+        if let Some(alias) = chain.first()
+            && let Some(target) = alias.target()
+            && !self.stays_in_table(chain, end)
+        {
+            let partial = self.alias_response(target.to_name(), alias.ttl().min(max_ttl));
+            return self.redirect_and_chase(layer.answerer(), partial, out);
+        }
+
+        let outcome = self.answer_known(layer, chain, end, out);
+        cap_ttls(out, max_ttl);
+        Done(outcome)
     }
 
     /// Returns whether `layer` has the last word on a CNAME target that it lacks. Otherwise the target is
@@ -85,9 +95,7 @@ impl QueryStageRunner<'_> {
             LocalLookupResult::Known { end, .. } => !matches!(end, CnameChainEnd::External),
             LocalLookupResult::Unknown { .. } | LocalLookupResult::Next => false,
         };
-        let Query { qname, qtype, .. } = self.query;
-        let mut layers = self.block.local().iter();
-        !is_known && layers.any(|layer| layer.source.serves(qname, *qtype))
+        !is_known && self.has_source_for_name()
     }
 
     /// Returns whether a query for each target of `chain` would get its answer from this block's record
@@ -122,8 +130,8 @@ impl QueryStageRunner<'_> {
         let params = &self.params;
         match *end {
             CnameChainEnd::Answer(set) => {
-                let own = layer.addresses_for_client(self.received.client.ip(), set);
-                let set = own.as_ref().map_or(set, Rrset::borrowed);
+                let selected = layer.addresses_for_client(self.received.client.ip(), set);
+                let set = selected.as_ref().map_or(set, Rrset::borrowed);
                 let turn = if set.len() > 1 && self.block.rotates_addresses() {
                     self.shared.rotation.next_offset(&query.qname, query.qtype)
                 } else {
@@ -164,12 +172,12 @@ impl QueryStageRunner<'_> {
                 };
             }
             (None, UnknownNameAction::ServFail) => {
-                let outcome = self.empty(out, layer.answerer(), Rcode::SERVFAIL);
+                let outcome = self.write_empty(out, layer.answerer(), Rcode::SERVFAIL);
                 return outcome.with_error(
                     "the name is unknown, and there is no next directive to handle it",
                 );
             }
-            (None, _) => return self.empty(out, layer.answerer(), Rcode::REFUSED),
+            (None, _) => return self.write_empty(out, layer.answerer(), Rcode::REFUSED),
         };
         let negative =
             NegativeSoaParams::for_name(&self.query.qname, layer, self.snapshot.serial());
