@@ -21,6 +21,8 @@ use tokio::sync::watch;
 /// A running cluster member and the configuration that it was requested with.
 #[derive(Clone, Debug)]
 pub(crate) struct RunningClusterMember {
+    /// The name of the directive that requested the member.
+    plugin: &'static str,
     /// The member's configuration without its reloadable settings, used to recognize it across
     /// reloads.
     identity: cluster::ClusterConfig,
@@ -28,8 +30,6 @@ pub(crate) struct RunningClusterMember {
     settings: cluster::ClusterSettings,
     pub(crate) cluster: Arc<cluster::ClusterHandle>,
 }
-
-const PLUGIN: &str = "docker-cluster";
 
 /// The time that startup waits for the records of other members.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,12 +49,15 @@ pub(crate) async fn add_member(
     let Some(wanted) = member_config(directive) else {
         return Ok(());
     };
-    if running_member(directive, next).is_none() {
-        let running = RunningClusterMember::reuse_or_start(wanted, before, metrics, services).await;
-        next.push(
-            running.with_context(|| ConfigLocation::directive(PLUGIN, directive).to_string())?,
-        );
+    if running_member(directive, next).is_some() {
+        return Ok(());
     }
+
+    let plugin = directive.describe().name;
+    let member = RunningClusterMember::reuse_or_start(plugin, wanted, before, metrics, services)
+        .await
+        .with_context(|| ConfigLocation::directive(plugin, directive).to_string())?;
+    next.push(member);
     Ok(())
 }
 
@@ -67,7 +70,7 @@ pub(crate) fn node_name(directive: Option<&DockerClusterSettings>) -> String {
 
 /// Returns the part of the member's configuration that identifies it across reloads, or `None` if
 /// clustering is disabled.
-pub(crate) fn identity(directive: &DockerClusterSettings) -> Option<cluster::ClusterConfig> {
+pub(crate) fn member_identity(directive: &DockerClusterSettings) -> Option<cluster::ClusterConfig> {
     member_config(directive).map(|config| config.identity())
 }
 
@@ -75,7 +78,7 @@ fn member_config(directive: &DockerClusterSettings) -> Option<cluster::ClusterCo
     let host_ips = &directive.docker.host.addresses;
     directive
         .cluster
-        .member(portolan_server::host_name, host_ips)
+        .member(|| node_name(Some(directive)), host_ips)
 }
 
 /// Returns the running member for a directive, or `None` if the directive has no clustering or its
@@ -84,9 +87,8 @@ pub(crate) fn running_member<'a>(
     directive: &DockerClusterSettings,
     running: &'a [RunningClusterMember],
 ) -> Option<&'a cluster::ClusterHandle> {
-    let identity = identity(directive)?;
-    let mut running = running.iter();
-    let member = running.find(|running| running.identity == identity)?;
+    let identity = member_identity(directive)?;
+    let member = running.iter().find(|member| member.identity == identity)?;
     Some(&member.cluster)
 }
 
@@ -94,6 +96,7 @@ impl RunningClusterMember {
     /// Reuses the member in `before` that has the same identity, or starts a new one. Fails if a
     /// different member is bound to the same port.
     async fn reuse_or_start(
+        plugin: &'static str,
         wanted: cluster::ClusterConfig,
         before: &[Self],
         metrics: &cluster::ClusterMetrics,
@@ -106,10 +109,11 @@ impl RunningClusterMember {
             Some(running) => Arc::clone(&running.cluster),
             None => {
                 let port = identity.bind.port();
+                let is_port_taken = before
+                    .iter()
+                    .any(|running| running.identity.bind.port() == port);
                 anyhow::ensure!(
-                    !before
-                        .iter()
-                        .any(|running| running.identity.bind.port() == port),
+                    !is_port_taken,
                     "the cluster member at port {port} is running with a different node_name, \
                      cluster_bind_addr, cluster_advertise_addr, cluster_label, cluster_networks \
                      or discovery_port: changing these requires a restart"
@@ -119,6 +123,7 @@ impl RunningClusterMember {
             }
         };
         Ok(Self {
+            plugin,
             identity,
             settings,
             cluster,
@@ -145,26 +150,30 @@ pub(crate) async fn wait_until_settled(
     next: &[RunningClusterMember],
     before: &[RunningClusterMember],
 ) {
-    let all = async {
+    let settling = async {
         for running in next.iter().filter(|running| !running.is_among(before)) {
             drop(running.cluster.settled().wait_for(|settled| *settled).await);
         }
     };
     // Records that miss the timeout are served once they arrive.
-    drop(tokio::time::timeout(SETTLE_TIMEOUT, all).await);
+    drop(tokio::time::timeout(SETTLE_TIMEOUT, settling).await);
 }
 
 /// Waits until any of the members stops unexpectedly.
 pub(crate) async fn wait_for_failure(running: &[RunningClusterMember]) {
-    let mut all: Vec<_> = running
+    let mut endings: Vec<_> = running
         .iter()
         .map(|running| Box::pin(running.cluster.ended()))
         .collect();
     poll_fn(|context| {
-        let over = all
+        let has_ended = endings
             .iter_mut()
-            .any(|one| one.as_mut().poll(context).is_ready());
-        if over { Poll::Ready(()) } else { Poll::Pending }
+            .any(|ending| ending.as_mut().poll(context).is_ready());
+        if has_ended {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
     })
     .await;
 }
@@ -180,7 +189,7 @@ pub(crate) fn gate_readiness(
         let settled = running.cluster.settled();
         // Losing contact with peers later does not affect readiness.
         let always = watch::channel(true).1;
-        readiness.hold(PLUGIN, &settled, true, always, tasks);
+        readiness.hold(running.plugin, &settled, true, always, tasks);
     }
 }
 

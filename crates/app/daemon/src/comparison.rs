@@ -135,7 +135,7 @@ impl MemberSetup {
             .blocks
             .iter()
             .flat_map(|block| &block.docker_cluster)
-            .any(|directive| crate::clusters::identity(directive).is_some());
+            .any(|directive| crate::clusters::member_identity(directive).is_some());
         if !is_member || config.blocks.iter().all(|it| it.forward.is_empty()) {
             return None;
         }

@@ -144,7 +144,7 @@ impl ConfigGeneration {
         } = next;
         let before = std::mem::replace(&mut self.retained, retained);
         for source in self.retained.sources.all() {
-            source.serve();
+            source.notify_served();
         }
         let is_kept = |source: &RunningRecordSource| identities.contains(source.identity());
         let sources = before.sources.into_vec().into_iter();

@@ -90,34 +90,37 @@ impl QueryLog for RuleBasedQueryLogger {
         let Some(rule) = matching else {
             return;
         };
-        let response = response_type(event);
+        let response = classify_response(event);
         if rule.classes.is_empty() || rule.classes.contains(&response.class()) {
-            emit(&rule.template, event, response);
+            write_log_line(&rule.template, event, response);
         }
     }
 }
 
 /// Classifies the response of an event.
-fn response_type(event: &QueryEvent<'_>) -> ResponseType {
-    let has = |section: Section, rtype: Option<Rtype>| {
-        scan_records(event.response)
-            .any(|record| record.section == section && rtype.is_none_or(|it| record.rtype == it))
+fn classify_response(event: &QueryEvent<'_>) -> ResponseType {
+    let has_record = |section: Section, rtype: Option<Rtype>| {
+        scan_records(event.response).any(|record| {
+            record.section == section && rtype.is_none_or(|wanted| record.rtype == wanted)
+        })
     };
     ResponseType::classify(
         event.rcode.map(|rcode| rcode.0),
-        has(Section::Answer, None),
-        has(Section::Authority, Some(Rtype::SOA)),
-        has(Section::Authority, Some(Rtype::NS)),
+        has_record(Section::Answer, None),
+        has_record(Section::Authority, Some(Rtype::SOA)),
+        has_record(Section::Authority, Some(Rtype::NS)),
     )
 }
 
 /// Logs one query.
-fn emit(template: &Arc<QueryLogFormat>, event: &QueryEvent<'_>, response: ResponseType) {
+fn write_log_line(template: &Arc<QueryLogFormat>, event: &QueryEvent<'_>, response: ResponseType) {
     let query = event.query;
     let name = query.qname.to_text();
     let qtype = mnemonic_or_number(query.qtype.mnemonic(), query.qtype);
     let qclass = mnemonic_or_number(query.qclass.mnemonic(), query.qclass);
-    let rcode = event.rcode.map(|it| mnemonic_or_number(it.mnemonic(), it));
+    let rcode = event
+        .rcode
+        .map(|rcode| mnemonic_or_number(rcode.mnemonic(), rcode));
     let flags = flags_text(event.flags);
     let bufsize = match event.transport {
         Transport::Udp => query.edns.map_or(512, |edns| edns.udp_payload.max(512)),
@@ -175,7 +178,7 @@ impl ErrorLog for QueryErrorHook {
 }
 
 /// Builds the error reporter for an `errors` directive.
-pub(crate) fn reporter(directive: &config::ErrorLogSettings) -> QueryErrorLogger {
+pub(crate) fn new_error_logger(directive: &config::ErrorLogSettings) -> QueryErrorLogger {
     let rules = directive.consolidate.iter().filter_map(|rule| {
         let rule = &rule.value;
         Some(ConsolidateRule {

@@ -20,7 +20,7 @@ use portolan_server::{NotifyHandler, QueryStage, TransferHandler, TsigPolicy, Vi
 use portolan_tsig::TsigKeyring;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::tsig::keys;
+pub(crate) use self::tsig::collect_tsig_keys;
 
 /// The query filters, stages and response filters of a server block, each in execution order.
 pub(crate) struct ServerBlockPipeline {
@@ -67,8 +67,8 @@ impl ServerBlockPipeline {
         local: LocalNameSources<'_>,
         tasks: &Tasks,
     ) -> anyhow::Result<Self> {
-        let pools = pool::response_filter(block, &context.pools);
-        let layers = local.layers.iter().map(|it| it.layer).collect();
+        let pool_filter = pool::response_filter(block, &context.pools);
+        let layers = local.layers.iter().map(|local| local.layer).collect();
         let gateways = K8sGatewayQueryStage::new(
             local.gateways.clone(),
             local.startup.clone(),
@@ -80,22 +80,24 @@ impl ServerBlockPipeline {
             .serve(
                 zone_directives(block),
                 local,
-                pools.clone(),
+                pool_filter.clone(),
                 &context.keys,
                 tasks,
                 context.activated,
             )
             .await?;
+
         let mut handlers = block.basic.install(&DirectiveInstallContext {
             view: block.view_name(),
             counters,
             tasks,
         })?;
-        for filter in pools.into_iter().chain(gateways.response_filter()) {
+        for filter in pool_filter.into_iter().chain(gateways.response_filter()) {
             handlers.add_listener_response_filter(ResponseFilterPhase::Edit, move |_| {
                 Arc::clone(&filter)
             });
         }
+
         Ok(Self {
             view: block
                 .view
@@ -110,7 +112,7 @@ impl ServerBlockPipeline {
                 .map(|zones| zones.active.clone())
                 .unwrap_or_default(),
             zones: gateways.wrap(zones.map(|zones| zones.stage)),
-            tsig: tsig::tsig(block, &context.keys),
+            tsig: tsig::policy(block, &context.keys),
             query_timeout: block.cancel.as_ref().map(|cancel| cancel.value),
         })
     }
@@ -126,12 +128,17 @@ fn zone_directives(block: &ServerBlock) -> ZoneDirectives<'_> {
         k8s_gateway: block.answering_gateways().collect(),
         transfer: &block.transfer,
         dnssec: block.dnssec.as_ref(),
-        has_dynamic_names: block.docker_cluster.is_some()
-            || !block.pool.is_empty()
-            || block.plugins.zones().next().is_some()
-            || block.answering_gateways().next().is_some(),
+        has_dynamic_names: has_dynamic_names(block),
         keys: &block.keys,
         view: block.view.as_deref(),
         bind: &block.bind,
     }
+}
+
+/// Returns whether a block has a directive whose names come and go while the server runs.
+fn has_dynamic_names(block: &ServerBlock) -> bool {
+    if block.docker_cluster.is_some() || !block.pool.is_empty() {
+        return true;
+    }
+    block.plugins.zones().next().is_some() || block.answering_gateways().next().is_some()
 }

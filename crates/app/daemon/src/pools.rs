@@ -11,27 +11,30 @@ use crate::source::{RecordSourceServices, RunningRecordSource};
 pub(crate) fn hand_over(
     sources: &[RunningRecordSource],
     clusters: &[RunningClusterMember],
-    parts: &RecordSourceServices,
+    services: &RecordSourceServices,
     tasks: &Tasks,
 ) {
     let groups: Vec<_> = sources
         .iter()
-        .filter_map(|it| it.info().inspector.pools().cloned())
+        .filter_map(|source| source.pools().cloned())
         .collect();
-    let mut members = clusters.iter().map(|it| it.cluster.votes());
+    let mut members = clusters.iter().map(|member| member.cluster.votes());
     let voter = if groups.is_empty() {
         None
     } else {
         members.next()
     };
-    parts.pools.serve(groups);
+
+    services.pools.serve(groups);
     match voter {
-        Some((ballot, count)) => {
-            let work = parts.pools.clone().vote(ballot, count);
+        Some((ballot, peer_votes)) => {
+            let work = services.pools.clone().vote(ballot, peer_votes);
             tasks.spawn(work);
         }
-        None => parts.pools.set_votes(PeerHealthVotes::default()),
+        None => services.pools.set_votes(PeerHealthVotes::default()),
     }
+
+    // The remaining members withdraw any votes that they have cast.
     for (ballot, _) in members {
         ballot.send_replace(HealthBallot::new());
     }

@@ -406,7 +406,7 @@ impl Supervisor {
             .blocks
             .iter()
             .flat_map(|block| self.services.directives.sources(&block.value))
-            .flat_map(|source| source.sockets())
+            .flat_map(|source| source.needed_sockets())
             .collect();
         let has_containers = config
             .blocks

@@ -35,9 +35,9 @@ const FIRST_LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 const STARTUP_TIMEOUT: Duration = Duration::from_mins(2);
 
 impl AwaitedRecordSources {
-    pub(crate) fn source(&mut self, source: &RunningRecordSource) {
+    pub(crate) fn add(&mut self, source: &RunningRecordSource) {
         self.began = self.began.max(Some(source.began));
-        self.flags.extend(source.awaited().iter().cloned());
+        self.flags.extend(source.awaited_flags().iter().cloned());
         self.loads.extend(source.answering_loads().cloned());
     }
 

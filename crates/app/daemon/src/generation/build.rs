@@ -72,7 +72,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
 
     /// Builds the whole configuration, block by block.
     pub(super) async fn build(mut self, config: &ValidatedConfig) -> anyhow::Result<()> {
-        self.keys = pipeline::keys(config);
+        self.keys = pipeline::collect_tsig_keys(config);
         self.next.clients = ClientDirectoryPlan::new(config);
         self.next.setup = MemberSetup::from_config(config);
         self.listeners = ListenerSetup::new(config, self.services)?;
@@ -410,7 +410,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
 
     /// Creates and starts the reporter for a block's `errors` directive.
     fn error_reporter(&mut self, directive: &config::ErrorLogSettings) -> Arc<QueryErrorLogger> {
-        let reporter = Arc::new(hooks::reporter(directive));
+        let reporter = Arc::new(hooks::new_error_logger(directive));
         let running = Arc::clone(&reporter);
         let stop = self.next.tasks.token().clone();
         self.services

@@ -61,7 +61,7 @@ impl ServerBlockSources {
             let network = &services.sources.network;
             all.push(layer);
             next.retained.layers.insert(key, layer);
-            if config.answers() {
+            if config.answers_queries() {
                 layers.push(config.local_layer(layer, network));
             }
             derived.extend(config.derived_layer(layer, network));
@@ -74,7 +74,7 @@ impl ServerBlockSources {
             layers,
             sources: all,
             startup: progress,
-            lookups: sources.iter().find_map(|source| source.lookups()),
+            lookups: sources.iter().find_map(|source| source.lookup_log()),
         })
     }
 
@@ -110,7 +110,7 @@ async fn source_layer(
             if !next.identities.contains(&identity) {
                 source.block.send_replace(block.to_string());
             }
-            awaited.source(source);
+            awaited.add(source);
             source.layer
         }
         None => {
@@ -126,7 +126,7 @@ async fn source_layer(
                 &services.sources,
             )
             .await?;
-            awaited.source(&source);
+            awaited.add(&source);
             next.retained.sources.push(source);
             layer
         }

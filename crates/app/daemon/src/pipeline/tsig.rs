@@ -8,7 +8,7 @@ use portolan_server::tsig::TsigDirective;
 use portolan_tsig::TsigKeyring;
 
 /// Collects the TSIG keys of all blocks. Every block may use any of them.
-pub(crate) fn keys(config: &ValidatedConfig) -> Arc<TsigKeyring> {
+pub(crate) fn collect_tsig_keys(config: &ValidatedConfig) -> Arc<TsigKeyring> {
     let keys = config
         .blocks
         .iter()
@@ -21,7 +21,7 @@ pub(crate) fn keys(config: &ValidatedConfig) -> Arc<TsigKeyring> {
 
 /// Returns the TSIG verifier of a block that contains the directive or refers to a key, otherwise
 /// `None`.
-pub(super) fn tsig(block: &ServerBlock, keys: &Arc<TsigKeyring>) -> Option<Arc<TsigPolicy>> {
+pub(super) fn policy(block: &ServerBlock, keys: &Arc<TsigKeyring>) -> Option<Arc<TsigPolicy>> {
     let settings = match &block.tsig {
         Some(tsig) => tsig.value.clone(),
         None if block.references_tsig_keys() => {

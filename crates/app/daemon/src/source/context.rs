@@ -53,7 +53,7 @@ pub(crate) struct RecordSourceContext<'a> {
     pub(crate) clusters: &'a [RunningClusterMember],
     /// The source of the same directive and server block that a reload replaces with this one.
     pub(crate) predecessor: Option<&'a RecordSourceInspector>,
-    pub(crate) parts: &'a RecordSourceServices,
+    pub(crate) services: &'a RecordSourceServices,
     /// The tasks of this source.
     pub(crate) tasks: Tasks,
 }
@@ -62,9 +62,9 @@ impl RecordSourceContext<'_> {
     /// Returns the handles that the source needs to track this host's IP addresses.
     pub(crate) fn host(&self) -> HostAddressContext {
         HostAddressContext {
-            detected: self.parts.network.addresses(),
-            lost: self.parts.network.lost(),
-            public: self.parts.wan.public(),
+            detected: self.services.network.addresses(),
+            lost: self.services.network.lost(),
+            public: self.services.wan.public(),
             tasks: self.tasks.clone(),
         }
     }
@@ -77,7 +77,7 @@ impl RecordSourceContext<'_> {
         feed: Option<RecordChangeFeed>,
     ) {
         let options = TableLayerOptions { wildcard_depth };
-        let builder = &self.parts.builder;
+        let builder = &self.services.builder;
         builder.add_layer(self.layer, options, feed).await;
     }
 }

@@ -1,13 +1,14 @@
 //! The `custom-records` directive: the records in the shared settings.
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_corefile::source::SourceDescription;
 use portolan_custom_records::CustomRecordSource;
 use portolan_custom_records::directive::{CustomRecordsSettings, PLUGIN};
 use portolan_forward::ForwardConfig;
 use portolan_inspection::RecordSourceInspector;
 use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
-use portolan_table::{PublishedRecordSource, SourceKind, TableLayerId, WildcardDepth};
+use portolan_table::{SourceKind, TableLayerId, WildcardDepth};
 
 use super::context::RecordSourceContext;
 use super::directive::{
@@ -15,7 +16,7 @@ use super::directive::{
 };
 use super::identity::RecordSourceIdentity;
 use super::lookup;
-use super::publish_input::collecting_publishers;
+use super::publish_input::{collecting_publishers, new_publish_input};
 use crate::network::NetworkMonitor;
 
 /// The factory for `custom-records` sources.
@@ -26,7 +27,7 @@ struct CustomRecordsConfig {
     directive: Located<CustomRecordsSettings>,
     forward: Vec<Located<ForwardConfig>>,
     /// The names of the `publish` directives that write all of the server block's records.
-    all_names: Vec<String>,
+    publishers: Vec<String>,
 }
 
 impl SingleSourceDirective for CustomRecordsDirective {
@@ -34,14 +35,14 @@ impl SingleSourceDirective for CustomRecordsDirective {
         Some(Box::new(CustomRecordsConfig {
             directive: block.custom_records.clone()?,
             forward: block.forward.clone(),
-            all_names: collecting_publishers(block),
+            publishers: collecting_publishers(block),
         }))
     }
 }
 
 impl RecordSourceConfig for CustomRecordsConfig {
-    fn plugin(&self) -> &'static str {
-        PLUGIN
+    fn describe(&self) -> SourceDescription {
+        self.directive.describe()
     }
 
     fn position(&self) -> &SourcePosition {
@@ -49,12 +50,12 @@ impl RecordSourceConfig for CustomRecordsConfig {
     }
 
     fn identity(&self) -> RecordSourceIdentity {
-        RecordSourceIdentity::new((PLUGIN, self.all_names.clone()))
+        RecordSourceIdentity::new((PLUGIN, self.publishers.clone()))
     }
 
     fn local_layer(&self, layer: TableLayerId, network: &NetworkMonitor) -> LocalRecordLayer {
         LocalRecordLayer {
-            networks: lookup::networks(
+            networks: lookup::client_networks(
                 self.directive.localise_queries.as_ref(),
                 network.networks(),
             ),
@@ -64,14 +65,16 @@ impl RecordSourceConfig for CustomRecordsConfig {
 
     fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(async {
-            let publish_input = (!self.all_names.is_empty()).then(PublishedRecordSource::default);
-            let feed = publish_input.as_ref().map(|it| it.feed.clone());
+            let publish_input = new_publish_input(&self.publishers);
+            let feed = publish_input.as_ref().map(|input| input.feed.clone());
             context.add_layer(WildcardDepth::Any, feed).await;
-            let settings = &context.parts.settings;
-            let table = context.parts.builder.batches();
+
+            let settings = &context.services.settings;
+            let table = context.services.builder.batches();
             settings.open_unless_on_standby().await;
             let source =
                 CustomRecordSource::spawn(settings.clone(), context.layer, table, &context.tasks);
+
             let state = source.state.clone();
             Ok(RecordSourceHandles {
                 publish_input,

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use portolan_config::{ServerBlock, SourcePosition};
+use portolan_corefile::source::SourceDescription;
 use portolan_inspection::RecordSourceInspector;
 use portolan_proto::Name;
 use portolan_server::{LocalRecordLayer, LookupLog};
@@ -33,8 +34,13 @@ pub(crate) trait RecordSourceDirective {
 
 /// The configuration of one name source in a server block.
 pub(crate) trait RecordSourceConfig {
+    /// Describes the directive and the names for which it is responsible.
+    fn describe(&self) -> SourceDescription;
+
     /// Returns the name of the directive.
-    fn plugin(&self) -> &'static str;
+    fn plugin(&self) -> &'static str {
+        self.describe().name
+    }
 
     /// Returns the position of the directive in the configuration.
     fn position(&self) -> &SourcePosition;
@@ -44,7 +50,7 @@ pub(crate) trait RecordSourceConfig {
 
     /// Returns whether queries are answered from this source. If not, its records are only
     /// published to external DNS servers.
-    fn answers(&self) -> bool {
+    fn answers_queries(&self) -> bool {
         true
     }
 
@@ -71,13 +77,13 @@ pub(crate) trait RecordSourceConfig {
     }
 
     /// Returns the local sockets that the source must be able to open after privileges are dropped.
-    fn sockets(&self) -> Vec<PathBuf> {
+    fn needed_sockets(&self) -> Vec<PathBuf> {
         Vec::new()
     }
 
     /// Returns a hook that counts the server block's record table lookups, or `None` if the source
     /// needs none. A block uses only the hook of its first source that has one.
-    fn lookups(&self) -> Option<Arc<dyn LookupLog>> {
+    fn lookup_log(&self) -> Option<Arc<dyn LookupLog>> {
         None
     }
 }

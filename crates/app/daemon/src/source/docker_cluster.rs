@@ -9,6 +9,7 @@ use std::sync::Arc;
 use portolan_cluster as cluster;
 use portolan_config as config;
 use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_corefile::source::SourceDescription;
 use portolan_docker as docker;
 use portolan_docker::directive::DockerSettings;
 use portolan_host_network::{HostAddressConsumer, HostAddressReporter};
@@ -16,16 +17,16 @@ use portolan_inspection::{RecordSourceInspector, derived};
 use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
 use portolan_table::{
-    DesiredRecordStore, LoadState, PublishedRecordSource, RecordChangeFeed, SourceLoad,
-    TableLayerId, TableLayerOptions, WildcardDepth, all_named,
+    DesiredRecordStore, PublishedRecordSource, RecordChangeFeed, SourceLoad, TableLayerId,
+    TableLayerOptions, WildcardDepth, all_named,
 };
 use prometheus::Registry;
 use tokio::sync::watch;
 
+use self::engine::StartedEngine;
 use super::context::RecordSourceContext;
 use super::directive::{
-    ReadinessGate, RecordSourceConfig, RecordSourceHandles, SingleSourceDirective,
-    SourceStartFuture,
+    RecordSourceConfig, RecordSourceHandles, SingleSourceDirective, SourceStartFuture,
 };
 use super::identity::RecordSourceIdentity;
 use super::lookup;
@@ -35,7 +36,7 @@ use crate::network::NetworkMonitor;
 
 /// The factory for `docker-cluster` sources.
 pub(super) struct DockerClusterDirective {
-    families: docker::DockerMetrics,
+    metrics: docker::DockerMetrics,
 }
 
 /// The configuration of a block's `docker-cluster` source.
@@ -43,13 +44,13 @@ struct DockerSourceConfig {
     directive: Located<config::DockerClusterSettings>,
     /// The host names under which this host is a name server (NS target) of the server block's
     /// zones.
-    servers: Vec<Name>,
+    own_servers: Vec<Name>,
     /// Whether the block publishes names to external servers.
     publishes: bool,
     /// The names of the `publish` directives that write all of the server block's records to
     /// external DNS servers.
-    all_names: Vec<String>,
-    families: docker::DockerMetrics,
+    collecting_publishers: Vec<String>,
+    metrics: docker::DockerMetrics,
 }
 
 /// The settings that identify a `docker-cluster` source across reloads.
@@ -61,28 +62,42 @@ struct DockerSourceKey {
     node_name: String,
     /// The host names under which this host is a name server (NS target) of the server block's
     /// zones.
-    servers: Vec<Name>,
+    own_servers: Vec<Name>,
     /// Whether the block publishes names to external servers.
     publishes: bool,
     /// The names of the `publish` directives that write all of the server block's records to
     /// external DNS servers.
-    all_names: Vec<String>,
+    collecting_publishers: Vec<String>,
     /// The identity of the cluster member that shares the source's names.
     member: Option<cluster::ClusterConfig>,
 }
 
-const PLUGIN: &str = "docker-cluster";
+/// The engines that share the settings of one directive.
+struct EngineSet<'a> {
+    settings: &'a DockerSettings,
+    /// The name and the endpoint of each engine.
+    endpoints: Vec<(Arc<str>, docker::EngineEndpoint)>,
+}
 
-/// Describes this directive in reports about missing host addresses.
-const REQUESTER: HostAddressConsumer = HostAddressConsumer {
-    plugin: PLUGIN,
-    lost: "container names without portolan.target have no address",
-};
+/// The stores through which the source's records reach external DNS servers.
+struct PublishStores {
+    /// The store into which the engines write, or `None` if no member can publish their records.
+    desired: Option<DesiredRecordStore>,
+    /// The input of the publishers that collect all names of the block, if there are any.
+    input: Option<PublishedRecordSource>,
+}
+
+/// The addresses of the host on which a set of engines runs.
+struct FollowedHost {
+    addresses: watch::Receiver<Vec<IpAddr>>,
+    /// The number of users of these addresses. Missing addresses are a problem only if there is one.
+    users: watch::Sender<usize>,
+}
 
 impl DockerClusterDirective {
-    pub(super) fn register(metrics: &Registry) -> anyhow::Result<Self> {
-        let families = docker::DockerMetrics::register(metrics)?;
-        Ok(Self { families })
+    pub(super) fn register(registry: &Registry) -> anyhow::Result<Self> {
+        let metrics = docker::DockerMetrics::register(registry)?;
+        Ok(Self { metrics })
     }
 }
 
@@ -90,17 +105,21 @@ impl SingleSourceDirective for DockerClusterDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
         Some(Box::new(DockerSourceConfig {
             directive: block.docker_cluster.clone()?,
-            servers: block.zone.iter().flat_map(|it| it.own_servers()).collect(),
+            own_servers: block
+                .zone
+                .iter()
+                .flat_map(|zone| zone.own_servers())
+                .collect(),
             publishes: block.publishes(),
-            all_names: collecting_publishers(block),
-            families: self.families.clone(),
+            collecting_publishers: collecting_publishers(block),
+            metrics: self.metrics.clone(),
         }))
     }
 }
 
 impl RecordSourceConfig for DockerSourceConfig {
-    fn plugin(&self) -> &'static str {
-        PLUGIN
+    fn describe(&self) -> SourceDescription {
+        self.directive.describe()
     }
 
     fn position(&self) -> &SourcePosition {
@@ -109,11 +128,11 @@ impl RecordSourceConfig for DockerSourceConfig {
 
     fn identity(&self) -> RecordSourceIdentity {
         RecordSourceIdentity::new(DockerSourceKey {
-            servers: self.servers.clone(),
+            own_servers: self.own_servers.clone(),
             publishes: self.publishes,
-            all_names: self.all_names.clone(),
+            collecting_publishers: self.collecting_publishers.clone(),
             node_name: self.node_name(),
-            member: clusters::identity(&self.directive),
+            member: clusters::member_identity(&self.directive),
             engine_sets: self.directive.engine_sets().cloned().collect(),
         })
     }
@@ -122,13 +141,16 @@ impl RecordSourceConfig for DockerSourceConfig {
         let directive = &self.directive.docker;
         LocalRecordLayer {
             layer,
-            source: self.directive.describe(),
+            source: self.describe(),
             fallthrough_unsupported: directive.fallthrough_unsupported,
             unknown: directive.unknown_action,
             is_derived: false,
             custom: None,
             negative_ttl: directive.negative_ttl,
-            networks: lookup::networks(directive.localise_queries.as_ref(), network.networks()),
+            networks: lookup::client_networks(
+                directive.localise_queries.as_ref(),
+                network.networks(),
+            ),
         }
     }
 
@@ -137,7 +159,7 @@ impl RecordSourceConfig for DockerSourceConfig {
         layer: TableLayerId,
         network: &NetworkMonitor,
     ) -> Option<LocalRecordLayer> {
-        self.has_derived().then(|| LocalRecordLayer {
+        self.has_derived_names().then(|| LocalRecordLayer {
             is_derived: true,
             ..self.local_layer(derived(layer), network)
         })
@@ -154,7 +176,7 @@ impl RecordSourceConfig for DockerSourceConfig {
         Ok(())
     }
 
-    fn sockets(&self) -> Vec<PathBuf> {
+    fn needed_sockets(&self) -> Vec<PathBuf> {
         self.directive
             .engine_sets()
             .flat_map(DockerSettings::sockets)
@@ -169,7 +191,7 @@ impl DockerSourceConfig {
 
     /// Returns whether names that are generated from patterns can exist, on this host or on
     /// other cluster members.
-    fn has_derived(&self) -> bool {
+    fn has_derived_names(&self) -> bool {
         self.directive
             .engine_sets()
             .any(|set| !set.names.is_empty() || set.host_name.is_some())
@@ -178,7 +200,7 @@ impl DockerSourceConfig {
 
     /// Returns the settings for generating container names from the name patterns of `docker`, or
     /// `None` if it has none. `layer` is the source's record table layer.
-    fn derived_names(
+    fn name_patterns(
         &self,
         docker: &DockerSettings,
         layer: TableLayerId,
@@ -196,128 +218,183 @@ impl DockerSourceConfig {
         &self,
         context: &RecordSourceContext<'_>,
     ) -> anyhow::Result<RecordSourceHandles> {
-        let sets = self
-            .directive
-            .engine_sets()
-            .map(|set| Ok((set, set.engines()?)))
-            .collect::<anyhow::Result<Vec<_>>>()?;
+        let sets = self.resolve_engine_sets()?;
         let member = clusters::running_member(&self.directive, context.clusters);
-        let written = add_layer(context.layer, member.is_some(), context).await;
-        let attachment = if self.has_derived() {
-            let derived = add_layer(derived(context.layer), member.is_some(), context).await;
-            let table = context.parts.builder.batches();
-            member.map(|member| member.attach(written, derived, table))
-        } else {
-            None
-        };
-        // Any member may be the one that publishes.
-        let desired = attachment
-            .as_ref()
-            .map(cluster::TableAttachment::desired)
-            .or_else(|| self.publishes.then(DesiredRecordStore::default));
-        let publish_input = match &desired {
-            Some(collected) if !self.all_names.is_empty() => Some(PublishedRecordSource {
-                collected: collected.clone(),
-                ..PublishedRecordSource::default()
-            }),
-            _ => None,
-        };
-        let desired = publish_input.as_ref().map(|it| it.own.clone()).or(desired);
-        let mut loads = Vec::new();
-        let mut gates = Vec::new();
+        let attachment = self.add_layers(member, context).await;
+        let publishing = self.publish_stores(attachment.as_ref());
+
         let mut engines = Vec::new();
-        let mut store = self.store(context);
-        for (index, (settings, endpoints)) in sets.into_iter().enumerate() {
+        for (index, set) in sets.into_iter().enumerate() {
             // The first set of engines is the one on this host.
-            let host_names = (index == 0)
-                .then(|| docker::HostNames::new(settings, &self.node_name(), &self.servers));
-            let is_host_named =
-                settings.host_name.is_some() && settings.host == self.directive.docker.host;
-            let (host_ips, host_users) = follow_host(settings, host_names, context).await;
-            for (name, endpoint) in endpoints {
-                let config = docker::DockerConfig {
-                    settings: settings.clone(),
-                    has_final_user: context.parts.has_final_user.subscribe(),
-                    derived: self.derived_names(settings, context.layer),
-                    host_ips: host_ips.clone(),
-                    is_host_named,
-                    second_ips: context.parts.network.second_addresses(),
-                    host_users: host_users.clone(),
-                    public: context.parts.wan.public(),
-                    prober: Some(context.parts.prober.clone()),
-                    desired: desired.clone(),
-                    desires_all_names: publish_input.is_some(),
-                    ..docker::DockerConfig::new(context.layer, name, endpoint, Vec::new())
-                };
-                let (load, engine) = engine::start(config, &self.families, context).await;
-                // A server whose engine is away still forwards, and serves the names of other hosts.
-                gates.push(ReadinessGate {
-                    state: load.state.clone(),
-                    ready: LoadState::Unlisted,
-                    reachable: engine.watcher.connected.clone(),
-                });
-                loads.push(load);
-                store.engines.push(engine.watcher.clone());
-                engines.push(engine);
-            }
+            let host_names = (index == 0).then(|| self.host_names(set.settings));
+            let host = self.follow_host(set.settings, host_names, context).await;
+            engines.extend(self.start_set(set, &host, &publishing, context).await);
         }
+
+        let has_peer_records = member.map(cluster::ClusterHandle::settled);
+        let is_restored = self.name_store(&engines, context).spawn(&context.tasks);
+        let loads: Vec<_> = engines.iter().map(|engine| engine.load.clone()).collect();
+        let on_served = attachment.map(|attachment| {
+            share_on_served(attachment, &loads, publishing.input.as_ref(), context)
+        });
+        let gates = engines.iter().map(StartedEngine::readiness_gate).collect();
+        let handles = engines.into_iter().map(|engine| engine.handle).collect();
         Ok(RecordSourceHandles {
             oversized_files: None,
             is_local: false,
-            awaited: member
-                .map(|member| member.settled())
-                .into_iter()
-                .chain([store.spawn(&context.tasks)])
-                .collect(),
-            on_served: attachment.map(|attachment| {
-                share_on_served(attachment, &loads, publish_input.as_ref(), context)
-            }),
-            publish_input,
+            awaited: has_peer_records.into_iter().chain([is_restored]).collect(),
+            on_served,
+            publish_input: publishing.input,
             loads,
             gates,
-            desired,
+            desired: publishing.desired,
             election: member.map(cluster::ClusterHandle::election),
-            inspector: RecordSourceInspector::Engines(engines),
+            inspector: RecordSourceInspector::Engines(handles),
         })
     }
 
-    /// Returns the store of the source's names, which has no engines yet.
-    fn store(&self, context: &RecordSourceContext<'_>) -> docker::NameStore {
-        docker::NameStore {
-            directory: context.parts.state_directory.clone(),
-            block: context.block.clone(),
-            node: self.node_name(),
-            engines: Vec::new(),
-            is_reloaded: context.predecessor.is_some(),
-            layers: [context.layer, derived(context.layer)],
-            table: Arc::clone(&context.parts.table),
-            builder: context.parts.builder.clone(),
+    /// Finds the endpoints of all engines. Fails if one of them is invalid.
+    fn resolve_engine_sets(&self) -> anyhow::Result<Vec<EngineSet<'_>>> {
+        self.directive
+            .engine_sets()
+            .map(|settings| {
+                let endpoints = settings.engines()?;
+                Ok(EngineSet {
+                    settings,
+                    endpoints,
+                })
+            })
+            .collect()
+    }
+
+    /// Adds the source's layers to the record table, and attaches them to `member` if there is one.
+    async fn add_layers(
+        &self,
+        member: Option<&cluster::ClusterHandle>,
+        context: &RecordSourceContext<'_>,
+    ) -> Option<cluster::TableAttachment> {
+        let is_shared = member.is_some();
+        let explicit_names = add_layer(context.layer, is_shared, context).await;
+        if !self.has_derived_names() {
+            return None;
+        }
+        let derived_names = add_layer(derived(context.layer), is_shared, context).await;
+        let table = context.services.builder.batches();
+        member.map(|member| member.attach(explicit_names, derived_names, table))
+    }
+
+    /// Chooses the stores that receive the records to be published.
+    fn publish_stores(&self, attachment: Option<&cluster::TableAttachment>) -> PublishStores {
+        // Any member may be the one that publishes.
+        let published = attachment
+            .map(cluster::TableAttachment::desired)
+            .or_else(|| self.publishes.then(DesiredRecordStore::default));
+        match published {
+            // The engines' records are collected with those of the block's other sources first.
+            Some(collected) if !self.collecting_publishers.is_empty() => {
+                let input = PublishedRecordSource {
+                    collected,
+                    ..PublishedRecordSource::default()
+                };
+                PublishStores {
+                    desired: Some(input.own.clone()),
+                    input: Some(input),
+                }
+            }
+            desired => PublishStores {
+                desired,
+                input: None,
+            },
         }
     }
-}
 
-/// Follows the host addresses of one set of engines, and returns them with the number of their users.
-/// Also serves `host_names` with these addresses.
-async fn follow_host(
-    settings: &DockerSettings,
-    host_names: Option<docker::HostNames>,
-    context: &RecordSourceContext<'_>,
-) -> (watch::Receiver<Vec<IpAddr>>, watch::Sender<usize>) {
-    // With `target container`, only the engines know whether any name points to this host.
-    let serves_containers = settings.own_networks.is_none() && !settings.is_engine_off;
-    let serves_host = host_names
-        .as_ref()
-        .is_some_and(docker::HostNames::needs_address);
-    let users = watch::Sender::new(usize::from(serves_containers || serves_host));
-    let report = HostAddressReporter::new(users.subscribe());
-    let host = context.host();
-    let addresses = REQUESTER.follow_with(&settings.host, report, &host);
-    if let Some(names) = host_names {
-        let layers = [context.layer, derived(context.layer)];
-        let table = context.parts.builder.batches();
-        names.serve(addresses.clone(), layers, table, &host).await;
+    /// Returns the names of this host itself, as opposed to those of its containers.
+    fn host_names(&self, settings: &DockerSettings) -> docker::HostNames {
+        docker::HostNames::new(settings, &self.node_name(), &self.own_servers)
     }
-    (addresses, users)
+
+    /// Follows the host addresses of one set of engines. Also serves `host_names` with them.
+    async fn follow_host(
+        &self,
+        settings: &DockerSettings,
+        host_names: Option<docker::HostNames>,
+        context: &RecordSourceContext<'_>,
+    ) -> FollowedHost {
+        // With `target container`, only the engines know whether any name points to this host.
+        let serves_containers = settings.own_networks.is_none() && !settings.is_engine_off;
+        let serves_host = host_names
+            .as_ref()
+            .is_some_and(docker::HostNames::needs_address);
+        let users = watch::Sender::new(usize::from(serves_containers || serves_host));
+
+        let consumer = HostAddressConsumer {
+            plugin: self.plugin(),
+            lost: "container names without portolan.target have no address",
+        };
+        let report = HostAddressReporter::new(users.subscribe());
+        let host = context.host();
+        let addresses = consumer.follow_with(&settings.host, report, &host);
+
+        if let Some(names) = host_names {
+            let layers = [context.layer, derived(context.layer)];
+            let table = context.services.builder.batches();
+            names.serve(addresses.clone(), layers, table, &host).await;
+        }
+        FollowedHost { addresses, users }
+    }
+
+    /// Starts a watcher for each engine of a set.
+    async fn start_set(
+        &self,
+        set: EngineSet<'_>,
+        host: &FollowedHost,
+        publishing: &PublishStores,
+        context: &RecordSourceContext<'_>,
+    ) -> Vec<StartedEngine> {
+        let settings = set.settings;
+        let is_host_named =
+            settings.host_name.is_some() && settings.host == self.directive.docker.host;
+        let mut engines = Vec::new();
+        for (name, endpoint) in set.endpoints {
+            let config = docker::DockerConfig {
+                settings: settings.clone(),
+                has_final_user: context.services.has_final_user.subscribe(),
+                derived: self.name_patterns(settings, context.layer),
+                host_ips: host.addresses.clone(),
+                is_host_named,
+                second_ips: context.services.network.second_addresses(),
+                host_users: host.users.clone(),
+                public: context.services.wan.public(),
+                prober: Some(context.services.prober.clone()),
+                desired: publishing.desired.clone(),
+                desires_all_names: publishing.input.is_some(),
+                ..docker::DockerConfig::new(context.layer, name, endpoint, Vec::new())
+            };
+            engines.push(engine::start(config, &self.metrics, context).await);
+        }
+        engines
+    }
+
+    /// Returns the store that keeps the names of `engines` across restarts.
+    fn name_store(
+        &self,
+        engines: &[StartedEngine],
+        context: &RecordSourceContext<'_>,
+    ) -> docker::NameStore {
+        docker::NameStore {
+            directory: context.services.state_directory.clone(),
+            block: context.block.clone(),
+            node: self.node_name(),
+            engines: engines
+                .iter()
+                .map(|engine| engine.handle.watcher.clone())
+                .collect(),
+            is_reloaded: context.predecessor.is_some(),
+            layers: [context.layer, derived(context.layer)],
+            table: Arc::clone(&context.services.table),
+            builder: context.services.builder.clone(),
+        }
+    }
 }
 
 /// Adds a layer to the record table, and subscribes the cluster to its records if they are shared
@@ -332,7 +409,7 @@ async fn add_layer(
         wildcard_depth: WildcardDepth::Any,
     };
     let shared_feed = is_shared.then(|| feed.clone());
-    let builder = &context.parts.builder;
+    let builder = &context.services.builder;
     builder.add_layer(layer, options, shared_feed).await;
     cluster::TableLayerFeed { layer, feed }
 }

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_corefile::source::SourceDescription;
 use portolan_files as files;
 use portolan_inspection::RecordSourceInspector;
+use portolan_proto::Name;
 use portolan_server::LocalRecordLayer;
-use portolan_table::{PublishedRecordSource, SourceKind, TableLayerId, WildcardDepth};
+use portolan_table::{SourceKind, TableLayerId, WildcardDepth};
 use prometheus::Registry;
 
 use super::context::RecordSourceContext;
@@ -15,12 +17,12 @@ use super::directive::{
 };
 use super::identity::RecordSourceIdentity;
 use super::lookup;
-use super::publish_input::collecting_publishers;
+use super::publish_input::{collecting_publishers, new_publish_input};
 use crate::network::NetworkMonitor;
 
 /// The factory for `hosts` sources.
 pub(super) struct HostsDirective {
-    families: files::HostsMetrics,
+    metrics: files::HostsMetrics,
 }
 
 /// The configuration of a block's `hosts` source.
@@ -28,14 +30,14 @@ struct HostsSourceConfig {
     directive: Located<files::HostsFileConfig>,
     /// The names of the `publish` directives that write all of the server block's records to
     /// external DNS servers.
-    all_names: Vec<String>,
-    families: files::HostsMetrics,
+    publishers: Vec<String>,
+    metrics: files::HostsMetrics,
 }
 
 impl HostsDirective {
-    pub(super) fn register(metrics: &Registry) -> anyhow::Result<Self> {
-        let families = files::HostsMetrics::register(metrics)?;
-        Ok(Self { families })
+    pub(super) fn register(registry: &Registry) -> anyhow::Result<Self> {
+        let metrics = files::HostsMetrics::register(registry)?;
+        Ok(Self { metrics })
     }
 }
 
@@ -43,15 +45,15 @@ impl SingleSourceDirective for HostsDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
         Some(Box::new(HostsSourceConfig {
             directive: block.hosts.clone()?,
-            all_names: collecting_publishers(block),
-            families: self.families.clone(),
+            publishers: collecting_publishers(block),
+            metrics: self.metrics.clone(),
         }))
     }
 }
 
 impl RecordSourceConfig for HostsSourceConfig {
-    fn plugin(&self) -> &'static str {
-        "hosts"
+    fn describe(&self) -> SourceDescription {
+        self.directive.describe()
     }
 
     fn position(&self) -> &SourcePosition {
@@ -59,7 +61,7 @@ impl RecordSourceConfig for HostsSourceConfig {
     }
 
     fn identity(&self) -> RecordSourceIdentity {
-        RecordSourceIdentity::new((self.directive.value.clone(), self.all_names.clone()))
+        RecordSourceIdentity::new((self.directive.value.clone(), self.publishers.clone()))
             .hashed_by(&self.directive.zones)
     }
 
@@ -67,52 +69,61 @@ impl RecordSourceConfig for HostsSourceConfig {
         let directive = &self.directive.value;
         LocalRecordLayer {
             layer,
-            source: self.directive.describe(),
+            source: self.describe(),
             fallthrough_unsupported: directive.fallthrough_unsupported,
             unknown: directive.unknown_action,
             is_derived: false,
             custom: None,
             negative_ttl: directive.negative_ttl,
-            networks: lookup::networks(directive.localise_queries.as_ref(), network.networks()),
+            networks: lookup::client_networks(
+                directive.localise_queries.as_ref(),
+                network.networks(),
+            ),
         }
     }
 
     fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(async {
-            let publish_input = (!self.all_names.is_empty()).then(PublishedRecordSource::default);
-            let feed = publish_input.as_ref().map(|it| it.feed.clone());
+            let publish_input = new_publish_input(&self.publishers);
+            let feed = publish_input.as_ref().map(|input| input.feed.clone());
             context.add_layer(WildcardDepth::One, feed).await;
+
             let hosts = Arc::new(self.directive.value.clone());
             let inspector = RecordSourceInspector::Hosts(Arc::clone(&hosts));
             let handle = files::HostsTask::spawn(
                 hosts,
                 context.layer,
-                context.parts.builder.batches(),
-                self.families.clone(),
+                context.services.builder.batches(),
+                self.metrics.clone(),
                 &context.tasks,
             );
-            // Reverse names are served regardless of the directive's zones.
-            let reverse = ["in-addr.arpa", "ip6.arpa"]
-                .iter()
-                .flat_map(|zone| zone.parse());
-            let zones = self
-                .directive
-                .zones
-                .iter()
-                .cloned()
-                .chain(reverse)
-                .collect();
+
             Ok(RecordSourceHandles {
                 publish_input,
                 oversized_files: Some(handle.broken),
                 ..RecordSourceHandles::local(
                     "the hosts files",
                     SourceKind::File,
-                    zones,
+                    self.zones_with_reverse(),
                     handle.state,
                     inspector,
                 )
             })
         })
+    }
+}
+
+impl HostsSourceConfig {
+    /// Returns the directive's zones and the reverse zones, which are served regardless of them.
+    fn zones_with_reverse(&self) -> Vec<Name> {
+        let reverse = ["in-addr.arpa", "ip6.arpa"]
+            .iter()
+            .flat_map(|zone| zone.parse());
+        self.directive
+            .zones
+            .iter()
+            .cloned()
+            .chain(reverse)
+            .collect()
     }
 }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_corefile::source::SourceDescription;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_inspection::RecordSourceInspector;
 use portolan_kubernetes::{
-    ApiCredentialSource, K8sGateway, KubernetesClients, KubernetesRecordSink, PLUGIN,
+    ApiCredentialSource, K8sGateway, KubernetesClients, KubernetesRecordSink,
 };
 use portolan_server::LocalRecordLayer;
-use portolan_table::{LoadState, PublishedRecordSource, TableLayerId, WildcardDepth};
+use portolan_table::{LoadState, TableLayerId, WildcardDepth};
 use prometheus::Registry;
 use tokio::sync::watch;
 
@@ -19,7 +20,7 @@ use super::directive::{
     SourceStartFuture,
 };
 use super::identity::RecordSourceIdentity;
-use super::publish_input::collecting_publishers;
+use super::publish_input::{collecting_publishers, new_publish_input};
 use crate::network::NetworkMonitor;
 
 /// The factory for `k8s_gateway` sources, with the API clients that they share.
@@ -43,11 +44,11 @@ impl K8sGatewayDirective {
 
 impl RecordSourceDirective for K8sGatewayDirective {
     fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn RecordSourceConfig>> {
-        let takes_all = block.plugins.any(|effects| effects.publishes_all_names);
+        let publishes_all_names = block.plugins.any(|effects| effects.publishes_all_names);
         let source = |directive: &Located<K8sGateway>| {
             Box::new(K8sGatewaySourceConfig {
                 directive: directive.clone(),
-                publishers: if takes_all || directive.publish_only {
+                publishers: if publishes_all_names || directive.publish_only {
                     collecting_publishers(block)
                 } else {
                     Vec::new()
@@ -60,8 +61,8 @@ impl RecordSourceDirective for K8sGatewayDirective {
 }
 
 impl RecordSourceConfig for K8sGatewaySourceConfig {
-    fn plugin(&self) -> &'static str {
-        PLUGIN
+    fn describe(&self) -> SourceDescription {
+        self.directive.describe()
     }
 
     fn position(&self) -> &SourcePosition {
@@ -72,14 +73,14 @@ impl RecordSourceConfig for K8sGatewaySourceConfig {
         RecordSourceIdentity::new((self.directive.value.clone(), self.publishers.clone()))
     }
 
-    fn answers(&self) -> bool {
+    fn answers_queries(&self) -> bool {
         !self.directive.publish_only
     }
 
     fn local_layer(&self, layer: TableLayerId, _: &NetworkMonitor) -> LocalRecordLayer {
         LocalRecordLayer {
             layer,
-            source: self.directive.describe(),
+            source: self.describe(),
             fallthrough_unsupported: false,
             unknown: UnknownNameAction::NxDomain,
             is_derived: false,
@@ -91,28 +92,30 @@ impl RecordSourceConfig for K8sGatewaySourceConfig {
 
     fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(async {
-            let parts = context.parts;
+            let services = context.services;
             let config = self.directive.value.clone();
             let client = self.clients.client(
-                self.access()?,
+                self.open_credentials()?,
                 &config,
-                parts.has_final_user.subscribe(),
-                &parts.tasks,
+                services.has_final_user.subscribe(),
+                &services.tasks,
             )?;
+
             context.add_layer(WildcardDepth::Any, None).await;
-            let publish_input = (!self.publishers.is_empty()).then(PublishedRecordSource::default);
+            let publish_input = new_publish_input(&self.publishers);
             let sink = KubernetesRecordSink {
                 layer: context.layer,
-                table: parts.builder.batches(),
-                desired: publish_input.as_ref().map(|it| it.own.clone()),
+                table: services.builder.batches(),
+                desired: publish_input.as_ref().map(|input| input.own.clone()),
             };
             let handle = portolan_kubernetes::follow(
                 config,
                 client,
-                parts.wan.public(),
+                services.wan.public(),
                 sink,
                 &context.tasks,
             );
+
             let load = handle.load();
             // The source stays ready while the API server is unreachable.
             let gate = ReadinessGate {
@@ -131,13 +134,13 @@ impl RecordSourceConfig for K8sGatewaySourceConfig {
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        self.access().map(drop)
+        self.open_credentials().map(drop)
     }
 }
 
 impl K8sGatewaySourceConfig {
     /// Loads the address and credentials of the API server.
-    fn access(&self) -> anyhow::Result<ApiCredentialSource> {
+    fn open_credentials(&self) -> anyhow::Result<ApiCredentialSource> {
         Ok(ApiCredentialSource::open(
             self.directive.kubeconfig.as_deref(),
             self.directive.context.as_deref(),

@@ -5,9 +5,12 @@ use portolan_server::{ClientNetworks, HostNetworks};
 
 /// Returns the client networks for the `localise_queries` option: the listed networks, or the
 /// host's if the list is empty. Returns `None` if the option is absent.
-pub(super) fn networks(from: Option<&Vec<IpNet>>, host: HostNetworks) -> Option<ClientNetworks> {
-    Some(match &from?[..] {
+pub(super) fn client_networks(
+    listed: Option<&Vec<IpNet>>,
+    host: HostNetworks,
+) -> Option<ClientNetworks> {
+    Some(match &listed?[..] {
         [] => ClientNetworks::Detected(host),
-        written => ClientNetworks::Configured(written.to_vec()),
+        networks => ClientNetworks::Configured(networks.to_vec()),
     })
 }

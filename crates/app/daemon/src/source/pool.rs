@@ -8,7 +8,7 @@ use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_inspection::RecordSourceInspector;
 use portolan_pool::PoolRecordSink;
 use portolan_server::LocalRecordLayer;
-use portolan_table::{PublishedRecordSource, TableLayerId, WildcardDepth, all_named};
+use portolan_table::{TableLayerId, WildcardDepth, all_named};
 use portolan_targets::{PoolDefinition, SHORT_TTL};
 
 use super::context::RecordSourceContext;
@@ -16,7 +16,7 @@ use super::directive::{
     RecordSourceConfig, RecordSourceHandles, SingleSourceDirective, SourceStartFuture,
 };
 use super::identity::RecordSourceIdentity;
-use super::publish_input::collecting_publishers;
+use super::publish_input::{collecting_publishers, new_publish_input};
 use crate::network::NetworkMonitor;
 
 /// The factory for the record source that serves a server block's `pool` directives.
@@ -28,22 +28,26 @@ struct PoolSourceConfig {
     description: Located<SourceDescription>,
     /// The names of the `publish` directives that write all of the server block's records to
     /// external DNS servers.
-    all_names: Vec<String>,
+    publishers: Vec<String>,
 }
 
 impl SingleSourceDirective for PoolDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
         Some(Box::new(PoolSourceConfig {
             description: block.describe_pools()?,
-            pools: block.pool.iter().map(|it| Arc::clone(&it.value)).collect(),
-            all_names: collecting_publishers(block),
+            pools: block
+                .pool
+                .iter()
+                .map(|pool| Arc::clone(&pool.value))
+                .collect(),
+            publishers: collecting_publishers(block),
         }))
     }
 }
 
 impl RecordSourceConfig for PoolSourceConfig {
-    fn plugin(&self) -> &'static str {
-        self.description.name
+    fn describe(&self) -> SourceDescription {
+        self.description.value.clone()
     }
 
     fn position(&self) -> &SourcePosition {
@@ -51,13 +55,13 @@ impl RecordSourceConfig for PoolSourceConfig {
     }
 
     fn identity(&self) -> RecordSourceIdentity {
-        RecordSourceIdentity::new((self.pools.clone(), self.all_names.clone()))
+        RecordSourceIdentity::new((self.pools.clone(), self.publishers.clone()))
     }
 
     fn local_layer(&self, layer: TableLayerId, _: &NetworkMonitor) -> LocalRecordLayer {
         LocalRecordLayer {
             layer,
-            source: self.description.value.clone(),
+            source: self.describe(),
             fallthrough_unsupported: false,
             unknown: UnknownNameAction::NxDomain,
             is_derived: false,
@@ -70,16 +74,18 @@ impl RecordSourceConfig for PoolSourceConfig {
     fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(async {
             context.add_layer(WildcardDepth::Any, None).await;
-            let parts = context.parts;
-            let publish_input = (!self.all_names.is_empty()).then(PublishedRecordSource::default);
+            let services = context.services;
+
+            let publish_input = new_publish_input(&self.publishers);
             let sink = PoolRecordSink {
-                desired: publish_input.as_ref().map(|it| it.own.clone()),
+                desired: publish_input.as_ref().map(|input| input.own.clone()),
                 layer: context.layer,
-                table: parts.builder.batches(),
+                table: services.builder.batches(),
             };
-            let group = parts.pools.group(&self.pools);
-            let work = parts.pools.clone().run(Arc::clone(&group), sink);
+            let group = services.pools.group(&self.pools);
+            let work = services.pools.clone().run(Arc::clone(&group), sink);
             context.tasks.spawn(work);
+
             // The first rows do not wait for probes, and the first query must find them.
             let loads = group.loads();
             all_named(&loads, None).await;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use portolan_authority::SourceInput;
 use portolan_inspection::{RecordSourceInfo, derived};
 use portolan_kubernetes::KubernetesHandle;
+use portolan_pool::ServerBlockPools;
 use portolan_runtime::Tasks;
 use portolan_server::ServerBlockId;
 use portolan_table::writer::TableBuilderHandle;
@@ -50,17 +51,17 @@ impl RunningRecordSource {
         layer: TableLayerId,
         predecessor: Option<&Self>,
         clusters: &[RunningClusterMember],
-        parts: &RecordSourceServices,
+        services: &RecordSourceServices,
     ) -> anyhow::Result<Self> {
         let began = Instant::now();
-        let tasks = parts.tasks.child();
+        let tasks = services.tasks.child();
         let block = watch::Sender::new(block.to_string());
         let context = RecordSourceContext {
             layer,
             block: block.subscribe(),
             clusters,
             predecessor: predecessor.map(|source| &source.handles.inspector),
-            parts,
+            services,
             tasks: tasks.clone(),
         };
         Ok(Self {
@@ -88,6 +89,11 @@ impl RunningRecordSource {
         self.handles.inspector.kubernetes()
     }
 
+    /// Returns the pools, if this is the source of a block's `pool` directives.
+    pub(crate) fn pools(&self) -> Option<&Arc<ServerBlockPools>> {
+        self.handles.inspector.pools()
+    }
+
     /// Returns the identity by which the source is recognized across reloads.
     pub(crate) fn identity(&self) -> &RecordSourceIdentity {
         &self.identity
@@ -100,7 +106,7 @@ impl RunningRecordSource {
 
     /// Returns the readiness flags, besides `loads`, that must become true before queries for
     /// unknown names are answered.
-    pub(crate) fn awaited(&self) -> &[watch::Receiver<bool>] {
+    pub(crate) fn awaited_flags(&self) -> &[watch::Receiver<bool>] {
         &self.handles.awaited
     }
 
@@ -152,7 +158,7 @@ impl RunningRecordSource {
     }
 
     /// Notifies the source that queries are now routed to it.
-    pub(crate) fn serve(&self) {
+    pub(crate) fn notify_served(&self) {
         if let Some(on_served) = &self.handles.on_served {
             on_served();
         }
@@ -170,9 +176,9 @@ impl RunningRecordSource {
 
     /// Delays `/ready` until the source's inputs that readiness depends on have loaded. Called only
     /// once the source is served, so that a failed reload does not affect readiness.
-    pub(crate) fn gate_readiness(&self, parts: &RecordSourceServices) {
+    pub(crate) fn gate_readiness(&self, services: &RecordSourceServices) {
         for gate in &self.handles.gates {
-            parts.readiness.hold(
+            services.readiness.hold(
                 self.plugin,
                 &gate.state,
                 gate.ready,
@@ -183,29 +189,29 @@ impl RunningRecordSource {
     }
 
     /// Stops a source that never served queries, and removes its layers from the record table.
-    pub(crate) async fn discard(self, parts: &RecordSourceServices) {
+    pub(crate) async fn discard(self, services: &RecordSourceServices) {
         self.tasks.cancel();
-        remove(&parts.builder, self.layer).await;
+        remove_layers(&services.builder, self.layer).await;
     }
 
     /// Stops a source that is no longer served. Its record table layers are removed only after
     /// queries routed before the reload have finished, because those would otherwise miss its
     /// names.
-    pub(crate) fn retire(self, parts: &RecordSourceServices) {
+    pub(crate) fn retire(self, services: &RecordSourceServices) {
         self.tasks.cancel();
-        let builder = parts.builder.clone();
-        let stop = parts.tasks.token().clone();
+        let builder = services.builder.clone();
+        let stop = services.tasks.token().clone();
         let layer = self.layer;
-        parts.tasks.spawn_to_end(async move {
+        services.tasks.spawn_to_end(async move {
             stop.run_until_cancelled(tokio::time::sleep(LAYER_REMOVAL_DELAY))
                 .await;
-            remove(&builder, layer).await;
+            remove_layers(&builder, layer).await;
         });
     }
 }
 
 /// Removes a source's layers, with all their records, from the record table.
-async fn remove(builder: &TableBuilderHandle, layer: TableLayerId) {
+async fn remove_layers(builder: &TableBuilderHandle, layer: TableLayerId) {
     builder.remove_layer(layer).await;
     builder.remove_layer(derived(layer)).await;
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_corefile::source::SourceDescription;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_files::traefik::{
     PLUGIN, TraefikExternals, TraefikMetrics, TraefikTask, TraefikTaskInputs, process_variables,
@@ -11,7 +12,7 @@ use portolan_host_network::HostAddressConsumer;
 use portolan_inspection::RecordSourceInspector;
 use portolan_proto::{Name, Rtype};
 use portolan_server::{LocalRecordLayer, LookupLog};
-use portolan_table::{PublishedRecordSource, SourceKind, TableLayerId, WildcardDepth};
+use portolan_table::{SourceKind, TableLayerId, WildcardDepth};
 use prometheus::Registry;
 
 use super::context::RecordSourceContext;
@@ -19,12 +20,12 @@ use super::directive::{
     RecordSourceConfig, RecordSourceHandles, SingleSourceDirective, SourceStartFuture,
 };
 use super::identity::RecordSourceIdentity;
-use super::publish_input::collecting_publishers;
+use super::publish_input::{collecting_publishers, new_publish_input};
 use crate::network::NetworkMonitor;
 
 /// The factory for `traefik-externals` sources.
 pub(super) struct TraefikExternalsDirective {
-    families: TraefikMetrics,
+    metrics: TraefikMetrics,
 }
 
 /// The configuration of a block's `traefik-externals` source.
@@ -32,8 +33,8 @@ struct TraefikSourceConfig {
     directive: Located<TraefikExternals>,
     /// The names of the `publish` directives that write all of the server block's records to
     /// external DNS servers.
-    all_names: Vec<String>,
-    families: TraefikMetrics,
+    publishers: Vec<String>,
+    metrics: TraefikMetrics,
 }
 
 /// Counts the queries that reach the directive.
@@ -43,15 +44,15 @@ struct TraefikQueryCounter(TraefikMetrics);
 const NEGATIVE_TTL: u32 = 30;
 
 /// Describes this directive in reports about missing host addresses.
-const REQUESTER: HostAddressConsumer = HostAddressConsumer {
+const ADDRESS_CONSUMER: HostAddressConsumer = HostAddressConsumer {
     plugin: PLUGIN,
     lost: "names of Traefik's files have no address and are not served",
 };
 
 impl TraefikExternalsDirective {
-    pub(super) fn register(metrics: &Registry) -> anyhow::Result<Self> {
-        let families = TraefikMetrics::register(metrics)?;
-        Ok(Self { families })
+    pub(super) fn register(registry: &Registry) -> anyhow::Result<Self> {
+        let metrics = TraefikMetrics::register(registry)?;
+        Ok(Self { metrics })
     }
 }
 
@@ -59,15 +60,15 @@ impl SingleSourceDirective for TraefikExternalsDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn RecordSourceConfig>> {
         Some(Box::new(TraefikSourceConfig {
             directive: block.enabled_traefik()?.clone(),
-            all_names: collecting_publishers(block),
-            families: self.families.clone(),
+            publishers: collecting_publishers(block),
+            metrics: self.metrics.clone(),
         }))
     }
 }
 
 impl RecordSourceConfig for TraefikSourceConfig {
-    fn plugin(&self) -> &'static str {
-        PLUGIN
+    fn describe(&self) -> SourceDescription {
+        self.directive.describe()
     }
 
     fn position(&self) -> &SourcePosition {
@@ -75,13 +76,13 @@ impl RecordSourceConfig for TraefikSourceConfig {
     }
 
     fn identity(&self) -> RecordSourceIdentity {
-        RecordSourceIdentity::new((self.directive.value.clone(), self.all_names.clone()))
+        RecordSourceIdentity::new((self.directive.value.clone(), self.publishers.clone()))
     }
 
     fn local_layer(&self, layer: TableLayerId, _: &NetworkMonitor) -> LocalRecordLayer {
         LocalRecordLayer {
             layer,
-            source: self.directive.describe(),
+            source: self.describe(),
             fallthrough_unsupported: false,
             unknown: UnknownNameAction::Drop,
             is_derived: false,
@@ -93,22 +94,24 @@ impl RecordSourceConfig for TraefikSourceConfig {
 
     fn start<'a>(&'a self, context: &'a RecordSourceContext<'_>) -> SourceStartFuture<'a> {
         Box::pin(async {
-            let publish_input = (!self.all_names.is_empty()).then(PublishedRecordSource::default);
-            let feed = publish_input.as_ref().map(|it| it.feed.clone());
+            let publish_input = new_publish_input(&self.publishers);
+            let feed = publish_input.as_ref().map(|input| input.feed.clone());
             context.add_layer(WildcardDepth::One, feed).await;
+
             let inputs = TraefikTaskInputs {
                 layer: context.layer,
                 variables: Arc::new(process_variables()),
-                host_ips: REQUESTER.follow(&self.directive.host, &context.host()),
+                host_ips: ADDRESS_CONSUMER.follow(&self.directive.host, &context.host()),
             };
             let config = Arc::new(self.directive.value.clone());
             let handle = TraefikTask::spawn(
                 Arc::clone(&config),
                 inputs,
-                context.parts.builder.batches(),
-                self.families.clone(),
+                context.services.builder.batches(),
+                self.metrics.clone(),
                 &context.tasks,
             );
+
             let inspector = RecordSourceInspector::Traefik(config, handle.clone());
             Ok(RecordSourceHandles {
                 publish_input,
@@ -123,8 +126,8 @@ impl RecordSourceConfig for TraefikSourceConfig {
         })
     }
 
-    fn lookups(&self) -> Option<Arc<dyn LookupLog>> {
-        Some(Arc::new(TraefikQueryCounter(self.families.clone())))
+    fn lookup_log(&self) -> Option<Arc<dyn LookupLog>> {
+        Some(Arc::new(TraefikQueryCounter(self.metrics.clone())))
     }
 }
 

@@ -4,17 +4,25 @@ use portolan_docker as docker;
 use portolan_host_network::HostAddressReporter;
 use portolan_inspection::ContainerEngineHandle;
 use portolan_proto::Name;
-use portolan_table::{SourceKind, SourceLoad};
+use portolan_table::{LoadState, SourceKind, SourceLoad};
 
 use super::super::context::RecordSourceContext;
+use super::super::directive::ReadinessGate;
+
+/// A container engine that is being watched.
+pub(super) struct StartedEngine {
+    /// The progress of its first list of containers.
+    pub(super) load: SourceLoad,
+    pub(super) handle: ContainerEngineHandle,
+}
 
 /// Watches a Docker engine for the lifetime of the source. If the host's addresses are
 /// auto-detected, also checks whether they are really those of a container.
 pub(super) async fn start(
     config: docker::DockerConfig,
-    families: &docker::DockerMetrics,
+    metrics: &docker::DockerMetrics,
     context: &RecordSourceContext<'_>,
-) -> (SourceLoad, ContainerEngineHandle) {
+) -> StartedEngine {
     let tasks = &context.tasks;
     let report = HostAddressReporter::new(config.host_users.subscribe());
     let previous = match context
@@ -24,16 +32,18 @@ pub(super) async fn start(
         Some(previous) => previous.snapshot().await,
         None => None,
     };
-    let batches = context.parts.builder.batches();
-    let engine = docker::DockerHandle::spawn(config, previous, batches, families.clone(), tasks);
+    let batches = context.services.builder.batches();
+    let engine = docker::DockerHandle::spawn(config, previous, batches, metrics.clone(), tasks);
+
     if engine.config.settings.host.detect {
-        let found = context.parts.network.addresses();
+        let found = context.services.network.addresses();
         tasks.spawn(docker::warn_of_container_address(
             found,
             engine.clone(),
             report,
         ));
     }
+
     let load = SourceLoad {
         subject: format!("the container engine at {}", engine.config.endpoint).into(),
         kind: SourceKind::Engine {
@@ -42,5 +52,20 @@ pub(super) async fn start(
         zones: vec![Name::root()],
         state: engine.ready.clone(),
     };
-    (load, ContainerEngineHandle::new(engine, tasks))
+    StartedEngine {
+        load,
+        handle: ContainerEngineHandle::new(engine, tasks),
+    }
+}
+
+impl StartedEngine {
+    /// Returns the condition under which the engine counts as ready.
+    pub(super) fn readiness_gate(&self) -> ReadinessGate {
+        // A server whose engine is away still forwards, and serves the names of other hosts.
+        ReadinessGate {
+            state: self.load.state.clone(),
+            ready: LoadState::Unlisted,
+            reachable: self.handle.watcher.connected.clone(),
+        }
+    }
 }
