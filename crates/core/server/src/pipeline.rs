@@ -40,7 +40,7 @@ pub(crate) mod stages;
 pub(crate) mod wait_condition;
 pub(crate) mod writer;
 
-pub(crate) use follow_up::follow_up_after_upstream;
+pub(crate) use follow_up::{FollowUp, follow_up_after_upstream};
 
 /// A query with the server block and server state that process it, and the buffers for its result.
 pub(crate) struct QueryContext<'a> {
@@ -100,7 +100,7 @@ pub(crate) fn run_forward(context: QueryContext<'_>, resolver: &Resolver) -> Que
     let runner = runner.with_rewriters(&[]);
     match runner.forward(resolver, context.out, context.missed) {
         Done(mut outcome) => {
-            finish(
+            finish_response(
                 context.block,
                 &[],
                 context.query,
@@ -115,68 +115,88 @@ pub(crate) fn run_forward(context: QueryContext<'_>, resolver: &Resolver) -> Que
 }
 
 impl QueryContext<'_> {
-    /// Runs the query, or its rewritten form `changed`, through the query filters, stages and
-    /// response filters.
-    fn process(&mut self, changed: Option<QueryRewriteChain>) -> QueryProgress {
+    /// Runs the query through the query filters, stages and response filters. `rewrites` are those
+    /// that have already been applied to it.
+    fn process(&mut self, rewrites: Option<QueryRewriteChain>) -> QueryProgress {
         let block = self.block;
         let query = self.query;
         let received = self.received;
         let params = response_params(Some(block), query, received);
+
         let request = received.request(query);
-        let changed =
-            match apply_query_filters(block.query_filters(), &request, received.message, changed) {
-                Ok(changed) => changed,
-                Err(refusal) => return Done(refuse(query, &params, refusal, self.out)),
-            };
-        let message = changed.as_ref().map_or(received.message, |c| &c.message);
-        let progress = match Query::read(message) {
-            Ok(query) => {
-                let received = ReceivedMessage {
-                    message,
-                    ..*received
-                };
-                let reverts = changed.as_ref().map_or(&[][..], |changed| &changed.reverts);
-                let rewritten = QueryContext {
-                    query: &query,
-                    received: &received,
-                    out: self.out,
-                    missed: self.missed,
-                    ..*self
-                };
-                let stages = QueryStageRunner::new(&rewritten).with_rewriters(reverts);
-                stages.run(rewritten.out, rewritten.missed)
-            }
-            Err(_) => {
-                let outcome = QueryOutcome::new(Answerer::Nobody, Rcode::SERVFAIL);
-                return Done(refuse(
-                    query,
-                    &params,
-                    outcome.with_error(REWRITE_FAILED),
-                    self.out,
-                ));
-            }
+        let filters = block.query_filters();
+        let rewrites = match apply_query_filters(filters, &request, received.message, rewrites) {
+            Ok(rewrites) => rewrites,
+            Err(refusal) => return Done(refuse(query, &params, refusal, self.out)),
         };
-        let reverts = changed.map(|changed| changed.reverts);
+
+        let Some(progress) = self.run_stages(rewrites.as_ref()) else {
+            let failure = QueryOutcome::new(Answerer::Nobody, Rcode::SERVFAIL);
+            let failure = failure.with_error(REWRITE_FAILED);
+            return Done(refuse(query, &params, failure, self.out));
+        };
+
+        let reverts = rewrites.map(|rewrites| rewrites.reverts);
         match progress {
             Done(mut outcome) => {
                 let reverts = reverts.unwrap_or_default();
-                finish(block, &reverts, query, received, &mut outcome, self.out);
+                finish_response(block, &reverts, query, received, &mut outcome, self.out);
                 Done(outcome)
             }
-            // Restart from the original query once the condition is met.
-            Pending(pending) if let Some(condition) = pending.wait_condition() => {
-                let block = Arc::clone(block);
-                let pending = PendingQuery::new(block, query, received, Answerer::Nobody);
-                Pending(Box::new(pending).retry_after(condition))
-            }
-            Pending(pending) => Pending(match reverts {
-                Some(reverts) => pending.in_place_of(OriginalQuery {
-                    block: Arc::clone(block),
-                    message: received.message.to_vec(),
-                    reverts,
-                }),
-                None => pending,
+            Pending(pending) => Pending(self.link_to_client_query(pending, reverts)),
+        }
+    }
+
+    /// Runs the stages on the query that results from `rewrites`. Returns `None` if that query does
+    /// not parse.
+    #[inline(always)]
+    fn run_stages(&mut self, rewrites: Option<&QueryRewriteChain>) -> Option<QueryProgress> {
+        let (message, reverts) = match rewrites {
+            Some(rewrites) => (&rewrites.message[..], &rewrites.reverts[..]),
+            None => (self.received.message, &[][..]),
+        };
+        // Borrow the query from the result, because it is too large to move.
+        let Ok(query) = &Query::read(message) else {
+            return None;
+        };
+
+        let received = ReceivedMessage {
+            message,
+            ..*self.received
+        };
+        let rewritten = QueryContext {
+            query,
+            received: &received,
+            out: self.out,
+            missed: self.missed,
+            ..*self
+        };
+        let stages = QueryStageRunner::new(&rewritten).with_rewriters(reverts);
+        Some(stages.run(rewritten.out, rewritten.missed))
+    }
+
+    /// Turns the `pending` query of the stages into one that answers the client's own query. `reverts`
+    /// is `None` if that was not rewritten.
+    #[inline]
+    fn link_to_client_query(
+        &self,
+        pending: Box<PendingQuery>,
+        reverts: Option<Vec<Arc<dyn ResponseRewriter>>>,
+    ) -> Box<PendingQuery> {
+        // Restart from the original query once the condition is met.
+        if let Some(condition) = pending.wait_condition() {
+            let block = Arc::clone(self.block);
+            let restart = PendingQuery::new(block, self.query, self.received, Answerer::Nobody);
+            return Box::new(restart).retry_after(condition);
+        }
+
+        match reverts {
+            Some(reverts) => pending.in_place_of(OriginalQuery {
+                block: Arc::clone(self.block),
+                message: self.received.message.to_vec(),
+                reverts,
             }),
+            None => pending,
         }
     }
 }
@@ -223,7 +243,7 @@ fn refuse(
 }
 
 /// Applies the query filters in order, each to the query as rewritten by the previous ones,
-/// starting from `changed`. The error is the outcome of a rejected query.
+/// starting from `rewrites`. The error is the outcome of a rejected query.
 #[expect(
     clippy::result_large_err,
     reason = "a box would cost an allocation for each refused query"
@@ -232,19 +252,20 @@ fn apply_query_filters(
     filters: &[Arc<dyn QueryFilter>],
     request: &DnsRequest<'_>,
     message: &[u8],
-    mut changed: Option<QueryRewriteChain>,
+    mut rewrites: Option<QueryRewriteChain>,
 ) -> Result<Option<QueryRewriteChain>, QueryOutcome> {
     for filter in filters {
         let refusal = |rcode| QueryOutcome {
             kind: QueryOutcomeKind::Filtered,
             ..QueryOutcome::answered(filter.plugin(), rcode)
         };
-        let rewritten = changed.as_ref().map(|c| Query::read(&c.message));
+        let rewritten = rewrites.as_ref().map(|chain| Query::read(&chain.message));
         let query = match &rewritten {
             None => request.query,
             Some(Ok(query)) => query,
             Some(Err(_)) => return Err(refusal(Rcode::SERVFAIL).with_error(REWRITE_FAILED)),
         };
+
         match filter.check(&DnsRequest { query, ..*request }) {
             QueryFilterVerdict::Pass => {}
             QueryFilterVerdict::Drop => {
@@ -260,29 +281,30 @@ fn apply_query_filters(
                 });
             }
             QueryFilterVerdict::Fail(why) => return Err(refusal(Rcode::SERVFAIL).with_error(why)),
-            QueryFilterVerdict::Rewrite(RewrittenQuery {
-                flags,
-                question,
-                options,
-                revert,
-            }) => {
-                let current = changed.as_ref().map_or(message, |c| &c.message);
-                let mut message = match options {
-                    None => with_question(current, query, &question),
-                    Some(options) => with_options(query, &question, &options),
-                };
-                write_flags(&mut message, flags);
-                let mut reverts = changed.take().map_or_else(Vec::new, |c| c.reverts);
-                reverts.push(revert);
-                changed = Some(QueryRewriteChain { message, reverts });
+            QueryFilterVerdict::Rewrite(rewrite) => {
+                let current = rewrites.as_ref().map_or(message, |chain| &chain.message);
+                let message = rewritten_message(current, query, &rewrite);
+                let mut reverts = rewrites.take().map_or_else(Vec::new, |chain| chain.reverts);
+                reverts.push(rewrite.revert);
+                rewrites = Some(QueryRewriteChain { message, reverts });
             }
         }
     }
-    Ok(changed)
+    Ok(rewrites)
+}
+
+/// Returns the message that results from applying `rewrite` to `query`, whose wire form is `message`.
+fn rewritten_message(message: &[u8], query: &Query<'_>, rewrite: &RewrittenQuery) -> Vec<u8> {
+    let mut message = match &rewrite.options {
+        None => with_question(message, query, &rewrite.question),
+        Some(options) => query_with_options(query, &rewrite.question, options),
+    };
+    write_flags(&mut message, rewrite.flags);
+    message
 }
 
 /// Builds a query with another question and other EDNS options, and no other records.
-fn with_options(query: &Query<'_>, question: &[u8], options: &[u8]) -> Vec<u8> {
+fn query_with_options(query: &Query<'_>, question: &[u8], options: &[u8]) -> Vec<u8> {
     let mut message = Vec::new();
     // RFC 6891 §6.2.3: values lower than 512 are treated as equal to 512.
     let edns = query
@@ -295,7 +317,7 @@ fn with_options(query: &Query<'_>, question: &[u8], options: &[u8]) -> Vec<u8> {
 
 /// Turns the untruncated response in `out`, if there is one, into the client's response, and
 /// updates the response code of `outcome`.
-pub(crate) fn finish(
+pub(crate) fn finish_response(
     block: &RuntimeServerBlock,
     reverts: &[Arc<dyn ResponseRewriter>],
     query: &Query<'_>,
@@ -304,15 +326,27 @@ pub(crate) fn finish(
     out: &mut Vec<u8>,
 ) {
     let params = response_params(Some(block), query, received);
-    let may_change = !reverts.is_empty()
-        || out.len() > params.limit
-        || block.filters_response(&received.request(query))
-        || (block.access().is_some() && AccessRules::may_apply(out, query.qtype));
+    let is_reshaped = !reverts.is_empty() || out.len() > params.limit;
+    let may_change = is_reshaped || may_filter_response(block, query, received, out);
     if may_change && outcome.rcode.is_some() {
         let ede = outcome.extended_error();
         let params = ResponseParams { ede, ..params };
         outcome.rcode = Some(postprocess(block, reverts, query, received, &params, out));
     }
+}
+
+/// Returns whether a response filter or an access rule may change `response`.
+#[inline]
+fn may_filter_response(
+    block: &RuntimeServerBlock,
+    query: &Query<'_>,
+    received: &ReceivedMessage<'_>,
+    response: &[u8],
+) -> bool {
+    if block.filters_response(&received.request(query)) {
+        return true;
+    }
+    block.access().is_some() && AccessRules::may_apply(response, query.qtype)
 }
 
 /// Applies the access rules, reverts rewrites, runs the response filters and truncates the response
@@ -326,32 +360,56 @@ fn postprocess(
     out: &mut Vec<u8>,
 ) -> Rcode {
     let request = &received.request(query);
-    let filtered = |message| match block.access() {
-        Some(rules) => rules.filter(request, received.is_signed, message),
-        None => Some(message),
-    };
-    let reverted = Message::parse(mem::take(out))
-        .ok()
-        .and_then(filtered)
-        .and_then(|message| {
-            if reverts.is_empty() {
-                return Some(message);
-            }
-            let mut reply = DecodedReply::from_message(&message);
-            for revert in reverts.iter().rev() {
-                revert.revert(&mut reply);
-            }
-            // The aliases that led here are only now part of the response.
-            reply.to_message(query.question).and_then(filtered)
-        });
-    let Some(mut message) = reverted else {
-        writer::empty(out, request.query, params, Rcode::SERVFAIL, false);
+    let response = mem::take(out);
+    let Some(mut message) = revert_and_restrict(block, reverts, request, received, response) else {
+        writer::empty(out, query, params, Rcode::SERVFAIL, false);
         return Rcode::SERVFAIL;
     };
+
     for filter in block.response_filters() {
         filter.finish(request, &mut message);
     }
+    let rcode = write_within_limit(out, query, params, &message);
+    filter_flags(block, out);
+    rcode
+}
 
+/// Reverts the rewrites in a response, and removes the records that the client may not see. Returns
+/// `None` if the response cannot be parsed or encoded.
+#[inline]
+fn revert_and_restrict(
+    block: &RuntimeServerBlock,
+    reverts: &[Arc<dyn ResponseRewriter>],
+    request: &DnsRequest<'_>,
+    received: &ReceivedMessage<'_>,
+    response: Vec<u8>,
+) -> Option<Message> {
+    let restrict = |message| match block.access() {
+        Some(rules) => rules.filter(request, received.is_signed, message),
+        None => Some(message),
+    };
+    let message = restrict(Message::parse(response).ok()?)?;
+    if reverts.is_empty() {
+        return Some(message);
+    }
+
+    let mut reply = DecodedReply::from_message(&message);
+    for revert in reverts.iter().rev() {
+        revert.revert(&mut reply);
+    }
+    // The aliases that led here are only now part of the response.
+    restrict(reply.to_message(request.query.question)?)
+}
+
+/// Writes `message` with its own flags as the response, truncated to the size limit. Returns the
+/// response code.
+#[inline]
+fn write_within_limit(
+    out: &mut Vec<u8>,
+    query: &Query<'_>,
+    params: &ResponseParams<'_>,
+    message: &Message,
+) -> Rcode {
     let flags = message.flags();
     let head = ResponseHeader {
         rcode: message.rcode(),
@@ -364,17 +422,21 @@ fn postprocess(
         _ => *params,
     };
     let edns = params.edns();
-    ResponseWriter::relay(out, request.query, head, &message, params.limit, &edns);
+    ResponseWriter::relay(out, query, head, message, params.limit, &edns);
+    head.rcode
+}
 
-    if let Some([f0, f1]) = out.get(FLAGS_RANGE) {
-        let flags = Flags(u16::from_be_bytes([*f0, *f1]));
+/// Lets the response filters of `block` change the header flags of `response`.
+#[inline]
+fn filter_flags(block: &RuntimeServerBlock, response: &mut [u8]) {
+    if let Some([high, low]) = response.get(FLAGS_RANGE) {
+        let flags = Flags(u16::from_be_bytes([*high, *low]));
         let changed = block
             .response_filters()
             .iter()
             .fold(flags, |flags, filter| filter.flags(flags));
-        write_flags(out, changed);
+        write_flags(response, changed);
     }
-    head.rcode
 }
 
 /// The error for a rewritten query that does not parse, because records after the question may

@@ -26,12 +26,12 @@ use prometheus::Registry;
 use crate::clock::now;
 use crate::local::rotation::RoundRobinCounters;
 use crate::metrics::top_names::TopNamesSampler;
-use crate::pipeline::QueryContext;
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::stages::forward;
+use crate::pipeline::{FollowUp, QueryContext};
 use crate::{
     BlockReason, BlockedResponse, ListenAddr, ListenerRouting, RuntimeServerBlock, ServerMetrics,
     Transport, pipeline,
@@ -318,9 +318,13 @@ impl QueryTrace {
             let answer_result = Ok(answer);
             let mut out = Vec::new();
             match pending.follow_up(shared, &answer_result, &mut out) {
-                Some(Some(next)) => return self.record_pending(next, blocks, recorder, shared),
-                Some(None) => {}
-                None => pending.respond(shared, answer_result, now(), None, &mut out),
+                FollowUp::Pending(next) => {
+                    return self.record_pending(next, blocks, recorder, shared);
+                }
+                FollowUp::Done => {}
+                FollowUp::NotRequested => {
+                    pending.respond(shared, answer_result, now(), None, &mut out);
+                }
             }
             self.result = parse_result(out);
             return self.record_blocked(recorder.blocked());

@@ -16,6 +16,16 @@ use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::{DnsRequest, RewrittenQuery, RuntimeServerBlock};
 
+/// The state of the follow-up to a query that was sent to the upstreams.
+pub(crate) enum FollowUp {
+    /// No response filter requests one, so the first response stands.
+    NotRequested,
+    /// It is finished, and any response is in the buffer.
+    Done,
+    /// It has to wait.
+    Pending(Box<PendingQuery>),
+}
+
 /// Returns the first follow-up query that a response filter such as `dns64` requests, or `None` if
 /// no filter does. `response` is `None` if the upstreams failed.
 fn requested_follow_up(
@@ -55,6 +65,7 @@ impl QueryContext<'_> {
             Done(outcome) => return Done(outcome),
             Pending(pending) => return Pending(pending.with_follow_up()),
         };
+
         let mut response = Message::parse(self.out.clone()).ok();
         let mut layers = self.block.local().iter();
         if let Some(response) = &mut response
@@ -63,6 +74,7 @@ impl QueryContext<'_> {
             // Drop the synthetic SOA of a local name: a container may start at any time.
             response.keep_answers();
         }
+
         let request = self.received.request(self.query);
         match requested_follow_up(self.block, &request, response.as_ref()) {
             Some(next) => self.run_follow_up(next),
@@ -83,8 +95,7 @@ impl QueryContext<'_> {
 }
 
 /// Runs the follow-up query that a response filter requests after the upstreams answered `received`
-/// or failed. Returns `None` if there is none, `Some(None)` if its response is in `out`, and
-/// otherwise the pending follow-up.
+/// or failed.
 pub(crate) fn follow_up_after_upstream(
     shared: &ServerState,
     snapshot: &TableSnapshot,
@@ -92,9 +103,14 @@ pub(crate) fn follow_up_after_upstream(
     received: &ReceivedMessage<'_>,
     response: Option<&Message>,
     out: &mut Vec<u8>,
-) -> Option<Option<Box<PendingQuery>>> {
-    let query = Query::read(received.message).ok()?;
-    let next = requested_follow_up(block, &received.request(&query), response)?;
+) -> FollowUp {
+    let Ok(query) = Query::read(received.message) else {
+        return FollowUp::NotRequested;
+    };
+    let Some(next) = requested_follow_up(block, &received.request(&query), response) else {
+        return FollowUp::NotRequested;
+    };
+
     let mut context = QueryContext {
         shared,
         snapshot,
@@ -110,8 +126,8 @@ pub(crate) fn follow_up_after_upstream(
             if outcome.rcode.is_none() {
                 out.clear();
             }
-            Some(None)
+            FollowUp::Done
         }
-        Pending(pending) => Some(Some(pending)),
+        Pending(pending) => FollowUp::Pending(pending),
     }
 }

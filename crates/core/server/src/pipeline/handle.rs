@@ -59,6 +59,7 @@ pub(crate) fn handle(
     let block = routing
         .find(&received.request(&query))
         .map(|(_, block)| block);
+
     // RFC 6891 §6.1.3: only EDNS version 0 is supported, whatever the question.
     let is_supported_version = query.edns.is_none_or(|edns| edns.version == 0);
     let mut signing = None;
@@ -71,18 +72,20 @@ pub(crate) fn handle(
             }
         }
         if let Some(transfers) = block.transfer_handler_for(&query) {
-            let (outcome, step) = transfer::begin(block, transfers, &query, received, signing, out);
+            let (outcome, disposition) =
+                transfer::begin(block, transfers, &query, received, signing, out);
             outcome.report(block.hooks(), tallies, &query, received, out);
-            return step;
+            return disposition;
         }
     }
+
     let received = &ReceivedMessage {
         is_signed: signing.is_some(),
         ..*received
     };
     let mut refuse = |rcode| {
-        let frame = response_params(block.map(|block| &**block), &query, received);
-        writer::empty(out, &query, &frame, rcode, false);
+        let params = response_params(block.map(|block| &**block), &query, received);
+        writer::empty(out, &query, &params, rcode, false);
         Done(QueryOutcome::new(Answerer::Nobody, rcode))
     };
     let progress = match block {
@@ -98,6 +101,7 @@ pub(crate) fn handle(
             missed,
         }),
     };
+
     match progress {
         Done(outcome) => {
             let hooks = block.map_or_else(|| routing.unrouted(), |block| block.hooks());
@@ -236,9 +240,10 @@ pub(crate) fn retry(
     match progress {
         Done(outcome) => {
             outcome.report(block.hooks(), None, query, received, out);
-            outcome.rcode.map_or(MessageDisposition::NoResponse, |_| {
-                MessageDisposition::Respond
-            })
+            match outcome.rcode {
+                Some(_) => MessageDisposition::Respond,
+                None => MessageDisposition::NoResponse,
+            }
         }
         Pending(pending) => MessageDisposition::Resolve(pending),
     }

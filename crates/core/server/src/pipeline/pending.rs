@@ -26,19 +26,10 @@ pub(crate) struct PendingQuery {
     message: SmallVec<[u8; INLINE_MESSAGE_SIZE]>,
     /// The length of the question section, in octets.
     question_len: usize,
-    client: SocketAddr,
-    local: SocketAddr,
-    transport: Transport,
-    /// The idle timeout of the connection, in units of 100 ms.
-    tcp_idle: u16,
-    received_at: Instant,
-    /// The number of CNAMEs that were followed to reach this query.
-    aliases: u8,
-    /// The origin of those CNAMEs if they came from an upstream, so that the name is not local.
+    reception: Reception,
+    /// The origin of the CNAMEs that led here if they came from an upstream, so that the name is not
+    /// local.
     upstream_alias: Option<Box<UpstreamAlias>>,
-    /// Whether the client's query had a valid TSIG signature.
-    is_signed: bool,
-    has_awaited_client: bool,
     answerer: Answerer,
     /// The condition to wait for before the query is processed again.
     condition: Option<QueryWaitCondition>,
@@ -47,12 +38,34 @@ pub(crate) struct PendingQuery {
     originals: Vec<OriginalQuery>,
     /// The TSIG signer for the response.
     signing: Option<Box<TsigResponseSigner>>,
-    /// A finished response, and the delay before it is sent.
-    delayed: Option<Box<(Message, Duration)>>,
+    delayed: Option<Box<DelayedResponse>>,
     /// Whether a response filter may send a follow-up query after seeing the response.
     may_follow_up: bool,
     /// Whether the forward policy replaced the client's name with an alias.
     has_policy_alias: bool,
+}
+
+/// The details of how a pending query was received, as in [`ReceivedMessage`].
+#[derive(Debug)]
+struct Reception {
+    client: SocketAddr,
+    local: SocketAddr,
+    transport: Transport,
+    /// The idle timeout of the connection, in units of 100 ms.
+    tcp_idle: u16,
+    time: Instant,
+    /// The number of CNAMEs that were followed to reach this query.
+    aliases: u8,
+    /// Whether the client's query had a valid TSIG signature.
+    is_signed: bool,
+    has_awaited_client: bool,
+}
+
+/// A finished response that is sent only after a delay.
+#[derive(Debug)]
+struct DelayedResponse {
+    response: Message,
+    after: Duration,
 }
 
 /// A query that a server block received and replaced with another, kept so that the response can be
@@ -85,15 +98,8 @@ impl PendingQuery {
             block,
             message: SmallVec::from_slice(received.message),
             question_len: query.question.len(),
-            client: received.client,
-            local: received.local,
-            transport: received.transport,
-            tcp_idle: received.tcp_idle,
-            received_at: received.now,
-            aliases: received.aliases,
+            reception: Reception::of(received),
             upstream_alias: None,
-            is_signed: received.is_signed,
-            has_awaited_client: received.has_awaited_client,
             answerer,
             condition: None,
             originals: Vec::new(),
@@ -121,7 +127,7 @@ impl PendingQuery {
         response: Message,
         after: Duration,
     ) -> Box<Self> {
-        self.delayed = Some(Box::new((response, after)));
+        self.delayed = Some(Box::new(DelayedResponse { response, after }));
         self
     }
 
@@ -137,22 +143,22 @@ impl PendingQuery {
         self
     }
 
-    /// Records that this query is a rewritten form of `sent`.
-    pub(crate) fn in_place_of(mut self: Box<Self>, mut sent: OriginalQuery) -> Box<Self> {
+    /// Records that this query is a rewritten form of `original`.
+    pub(crate) fn in_place_of(mut self: Box<Self>, mut original: OriginalQuery) -> Box<Self> {
         // If the stages followed a CNAME, its records must be restored as well.
-        if let Some(led) = self.originals.pop() {
-            sent.reverts.extend(led.reverts);
+        if let Some(chased) = self.originals.pop() {
+            original.reverts.extend(chased.reverts);
         }
-        self.originals.push(sent);
+        self.originals.push(original);
         self
     }
 
     /// Records that this query resolves the target of a CNAME or referral, which `answerer` returned
-    /// for the query `sent`.
+    /// for the query `original`.
     pub(crate) fn chased_from(
         mut self: Box<Self>,
         answerer: Answerer,
-        sent: OriginalQuery,
+        original: OriginalQuery,
     ) -> Box<Self> {
         self.answerer = answerer;
         if self.originals.is_empty() && !self.block.response_filters().is_empty() {
@@ -162,7 +168,7 @@ impl PendingQuery {
                 reverts: Vec::new(),
             });
         }
-        self.originals.push(sent);
+        self.originals.push(original);
         self
     }
 
@@ -180,16 +186,16 @@ impl PendingQuery {
     /// Completes when the server block's query timeout expires. Never completes if the block has no
     /// timeout.
     pub(crate) async fn timed_out(&self) {
-        match self.origin().0.query_timeout() {
-            Some(timeout) => sleep_until((self.received_at + timeout).into()).await,
+        match self.client_query().0.query_timeout() {
+            Some(timeout) => sleep_until((self.reception.time + timeout).into()).await,
             None => std::future::pending().await,
         }
     }
 
     /// Returns the client's original query message and the server block that received it.
-    fn origin(&self) -> (&Arc<RuntimeServerBlock>, &[u8]) {
+    fn client_query(&self) -> (&Arc<RuntimeServerBlock>, &[u8]) {
         match self.originals.last() {
-            Some(sent) => (&sent.block, &sent.message),
+            Some(original) => (&original.block, &original.message),
             None => (&self.block, &self.message),
         }
     }
@@ -213,11 +219,11 @@ impl PendingQuery {
     }
 
     pub(crate) fn received_at(&self) -> Instant {
-        self.received_at
+        self.reception.time
     }
 
     pub(crate) fn client(&self) -> IpAddr {
-        self.client.ip()
+        self.reception.client.ip()
     }
 
     /// Returns the question section (name, type and class) in wire form.
@@ -229,14 +235,35 @@ impl PendingQuery {
     /// Returns the query message with the details of how it was received, such as the client's
     /// address.
     pub(crate) fn received(&self) -> ReceivedMessage<'_> {
+        self.reception.with_message(&self.message)
+    }
+}
+
+impl Reception {
+    #[inline]
+    fn of(received: &ReceivedMessage<'_>) -> Self {
+        Self {
+            client: received.client,
+            local: received.local,
+            transport: received.transport,
+            tcp_idle: received.tcp_idle,
+            time: received.now,
+            aliases: received.aliases,
+            is_signed: received.is_signed,
+            has_awaited_client: received.has_awaited_client,
+        }
+    }
+
+    #[inline]
+    fn with_message<'m>(&self, message: &'m [u8]) -> ReceivedMessage<'m> {
         ReceivedMessage {
-            message: &self.message,
+            message,
             client: self.client,
             local: self.local,
             transport: self.transport,
             tcp_idle: self.tcp_idle,
-            now: self.received_at,
-            snapshot_time: self.received_at,
+            now: self.time,
+            snapshot_time: self.time,
             aliases: self.aliases,
             is_signed: self.is_signed,
             has_awaited_client: self.has_awaited_client,

@@ -22,6 +22,13 @@ pub(crate) struct QueryRunner {
     limiter: Arc<QueryLimiter>,
 }
 
+/// The event that ends the wait of a pending query.
+enum WaitEnd {
+    Finished,
+    Evicted,
+    TimedOut,
+}
+
 impl QueryRunner {
     /// Creates a runner that spawns on `runtime` and enforces `limits`.
     pub(crate) fn new(runtime: Handle, limits: &ClientLimits) -> Self {
@@ -93,6 +100,7 @@ impl QueryRunner {
                 signing.sign(response);
             }
         };
+
         let client = pending.client();
         let size = pending.permits();
         let now = pending.received_at();
@@ -106,21 +114,23 @@ impl QueryRunner {
                 return;
             }
         };
+
         let shared = Arc::clone(shared);
         let task = async move {
             let waiting = PendingQueryGaugeGuard::new(&shared, 1);
             let mut out = Vec::new();
-            let is_evicted = tokio::select! {
+            let end = tokio::select! {
                 biased;
-                () = pending.finish(&shared, started, &mut out) => None,
-                () = permit.evicted() => Some(true),
-                () = pending.timed_out() => Some(false),
+                () = pending.finish(&shared, started, &mut out) => WaitEnd::Finished,
+                () = permit.evicted() => WaitEnd::Evicted,
+                () = pending.timed_out() => WaitEnd::TimedOut,
             };
-            match is_evicted {
-                None => {}
-                Some(true) => reject(&shared, &pending, QueryLimitExceeded::Total, &mut out),
-                Some(false) => pending.reject(TIMEOUT_MESSAGE, &mut out),
+            match end {
+                WaitEnd::Finished => {}
+                WaitEnd::Evicted => reject(&shared, &pending, QueryLimitExceeded::Total, &mut out),
+                WaitEnd::TimedOut => pending.reject(TIMEOUT_MESSAGE, &mut out),
             }
+
             drop(waiting);
             drop(permit);
             let_others_finish(&out).await;

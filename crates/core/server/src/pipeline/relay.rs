@@ -27,7 +27,7 @@ pub(crate) fn write(
     ede: Option<ExtendedDnsError>,
 ) -> Rcode {
     let params = ede.map_or(*params, |ede| params.with_ede(ede, ""));
-    let head = head(query, message);
+    let head = relayed_header(query, message);
     ResponseWriter::relay(out, query, head, message, params.limit, &params.edns());
     head.rcode
 }
@@ -43,7 +43,7 @@ pub(crate) fn write_cached(
 ) -> Rcode {
     let message = hit.message();
     let params = hit.ede().map_or(*params, |ede| params.with_ede(ede, ""));
-    let head = head(query, message);
+    let head = relayed_header(query, message);
     let message = (message, |ttl| hit.ttl(ttl).min(max_ttl));
     ResponseWriter::relay_cached(out, query, head, message, params.limit, &params.edns());
     head.rcode
@@ -52,25 +52,25 @@ pub(crate) fn write_cached(
 /// Returns the header for a relayed response. RA is copied from the upstream (RFC 5625 §4.1),
 /// except that it is set for an authoritative upstream, because this server also resolves other
 /// names.
-fn head(query: &Query<'_>, message: &Message) -> ResponseHeader {
+fn relayed_header(query: &Query<'_>, message: &Message) -> ResponseHeader {
     let authoritative = message.flags().has(Flags::AUTHORITATIVE);
     ResponseHeader {
-        rcode: representable(message.rcode(), query),
+        rcode: rcode_for_client(message.rcode(), query),
         authoritative,
         recursion_available: authoritative || message.flags().has(Flags::RECURSION_AVAILABLE),
-        authentic_data: authentic(query, message),
+        authentic_data: passes_authentic_data(query, message),
     }
 }
 
 /// Returns whether to set the AD flag, which is the case if the upstream set it and the client
 /// requested it (RFC 6840 §5.8).
-fn authentic(query: &Query<'_>, message: &Message) -> bool {
+fn passes_authentic_data(query: &Query<'_>, message: &Message) -> bool {
     let wanted = query.dnssec_ok() || query.flags.has(Flags::AUTHENTIC_DATA);
     wanted && message.flags().has(Flags::AUTHENTIC_DATA)
 }
 
 /// Returns `rcode`, or SERVFAIL if it is an extended code and the client does not use EDNS.
-fn representable(rcode: Rcode, query: &Query<'_>) -> Rcode {
+fn rcode_for_client(rcode: Rcode, query: &Query<'_>) -> Rcode {
     if rcode.0 > 15 && query.edns.is_none() {
         Rcode::SERVFAIL
     } else {

@@ -21,12 +21,12 @@ impl PendingQuery {
 
     /// Returns whether a rewrite rule applies to a CNAME target in `answer`.
     pub(crate) fn redirects(&self, answer: &ForwardAnswer) -> bool {
-        self.redirected(answer).is_some()
+        self.redirected_response(answer).is_some()
     }
 
-    fn redirected(&self, answer: &ForwardAnswer) -> Option<PartialResponse> {
+    fn redirected_response(&self, answer: &ForwardAnswer) -> Option<PartialResponse> {
         let qtype = Query::read(&self.message).ok()?.qtype;
-        let may_repeat = aliases::may_repeat_lookup(qtype, self.aliases);
+        let may_repeat = aliases::may_repeat_lookup(qtype, self.reception.aliases);
         aliases::redirect_first_match(self.reverts(), &answer.message, may_repeat)
     }
 
@@ -38,7 +38,7 @@ impl PendingQuery {
         answer: ForwardAnswer,
         out: &mut Vec<u8>,
     ) -> Option<Result<ForwardAnswer, ForwardError>> {
-        let Some(PartialResponse { reply, target, .. }) = self.redirected(&answer) else {
+        let Some(PartialResponse { reply, target, .. }) = self.redirected_response(&answer) else {
             return Some(Ok(answer));
         };
         let query = Query::read(&self.message).ok()?;
@@ -50,24 +50,26 @@ impl PendingQuery {
             message.set_from_zone_upstream(is_from_zone_upstream);
             message
         };
-        let with = |reply: &DecodedReply| {
+        let answer_with = |reply: &DecodedReply| {
             Some(Ok(ForwardAnswer {
                 message: to_message(reply),
                 ..answer.clone()
             }))
         };
+
         if aliases::is_answered_by_cname(query.qtype)
             || self.would_block(&query, || to_message(&reply))
         {
-            return with(&reply);
+            return answer_with(&reply);
         }
-        if self.aliases >= MAX_ALIASES {
+        if self.reception.aliases >= MAX_ALIASES {
             return Some(Err(ForwardError {
                 rcode: Rcode::SERVFAIL,
                 ede: None,
                 message: "the CNAME chain loops or is too long".to_owned(),
             }));
         }
+
         let message = aliases::query_for_target(&target, &self.message, &query);
         let target_query = Query::read(&message).ok();
         let received = self.received();
@@ -75,12 +77,13 @@ impl PendingQuery {
             .as_ref()
             .and_then(|query| self.block.block_for_target(&received.request(query)));
         let (Some(block), Some(target_query)) = (block, &target_query) else {
-            return with(&reply);
+            return answer_with(&reply);
         };
+
         loop {
             let received = ReceivedMessage {
                 message: &message,
-                aliases: self.aliases + 1,
+                aliases: self.reception.aliases + 1,
                 snapshot_time: now(),
                 ..self.received()
             };
@@ -97,32 +100,39 @@ impl PendingQuery {
                 Done(outcome) => {
                     let found = match Message::parse(std::mem::take(out)) {
                         Ok(found) if !outcome.is_unanswered() => found,
-                        _ => return with(&reply),
+                        _ => return answer_with(&reply),
                     };
                     let mut whole = DecodedReply::from_message(&found);
                     CnameChain::from_reply(reply).revert(&mut whole);
-                    return with(&whole);
+                    return answer_with(&whole);
                 }
                 Pending(pending) => match pending.wait_condition() {
                     Some(condition) => condition.progress().await,
                     None => {
                         let mut pending = self.hand_over_to(pending, reply);
-                        if !self.is_for_local_name() && pending.aliases == self.aliases + 1 {
-                            let own = || {
-                                Box::new(UpstreamAlias {
-                                    query: self.message.to_vec(),
-                                    is_from_zone_upstream,
-                                })
-                            };
-                            pending.upstream_alias =
-                                Some(self.upstream_alias.clone().unwrap_or_else(own));
-                        }
+                        self.pass_on_upstream_alias(&mut pending, is_from_zone_upstream);
                         Box::pin(pending.finish(shared, None, out)).await;
                         return None;
                     }
                 },
             }
         }
+    }
+
+    /// Tells `target`, the query for a rewritten CNAME target, which upstream's answer has led to it.
+    /// Does nothing if a local name or a further alias is involved.
+    fn pass_on_upstream_alias(&self, target: &mut Self, is_from_zone_upstream: bool) {
+        let is_direct_target = target.reception.aliases == self.reception.aliases + 1;
+        if self.is_for_local_name() || !is_direct_target {
+            return;
+        }
+        let alias = self.upstream_alias.clone().unwrap_or_else(|| {
+            Box::new(UpstreamAlias {
+                query: self.message.to_vec(),
+                is_from_zone_upstream,
+            })
+        });
+        target.upstream_alias = Some(alias);
     }
 
     /// Returns whether the forward policy blocks a response, without counting that. The response
@@ -137,7 +147,9 @@ impl PendingQuery {
     /// Returns the rewriters that convert this query's response into one for the query that it was
     /// directly derived from.
     fn reverts(&self) -> &[Arc<dyn ResponseRewriter>] {
-        self.originals.first().map_or(&[], |sent| &sent.reverts)
+        self.originals
+            .first()
+            .map_or(&[], |original| &original.reverts)
     }
 
     /// Makes `pending`, the query for a rewritten CNAME target, take over from this query.
@@ -150,11 +162,11 @@ impl PendingQuery {
                 reverts: vec![Arc::new(CnameChain::from_reply(reply))],
             },
         );
-        let mut sent = self.originals.iter().cloned();
-        if let Some(first) = sent.next() {
+        let mut originals = self.originals.iter().cloned();
+        if let Some(first) = originals.next() {
             pending = pending.in_place_of(first);
         }
-        pending.originals.extend(sent);
+        pending.originals.extend(originals);
         pending.may_follow_up = self.may_follow_up;
         pending
     }

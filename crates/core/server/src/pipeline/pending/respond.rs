@@ -20,7 +20,7 @@ use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::stages::forward;
 use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::pipeline::writer::{NO_SIZE_LIMIT, ResponseParams};
-use crate::pipeline::{blocked, handle, received, relay, writer};
+use crate::pipeline::{FollowUp, blocked, handle, received, relay, writer};
 use crate::{
     ForwardPolicy, QueryEvent, QueryVerdict, ResponseVerdict, RuntimeServerBlock, pipeline,
 };
@@ -37,7 +37,8 @@ struct ResponseSummary<'a> {
 }
 
 impl PendingQuery {
-    /// Waits until the query can be answered, and writes the response to `out`.
+    /// Waits until the query can be answered, and writes the response to `out`. A query with a wait
+    /// condition runs through its block again each time that the condition is met.
     pub(crate) async fn finish(
         &self,
         shared: &ServerState,
@@ -47,7 +48,7 @@ impl PendingQuery {
         let Some(mut condition) = self.wait_condition() else {
             return self.resolve_and_respond(shared, started, out).await;
         };
-        let mut has_awaited_client = self.has_awaited_client;
+        let mut has_awaited_client = self.reception.has_awaited_client;
         loop {
             condition.progress().await;
             has_awaited_client |= matches!(condition, QueryWaitCondition::Client(..));
@@ -98,11 +99,10 @@ impl PendingQuery {
     ) {
         let result = match (started, &self.delayed) {
             (Some(started), _) => started.finish().await,
-            (None, Some(late)) => {
-                let (message, after) = &**late;
-                sleep(*after).await;
+            (None, Some(delayed)) => {
+                sleep(delayed.after).await;
                 Ok(ForwardAnswer {
-                    message: message.clone(),
+                    message: delayed.response.clone(),
                     ede: None,
                     upstream: None,
                 })
@@ -112,6 +112,7 @@ impl PendingQuery {
                 None => return,
             },
         };
+
         let result = match result {
             // Boxed because few queries have such a rule, and it would enlarge the future of every
             // waiting query.
@@ -123,29 +124,28 @@ impl PendingQuery {
             }
             result => result,
         };
-        if let Some(next) = self.follow_up(shared, &result, out) {
-            if let Some(next) = next {
-                next.finish_boxed(shared, out).await;
-            }
-            return;
+
+        match self.follow_up(shared, &result, out) {
+            FollowUp::NotRequested => {}
+            FollowUp::Done => return,
+            FollowUp::Pending(next) => return next.finish_boxed(shared, out).await,
         }
         out.reserve(RESPONSE_CAPACITY);
         self.respond(shared, result, now(), None, out);
     }
 
     /// Runs the follow-up query that a response filter requests after an upstream result, through
-    /// [`pipeline::follow_up_after_upstream`]. Returns `None` if there is none, `Some(None)` if its
-    /// response is in `out`, and otherwise the pending follow-up.
+    /// [`pipeline::follow_up_after_upstream`].
     pub(crate) fn follow_up(
         &self,
         shared: &ServerState,
         result: &Result<ForwardAnswer, ForwardError>,
         out: &mut Vec<u8>,
-    ) -> Option<Option<Box<Self>>> {
+    ) -> FollowUp {
         if !self.may_follow_up {
-            return None;
+            return FollowUp::NotRequested;
         }
-        let (block, message) = self.origin();
+        let (block, message) = self.client_query();
         let received = ReceivedMessage {
             message,
             // The client's own question is asked again, so the forward policy applies to it.
@@ -162,7 +162,7 @@ impl PendingQuery {
     async fn resolve(&self) -> Option<Result<ForwardAnswer, ForwardError>> {
         let resolver = self.block.resolver()?;
         let question = Arc::new(self.question()?);
-        Some(match resolver.cached(&question, self.received_at) {
+        Some(match resolver.cached(&question, self.reception.time) {
             Some(answer) => Ok(answer),
             None => resolver.resolve(&question, self.query_origin()).await,
         })
@@ -200,7 +200,7 @@ impl PendingQuery {
                     error: None,
                     at,
                 };
-                self.finalize(query, summary, tallies, out);
+                self.postprocess_and_report(query, summary, tallies, out);
             }
             Err(failure) => self.write_failure(query, &params, &failure, at, out),
         }
@@ -227,8 +227,8 @@ impl PendingQuery {
     /// Returns the client's address and the local address that it queried.
     fn query_origin(&self) -> QueryOrigin {
         QueryOrigin {
-            client: self.client,
-            local: self.local.ip(),
+            client: self.reception.client,
+            local: self.reception.local.ip(),
         }
     }
 
@@ -250,9 +250,10 @@ impl PendingQuery {
     /// Builds the question for the upstreams.
     pub(crate) fn question(&self) -> Option<Question> {
         let query = Query::read(&self.message).ok()?;
-        let mut question = forward::upstream_question(&self.block, &query, self.transport);
+        let mut question =
+            forward::upstream_question(&self.block, &query, self.reception.transport);
         if let Some(resolver) = self.block.resolver() {
-            resolver.admit(&mut question, self.client.ip());
+            resolver.admit(&mut question, self.reception.client.ip());
         }
         Some(question)
     }
@@ -304,6 +305,7 @@ impl PendingQuery {
         if self.is_for_local_name() {
             return ResponseVerdict::Pass;
         }
+
         let aliased = self.upstream_alias.as_ref().and_then(|alias| {
             response.set_from_zone_upstream(alias.is_from_zone_upstream);
             Query::read(&alias.query).ok()
@@ -320,7 +322,7 @@ impl PendingQuery {
 
     /// Returns whether the query serves a local name, for example as the target of a local CNAME.
     pub(super) fn is_for_local_name(&self) -> bool {
-        (self.aliases > 0 && self.upstream_alias.is_none()) || self.delayed.is_some()
+        (self.reception.aliases > 0 && self.upstream_alias.is_none()) || self.delayed.is_some()
     }
 
     /// Writes the error response for `failure` and reports it.
@@ -340,11 +342,11 @@ impl PendingQuery {
             error: Some(&failure.message),
             at,
         };
-        self.finalize(query, summary, None, out);
+        self.postprocess_and_report(query, summary, None, out);
     }
 
     /// Post-processes the response to `query` in `out`, and reports it to metrics and logs.
-    fn finalize(
+    fn postprocess_and_report(
         &self,
         query: &Query<'_>,
         mut summary: ResponseSummary<'_>,
@@ -353,7 +355,7 @@ impl PendingQuery {
     ) {
         if self.originals.is_empty() {
             if self.block.changes_responses() {
-                pipeline::finish(
+                pipeline::finish_response(
                     &self.block,
                     &[],
                     query,
@@ -364,21 +366,21 @@ impl PendingQuery {
             }
             return self.report(&self.block, query, &summary, tallies, out);
         }
-        for (index, sent) in self.originals.iter().enumerate() {
-            let Ok(query) = &Query::read(&sent.message) else {
+        for (index, original) in self.originals.iter().enumerate() {
+            let Ok(query) = &Query::read(&original.message) else {
                 out.clear();
                 return;
             };
-            pipeline::finish(
-                &sent.block,
-                &sent.reverts,
+            pipeline::finish_response(
+                &original.block,
+                &original.reverts,
                 query,
                 &self.received(),
                 &mut summary.outcome,
                 out,
             );
             if index + 1 == self.originals.len() {
-                return self.report(&sent.block, query, &summary, tallies, out);
+                return self.report(&original.block, query, &summary, tallies, out);
             }
         }
     }
@@ -395,7 +397,7 @@ impl PendingQuery {
         let event = QueryEvent {
             upstream: summary.upstream,
             has_policy_alias: self.has_policy_alias,
-            duration: summary.at.saturating_duration_since(self.received_at),
+            duration: summary.at.saturating_duration_since(self.reception.time),
             ..summary.outcome.event(query, &self.received(), out)
         };
         summary
