@@ -106,15 +106,12 @@ pub struct ServerBlockTelemetry {
     pub failed_names: Arc<FailedNameLog>,
 }
 
-impl RuntimeServerBlock {
-    /// Creates a block from its components. They are destructured exhaustively, so that adding one
-    /// forces a decision on whether the fast path may skip it.
-    pub fn new(mut parts: ServerBlockComponents) -> Self {
-        // Drop a UDP size limit that equals the default, so that it does not disable the fast path.
-        parts
-            .query_filters
-            .retain(|filter| filter.udp_limit() != Some(UDP_PAYLOAD));
-        let ServerBlockComponents {
+impl ServerBlockComponents {
+    /// Returns whether the fast path needs to know more about a query than its name and type. The
+    /// components are destructured exhaustively, so that adding one forces a decision on whether the
+    /// fast path may skip it.
+    fn needs_request(&self) -> bool {
+        let Self {
             view,
             query_filters,
             early_stages,
@@ -134,7 +131,7 @@ impl RuntimeServerBlock {
             // These apply only to queries that have to wait.
             query_timeout: _,
             startup: _,
-        } = &parts;
+        } = self;
         let ServerBlockTelemetry {
             log,
             errors: _,
@@ -143,22 +140,41 @@ impl RuntimeServerBlock {
             refused_clients: _,
             failed_names: _,
         } = hooks;
-        let needs_request = !view.matches_all()
-            || !query_filters.is_empty()
-            || !early_stages.is_empty()
-            || !response_filters.is_empty()
-            || tsig.is_some()
-            || log.is_some();
-        let rotates_addresses = !response_filters.iter().any(|f| f.orders_addresses());
-        let limits = query_filters.iter().filter_map(|filter| filter.udp_limit());
-        let passed_options = query_filters
+
+        let has_filters = !query_filters.is_empty() || !response_filters.is_empty();
+        let has_rules = has_filters || !early_stages.is_empty() || tsig.is_some();
+        !view.matches_all() || has_rules || log.is_some()
+    }
+}
+
+impl RuntimeServerBlock {
+    /// Creates a block from its components.
+    pub fn new(mut parts: ServerBlockComponents) -> Self {
+        // Drop a UDP size limit that equals the default, so that it does not disable the fast path.
+        parts
+            .query_filters
+            .retain(|filter| filter.udp_limit() != Some(UDP_PAYLOAD));
+
+        let orders_addresses = parts
+            .response_filters
             .iter()
-            .flat_map(|filter| filter.passed_options());
+            .any(|filter| filter.orders_addresses());
+        let udp_limit = parts
+            .query_filters
+            .iter()
+            .filter_map(|filter| filter.udp_limit())
+            .min();
+        let passed_options = parts
+            .query_filters
+            .iter()
+            .flat_map(|filter| filter.passed_options())
+            .collect();
+
         Self {
-            passed_options: passed_options.collect(),
-            needs_request,
-            rotates_addresses,
-            udp_payload: limits.min().unwrap_or(UDP_PAYLOAD),
+            passed_options,
+            needs_request: parts.needs_request(),
+            rotates_addresses: !orders_addresses,
+            udp_payload: udp_limit.unwrap_or(UDP_PAYLOAD),
             listener_routes: OnceLock::new(),
             access: OnceLock::new(),
             parts,
@@ -378,7 +394,7 @@ impl RuntimeServerBlock {
             .parts
             .query_filters
             .iter()
-            .filter(|it| it.controls_access());
+            .filter(|filter| filter.controls_access());
         Self::new(ServerBlockComponents {
             view: self.parts.view.clone(),
             query_filters: acls.cloned().collect(),

@@ -83,7 +83,17 @@ pub(crate) enum CnameChainEnd<'a> {
     Loop,
 }
 
-impl LocalLookupResult<'_> {
+impl<'a> LocalLookupResult<'a> {
+    /// Creates the result for a name that `layer` has, and that is not an alias.
+    #[inline]
+    fn without_aliases(layer: &'a LocalRecordLayer, end: CnameChainEnd<'a>) -> Self {
+        Self::Known {
+            layer,
+            chain: Vec::new(),
+            end,
+        }
+    }
+
     /// Returns the name of the directive whose records contain the queried name, or `None` if it
     /// was not found.
     pub(crate) fn plugin(&self) -> Option<&'static str> {
@@ -111,26 +121,38 @@ impl LocalRecordLayer {
         qtype: Rtype,
     ) -> LayerLookupResult<'a> {
         let found = snapshot.lookup_in(entries, self.layer, name, qtype);
-        let is_left = self.custom.as_ref().is_some_and(|scope| {
-            !is_unknown(&found)
-                && !entries.has(self.layer)
-                && scope.is_left_by_wildcard(snapshot, self.layer, name)
-        });
+        if let Some(scope) = &self.custom {
+            let is_from_wildcard = !is_unknown(&found) && !entries.has(self.layer);
+            if is_from_wildcard && scope.is_left_by_wildcard(snapshot, self.layer, name) {
+                return LayerLookupResult::Unknown;
+            }
+        }
         match found {
-            _ if is_left => LayerLookupResult::Unknown,
-            // A wildcard alias stands for hosts, and not for `_acme-challenge`.
             LayerLookupResult::Cname(_) | LayerLookupResult::Answer(_)
-                if !describes_addresses(qtype)
-                    && self.fallthrough_unsupported
-                    && Name::from_wire(name).is_ok_and(|name| {
-                        self.is_wildcard_attribute(entries, &name)
-                            && self.missing_type_falls_through(&Qname::from(&name), qtype)
-                    }) =>
+                if self.leaves_attribute_to_next_stage(entries, name, qtype) =>
             {
                 LayerLookupResult::NoData
             }
             _ => found,
         }
+    }
+
+    /// Returns whether a query falls through although a wildcard matches its name. A wildcard alias
+    /// stands for hosts, and not for `_acme-challenge`.
+    #[inline(always)]
+    fn leaves_attribute_to_next_stage(
+        &self,
+        entries: NameEntries<'_>,
+        name: &[u8],
+        qtype: Rtype,
+    ) -> bool {
+        if describes_addresses(qtype) || !self.fallthrough_unsupported {
+            return false;
+        }
+        Name::from_wire(name).is_ok_and(|name| {
+            self.is_wildcard_attribute(entries, &name)
+                && self.missing_type_falls_through(&Qname::from(&name), qtype)
+        })
     }
 
     /// Returns whether `name` is only matched by a wildcard, and is not that of a host (RFC 8552).
@@ -199,13 +221,15 @@ impl LocalRecordLayer {
     /// Returns whether a known name without records of type `qtype` falls through to the next
     /// stage.
     pub fn missing_type_falls_through(&self, qname: &Qname, qtype: Rtype) -> bool {
-        self.fallthrough_unsupported
-            && !describes_addresses(qtype)
-            && self.source.has_fallthrough_for(qname)
-            && self
-                .custom
-                .as_ref()
-                .is_none_or(|scope| scope.is_public(qname.as_wire()))
+        if !self.fallthrough_unsupported || describes_addresses(qtype) {
+            return false;
+        }
+        if !self.source.has_fallthrough_for(qname) {
+            return false;
+        }
+        self.custom
+            .as_ref()
+            .is_none_or(|scope| scope.is_public(qname.as_wire()))
     }
 }
 
@@ -220,7 +244,7 @@ pub(crate) fn look_up<'a>(
     qtype: Rtype,
 ) -> LocalLookupResult<'a> {
     let mut entries = None;
-    let mut decider: Option<&LocalRecordLayer> = None;
+    let mut denying_layer: Option<&LocalRecordLayer> = None;
     let mut exists = false;
     for layer in layers
         .iter()
@@ -232,51 +256,36 @@ pub(crate) fn look_up<'a>(
         }
         match layer.find(snapshot, entries, qname.as_wire(), qtype) {
             LayerLookupResult::Answer(set) => {
-                return LocalLookupResult::Known {
-                    layer,
-                    chain: Vec::new(),
-                    end: CnameChainEnd::Answer(set),
-                };
+                return LocalLookupResult::without_aliases(layer, CnameChainEnd::Answer(set));
             }
             LayerLookupResult::Cname(set) => {
-                let (chain, end) = chase(layers, snapshot, set, qtype);
+                let (chain, end) = follow_aliases(layers, snapshot, set, qtype);
                 return LocalLookupResult::Known { layer, chain, end };
             }
             LayerLookupResult::Any => {
-                return LocalLookupResult::Known {
-                    layer,
-                    chain: Vec::new(),
-                    end: CnameChainEnd::Any,
-                };
+                return LocalLookupResult::without_aliases(layer, CnameChainEnd::Any);
+            }
+            LayerLookupResult::NoData if layer.missing_type_falls_through(qname, qtype) => {
+                exists = true;
+                continue;
             }
             LayerLookupResult::NoData => {
-                if layer.missing_type_falls_through(qname, qtype) {
-                    exists = true;
-                    continue;
-                }
-                return LocalLookupResult::Known {
-                    layer,
-                    chain: Vec::new(),
-                    end: CnameChainEnd::NoData,
-                };
+                return LocalLookupResult::without_aliases(layer, CnameChainEnd::NoData);
             }
             LayerLookupResult::EmptyNonTerminal => exists = true,
             LayerLookupResult::Unknown => {}
         }
-        if decider.is_none() && !layer.source.falls_through(qname, qtype) {
-            decider = Some(layer);
+        if denying_layer.is_none() && !layer.source.falls_through(qname, qtype) {
+            denying_layer = Some(layer);
         }
     }
+
     if matches!(qtype, Rtype::HTTPS | Rtype::SVCB)
         && let Some(layer) = service_host_layer(layers, snapshot, qname, qtype)
     {
-        return LocalLookupResult::Known {
-            layer,
-            chain: Vec::new(),
-            end: CnameChainEnd::NoData,
-        };
+        return LocalLookupResult::without_aliases(layer, CnameChainEnd::NoData);
     }
-    match decider {
+    match denying_layer {
         Some(layer) => LocalLookupResult::Unknown { layer, exists },
         None => LocalLookupResult::Next,
     }
@@ -369,7 +378,7 @@ fn is_unknown(found: &LayerLookupResult<'_>) -> bool {
 }
 
 /// Follows a CNAME chain through the layers of one record table snapshot.
-pub(crate) fn chase<'a>(
+pub(crate) fn follow_aliases<'a>(
     layers: &[LocalRecordLayer],
     snapshot: &'a TableSnapshot,
     first: RrsetRef<'a>,

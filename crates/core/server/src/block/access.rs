@@ -45,7 +45,7 @@ impl AccessRules {
 
     /// Returns whether [`filter`](Self::filter) may remove anything from a response in wire form.
     pub(crate) fn may_apply(response: &[u8], qtype: Rtype) -> bool {
-        scan_records(response).any(|it| reveals_more(it.section, it.rtype, qtype))
+        scan_records(response).any(|record| reveals_more(record.section, record.rtype, qtype))
     }
 
     /// Removes the records that the client may not see from a response. The query filters have
@@ -62,10 +62,11 @@ impl AccessRules {
         };
         if !response
             .records()
-            .any(|it| reveals_more(it.section, it.rtype, qtype))
+            .any(|record| reveals_more(record.section, record.rtype, qtype))
         {
             return Some(response);
         }
+
         let qname = qname.to_name();
         let permits = |name: &Name, rtype: Rtype| {
             (name, rtype) == (&qname, qtype) || self.permits(request, is_signed, name.into(), rtype)
@@ -84,6 +85,7 @@ impl AccessRules {
         if (reply.records.len(), reply.rcode) == before {
             return Some(response);
         }
+
         reply.flags.0 &= !Flags::AUTHENTIC_DATA;
         let mut question = qname.as_wire().to_vec();
         question.extend(qtype.0.to_be_bytes());
@@ -107,8 +109,10 @@ impl AccessRules {
         let request = DnsRequest { query, ..*request };
         self.routes.find(&request).is_none_or(|(_, block)| {
             let mut filters = block.query_filters().iter();
-            filters.all(|query_filter| query_filter.permits(&request))
-                && (is_signed || !block.tsig().is_some_and(|tsig| tsig.requires(query)))
+            if !filters.all(|filter| filter.permits(&request)) {
+                return false;
+            }
+            is_signed || !block.tsig().is_some_and(|tsig| tsig.requires(query))
         })
     }
 }

@@ -58,18 +58,19 @@ impl ZoneRoutes {
         accepts: impl Fn(&RuntimeServerBlock) -> bool,
     ) -> Option<Route<'_>> {
         let route = |position: usize| self.routes.get(position).map(|(zone, block)| (zone, block));
-        let first = |is_eligible: &dyn Fn(&Name) -> bool| {
-            let is_match = |(zone, block): Route<'_>| is_eligible(zone) && accepts(block);
+        let is_accepted = |position| route(position).is_some_and(|(_, block)| accepts(block));
+        let parent_route = |child: &Name| {
+            let is_parent =
+                |zone: &Name| !zone.is_root() && zone.label_count() < child.label_count();
             let position = self.index.first(qname, client, |position| {
-                route(position).is_some_and(is_match)
+                route(position).is_some_and(|(zone, block)| is_parent(zone) && accepts(block))
             })?;
             route(position)
         };
-        let is_accepted = |position| route(position).is_some_and(|(_, block)| accepts(block));
+
         let mut found = route(self.index.first(qname, client, is_accepted)?)?;
         while qtype == Rtype::DS
-            && let Some(parent) =
-                first(&|zone| !zone.is_root() && zone.label_count() < found.0.label_count())
+            && let Some(parent) = parent_route(found.0)
         {
             found = parent;
         }

@@ -75,7 +75,7 @@ impl CustomRecordScope {
         {
             return true;
         }
-        self.closest(name).is_some_and(|(zone, route)| {
+        self.closest_zone(name).is_some_and(|(zone, route)| {
             let mut within = ancestors(name)
                 .skip(1)
                 .take_while(|parent| parent.len() >= zone.len());
@@ -90,11 +90,11 @@ impl CustomRecordScope {
         let labels = ancestors(name).filter_map(|name| name.get(1..=usize::from(*name.first()?)));
         is_in_public_domain(labels)
             && self
-                .closest(name)
+                .closest_zone(name)
                 .is_none_or(|(_, route)| route != ZoneRoute::Withheld)
     }
 
-    fn closest<'n>(&self, name: &'n [u8]) -> Option<(&'n [u8], ZoneRoute)> {
+    fn closest_zone<'n>(&self, name: &'n [u8]) -> Option<(&'n [u8], ZoneRoute)> {
         ancestors(name).find_map(|zone| Some((zone, *self.zones.get(zone)?)))
     }
 }

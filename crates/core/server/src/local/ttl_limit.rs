@@ -45,55 +45,121 @@ pub(crate) fn ttl_limit(
     kind: AnswerKind,
     is_starting: bool,
 ) -> u32 {
-    let name = qname.as_wire();
-    let serving = || {
-        layers
-            .iter()
-            .filter(|layer| layer.source.serves(qname, qtype))
+    let answer = LimitedAnswer {
+        layers,
+        snapshot,
+        qname,
+        qtype,
+        kind,
     };
-    let is_local = || serving().any(|layer| snapshot.find(name).has(layer.layer));
-    let has_returned = |wildcard_parent: &[u8]| {
-        serving().any(|layer| {
-            snapshot.has_wildcard(layer.layer, wildcard_parent)
-                && !is_unknown(&snapshot.lookup(layer.layer, name, qtype))
+
+    let startup_limit = if is_starting {
+        answer.startup_limit()
+    } else {
+        u32::MAX
+    };
+    startup_limit
+        .min(answer.home_arpa_limit())
+        .min(answer.history_limit())
+}
+
+/// An answer whose TTL is in question, with the local names that may replace it.
+#[derive(Clone, Copy)]
+struct LimitedAnswer<'a> {
+    layers: &'a [LocalRecordLayer],
+    snapshot: &'a TableSnapshot,
+    qname: &'a Qname,
+    qtype: Rtype,
+    kind: AnswerKind,
+}
+
+impl<'a> LimitedAnswer<'a> {
+    /// Returns the limit while sources are loading.
+    #[inline]
+    fn startup_limit(self) -> u32 {
+        match self.kind {
+            AnswerKind::Zone => u32::MAX,
+            AnswerKind::Table if self.is_local() => u32::MAX,
+            _ => STARTUP_TTL,
+        }
+    }
+
+    /// Returns the limit for a denial of a name in `home.arpa`.
+    #[inline(always)]
+    fn home_arpa_limit(self) -> u32 {
+        let default = match self.kind {
+            AnswerKind::Forwarded { is_denial: true } => DEFAULT_TTL,
+            AnswerKind::Denial => u32::MAX,
+            _ => return u32::MAX,
+        };
+        if !self.qname.as_wire().ends_with(HOME_ARPA) {
+            return u32::MAX;
+        }
+        self.serving_layers()
+            .map(|layer| layer.negative_ttl)
+            .min()
+            .unwrap_or(default)
+    }
+
+    /// Returns the limit for a name that a layer has had or may get, judging by the layer's history.
+    #[inline(always)]
+    fn history_limit(self) -> u32 {
+        let name = self.qname.as_wire();
+        let is_forwarded = matches!(self.kind, AnswerKind::Forwarded { .. });
+        let is_forwarded_denial = self.kind == AnswerKind::Forwarded { is_denial: true };
+        let minds_siblings = is_forwarded_denial
+            && self
+                .layers
+                .iter()
+                .any(|layer| layer.source.kind != NameSourceKind::Hosts);
+
+        let mut limit = u32::MAX;
+        for layer in self.layers {
+            let Some(history) = self.snapshot.history(layer.layer) else {
+                continue;
+            };
+            let was_local = history.was_local(name, |parent: &[u8]| self.has_wildcard_at(parent));
+            let is_missing = was_local && !self.is_local();
+            let may_appear = is_missing || (minds_siblings && history.is_next_to_local(name));
+            if may_appear && self.is_served_by(layer) {
+                limit = limit.min(layer.negative_ttl);
+            }
+            if history.is_incomplete() && is_forwarded && self.is_served_by(layer) {
+                limit = limit.min(DEFAULT_TTL);
+            }
+        }
+        limit
+    }
+
+    /// Returns whether a layer has the name itself, and not only a wildcard for it.
+    #[inline]
+    fn is_local(self) -> bool {
+        let name = self.qname.as_wire();
+        self.serving_layers()
+            .any(|layer| self.snapshot.find(name).has(layer.layer))
+    }
+
+    /// Returns whether a layer has a wildcard below `parent`, and answers for the name.
+    #[inline]
+    fn has_wildcard_at(self, parent: &[u8]) -> bool {
+        let name = self.qname.as_wire();
+        self.serving_layers().any(|layer| {
+            self.snapshot.has_wildcard(layer.layer, parent)
+                && !is_unknown(&self.snapshot.lookup(layer.layer, name, self.qtype))
         })
-    };
-    let is_forwarded_denial = kind == AnswerKind::Forwarded { is_denial: true };
-    let mut limit = match kind {
-        AnswerKind::Zone => u32::MAX,
-        _ if !is_starting || kind == AnswerKind::Table && is_local() => u32::MAX,
-        _ => STARTUP_TTL,
-    };
-    if (is_forwarded_denial || kind == AnswerKind::Denial) && name.ends_with(HOME_ARPA) {
-        let configured = serving().map(|layer| layer.negative_ttl).min();
-        let default = if is_forwarded_denial {
-            DEFAULT_TTL
-        } else {
-            u32::MAX
-        };
-        limit = limit.min(configured.unwrap_or(default));
     }
-    let minds_siblings = is_forwarded_denial
-        && layers
+
+    #[inline]
+    fn serving_layers(self) -> impl Iterator<Item = &'a LocalRecordLayer> {
+        self.layers
             .iter()
-            .any(|layer| layer.source.kind != NameSourceKind::Hosts);
-    for layer in layers {
-        let Some(history) = snapshot.history(layer.layer) else {
-            continue;
-        };
-        let is_missing = history.was_local(name, has_returned) && !is_local();
-        let may_appear = is_missing || (minds_siblings && history.is_next_to_local(name));
-        if may_appear && layer.source.serves(qname, qtype) {
-            limit = limit.min(layer.negative_ttl);
-        }
-        if history.is_incomplete()
-            && matches!(kind, AnswerKind::Forwarded { .. })
-            && layer.source.serves(qname, qtype)
-        {
-            limit = limit.min(DEFAULT_TTL);
-        }
+            .filter(move |layer| self.is_served_by(layer))
     }
-    limit
+
+    #[inline]
+    fn is_served_by(self, layer: &LocalRecordLayer) -> bool {
+        layer.source.serves(self.qname, self.qtype)
+    }
 }
 
 /// Lowers the TTLs of a response that this server has written to at most `max_ttl`.
