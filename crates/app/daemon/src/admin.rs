@@ -22,7 +22,7 @@ pub(crate) fn routes(
     reloads: &mpsc::Sender<reload::ReloadRequest>,
 ) -> Vec<AdminRoute> {
     let mut routes = vec![
-        members::route(services.clusters.clone()),
+        members::route(services.cluster.active.clone()),
         version::route(),
         reload::route(reloads),
         wan_raw_route(services.sources.wan.clone()),

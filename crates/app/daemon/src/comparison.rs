@@ -66,10 +66,10 @@ struct EntrySet {
 /// Answers the requests of other members with `setup`, and compares it with theirs until `tasks`
 /// are cancelled.
 pub(crate) fn start(setup: Option<MemberSetup>, services: &SharedServices, tasks: &Tasks) {
-    let requests = services.member_requests.clone();
-    let reports = Arc::clone(&services.member_reports);
+    let requests = services.cluster.requests.clone();
+    let reports = Arc::clone(&services.cluster.reports);
     if let Some(setup) = setup {
-        tasks.spawn(run(
+        tasks.spawn(compare_periodically(
             setup,
             services.sources.builder.clone(),
             requests,
@@ -81,7 +81,9 @@ pub(crate) fn start(setup: Option<MemberSetup>, services: &SharedServices, tasks
     }
 }
 
-async fn run(
+/// Announces this member's setup, and reports the members whose setup differs. Reads the hosts
+/// files again at growing intervals.
+async fn compare_periodically(
     configured: MemberSetup,
     table: TableBuilderHandle,
     requests: MemberRequests,
@@ -91,24 +93,27 @@ async fn run(
     let mut intervals = Backoff::new(FIRST_INTERVAL, MAX_INTERVAL);
     let mut schedule = RequestSchedule::new(TOPIC, MAX_INTERVAL, now());
     let mut differing = BTreeMap::new();
+
     tokio::time::sleep(intervals.next(0.0)).await;
     while let Some(own) = configured.clone().with_hosts_files(&table).await {
         let checksum = own.checksum();
         let reply = serde_json::to_vec(&own).map_err(|error| error.to_string());
         requests.register(TOPIC, move |_| std::future::ready(reply.clone()));
         reports.announce(TOPIC, Some(checksum));
+
         let next_reading = now() + intervals.next(rand::random());
         while now() < next_reading {
             tick(CHECK_INTERVAL).await;
-            let mut members = reports.revisions(TOPIC);
-            members.retain(|_, other| *other != checksum);
+            let mut to_compare = reports.revisions(TOPIC);
+            to_compare.retain(|_, other| *other != checksum);
             // A change on either side needs a new comparison.
-            members.values_mut().for_each(|other| *other ^= checksum);
+            to_compare.values_mut().for_each(|other| *other ^= checksum);
+
             let host = requests
                 .local_member()
                 .map(|member| member.name)
                 .unwrap_or_default();
-            let outcome = schedule.send(&requests, &members, Vec::new).await;
+            let outcome = schedule.send(&requests, &to_compare, Vec::new).await;
             for failure in outcome.failures {
                 if failure.reason == MemberFailureReason::NoHandler {
                     differing.remove(&failure.member.id);
@@ -121,7 +126,8 @@ async fn run(
                     other.and_then(|other| own.compare(&other, [&host, &member.name])),
                 );
             }
-            differing.retain(|id, _| members.contains_key(id));
+
+            differing.retain(|id, _| to_compare.contains_key(id));
             reporter.replace(MEMBER_DIFFERS, differing.values().flatten().cloned());
         }
     }
@@ -136,16 +142,17 @@ impl MemberSetup {
             .iter()
             .flat_map(|block| &block.docker_cluster)
             .any(|directive| crate::clusters::member_identity(directive).is_some());
-        if !is_member || config.blocks.iter().all(|it| it.forward.is_empty()) {
+        if !is_member || config.blocks.iter().all(|block| block.forward.is_empty()) {
             return None;
         }
+
         let mut setup = Self::default();
         for block in &config.blocks {
-            for list in block.plugins.iter().flat_map(|it| it.effects.lists) {
+            for list in block.plugins.iter().flat_map(|plugin| plugin.effects.lists) {
                 setup.lists.insert(list);
             }
             setup.reads_hosts_files |= block.hosts.is_some();
-            for line in block.hosts.iter().flat_map(|it| &it.inline) {
+            for line in block.hosts.iter().flat_map(|hosts| &hosts.inline) {
                 let mut words = line.split_whitespace();
                 let address = words.next().unwrap_or_default();
                 for name in words {
@@ -153,7 +160,7 @@ impl MemberSetup {
                 }
             }
         }
-        for rule in config.clients.iter().flat_map(|it| &it.names) {
+        for rule in config.clients.iter().flat_map(|clients| &clients.names) {
             for id in &rule.ids {
                 setup.clients.insert(format!("{} for {id}", rule.name));
             }

@@ -33,11 +33,14 @@ pub(crate) fn start(
         active_config: services.active_config.clone(),
         clients: services.clients.clone(),
         settings: services.settings.clone(),
-        clusters: services.clusters.clone(),
+        clusters: services.cluster.active.clone(),
         redact: crate::load::redact,
     });
     let tasks = &services.tasks;
-    let traffic = TrafficHistory::new(&services.server_families, &services.unexported_families);
+    let traffic = TrafficHistory::new(
+        &services.block_metrics.exported,
+        &services.block_metrics.unexported,
+    );
     tasks.spawn(traffic::run(
         traffic.clone(),
         Arc::clone(&services.failed_names),
@@ -48,9 +51,9 @@ pub(crate) fn start(
     let accounts = services.access.accounts.clone();
     let members = Arc::new(MemberReporter {
         view: Arc::clone(&view),
-        requests: services.member_requests.clone(),
+        requests: services.cluster.requests.clone(),
         container_replies: ContainerReplies::default(),
-        reports: Arc::clone(&services.member_reports),
+        reports: Arc::clone(&services.cluster.reports),
         readiness: readiness.clone(),
         plugins: plugins.blocking,
         apply_credentials: Box::new(move || accounts.apply_settings()),
@@ -65,8 +68,8 @@ pub(crate) fn start(
         version: crate::version::VERSION,
         started,
     };
-    answer_members(&services.member_requests, &status);
-    services.caches.answer_members(&services.member_requests);
+    answer_members(&services.cluster.requests, &status);
+    services.caches.answer_members(&services.cluster.requests);
     Console::new(ConsoleHandles {
         backups: Backups {
             view: Arc::clone(&view),

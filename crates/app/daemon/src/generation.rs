@@ -153,7 +153,7 @@ impl ConfigGeneration {
             self.retained.sources.push(source);
         }
         clusters::hand_over(before.clusters, &self.retained.clusters, &services.tasks);
-        services.clusters.replace(&self.retained.clusters);
+        services.cluster.active.replace(&self.retained.clusters);
         services.plugins.activate(&tasks);
         commit(services);
         services.plugins.drop_previous();
@@ -184,13 +184,7 @@ impl ConfigGeneration {
         self.configure_public_address(wan.as_ref(), services);
         self.lameduck = lameduck;
         self.reporters = reporters;
-        services.plugin_enabled.reset();
-        for ([server, zone, view], name) in enabled {
-            services
-                .plugin_enabled
-                .with_label_values(&[&*server, &zone, &view, name])
-                .set(1);
-        }
+        services.block_metrics.set_enabled(&enabled);
     }
 
     /// Reconfigures public address discovery, or stops it if `settings` is `None`.

@@ -1,19 +1,19 @@
 //! The long-lived services that all configurations of a process share.
 
+mod block_metrics;
+
 use std::sync::Arc;
 
 use portolan_admin::accounts::password::PRIVATE_PREFIX;
 use portolan_authority::ZoneServices;
-use portolan_basic::CounterRegistry;
 use portolan_certificates::CertificateWatcher;
 use portolan_clients::ClientDirectory;
-use portolan_cluster::ActiveClusters;
+use portolan_cluster::{ActiveClusters, ClusterMetrics};
 use portolan_console::{ActiveCaches, ConsoleAccess};
 use portolan_forward as forward;
 use portolan_health::HealthProber;
 use portolan_inspection::ActiveConfig;
 use portolan_members::MemberReports;
-use portolan_metrics::Metric as _;
 use portolan_pool::PoolRegistry;
 use portolan_runtime::Tasks;
 use portolan_runtime::readiness::Readiness;
@@ -25,10 +25,12 @@ use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{RecordTable, TableBuilder};
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_wan::WanMonitor;
-use prometheus::{IntGaugeVec, Registry};
+use prometheus::Registry;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use self::block_metrics::BlockMetrics;
+pub(crate) use self::block_metrics::EnabledDirective;
 use crate::clock_watch::{ClockWatch, earliest_time};
 use crate::network::NetworkMonitor;
 use crate::plugin::{PluginFactory, PluginServices, RunningPlugins};
@@ -45,57 +47,61 @@ pub(crate) struct SharedServices {
     pub(crate) server: Arc<Server>,
     /// The watcher that reloads the listeners' TLS certificates.
     pub(crate) certificates: Arc<CertificateWatcher>,
-    /// The counters of small directives such as `acl` and `rewrite`.
-    pub(crate) directive_counters: CounterRegistry,
-    /// The metrics of server blocks.
-    pub(crate) server_families: portolan_server::ServerMetrics,
-    /// The metrics of blocks without `prometheus`, which only the console shows.
-    pub(crate) unexported_families: portolan_server::ServerMetrics,
+    /// The metrics of server blocks and their directives.
+    pub(crate) block_metrics: BlockMetrics,
     /// The names and addresses of the clients that send queries.
     pub(crate) clients: ClientDirectory,
     /// The clients whose queries were refused.
     pub(crate) refused_clients: Arc<RefusedClientLog>,
     pub(crate) failed_names: Arc<FailedNameLog>,
-    /// The metrics of upstreams and caches.
-    pub(crate) forward_families: forward::ForwardMetrics,
-    /// The metrics of clusters.
-    pub(crate) cluster_families: portolan_cluster::ClusterMetrics,
-    /// The running clusters.
-    pub(crate) clusters: ActiveClusters,
+    /// What the upstreams and caches of all blocks share.
+    pub(crate) forwarding: ForwardServices,
+    /// What the cluster members of all configurations share.
+    pub(crate) cluster: ClusterServices,
     /// The directory in which lists, rules and the query log are stored.
     pub(crate) state_directory: StateDirectory,
     /// The names of the plugins' folders in that directory.
     pub(crate) state_subdirectories: Vec<&'static str>,
     /// The settings that change at run time. A configuration that uses them opens them.
     pub(crate) settings: SharedSettings,
-    /// The requests between the members of a cluster.
-    pub(crate) member_requests: MemberRequests,
-    /// The reports of the other members.
-    pub(crate) member_reports: Arc<MemberReports>,
     /// The caches of the active configuration.
     pub(crate) caches: ActiveCaches,
     /// The active configuration, as the console sees it.
     pub(crate) active_config: ActiveConfig,
     /// The access policy of the console.
     pub(crate) access: ConsoleAccess,
-    /// The `coredns_plugin_enabled` metric.
-    pub(crate) plugin_enabled: IntGaugeVec,
-    /// The runtime that handles queries.
-    pub(crate) queries: Handle,
-    /// The maximum number of queries that may wait for upstreams.
-    pub(crate) pending: usize,
-    /// The budget that limits idle sockets to upstreams.
-    pub(crate) socket_budget: forward::SocketBudget,
     /// The services that load zones and keep them up to date.
     pub(crate) zones: ZoneServices,
     /// All background tasks of the process.
     pub(crate) tasks: Tasks,
     /// The allocator of the IDs of record table layers.
-    pub(crate) layers: TableLayerIdAllocator,
+    pub(crate) layer_ids: TableLayerIdAllocator,
     /// The services that plugins may use.
     pub(crate) for_plugins: PluginServices,
     pub(crate) plugins: RunningPlugins,
     pub(crate) clock: ClockWatch,
+}
+
+/// What the upstreams and caches of all server blocks share.
+pub(crate) struct ForwardServices {
+    /// The runtime that handles queries.
+    pub(crate) queries: Handle,
+    metrics: forward::ForwardMetrics,
+    /// The maximum number of queries that may wait for upstreams.
+    max_in_flight: usize,
+    /// The budget that limits idle sockets to upstreams.
+    socket_budget: forward::SocketBudget,
+}
+
+/// What the cluster members of all configurations share.
+pub(crate) struct ClusterServices {
+    pub(crate) metrics: ClusterMetrics,
+    /// The running clusters.
+    pub(crate) active: ActiveClusters,
+    /// The requests between the members of a cluster.
+    pub(crate) requests: MemberRequests,
+    /// The reports of the other members.
+    pub(crate) reports: Arc<MemberReports>,
 }
 
 impl SharedServices {
@@ -115,18 +121,20 @@ impl SharedServices {
         let table = Arc::new(RecordTable::new());
         let builder =
             TableBuilderHandle::spawn(TableBuilder::new(Arc::clone(&table)), registry, &tasks)?;
+
         let descriptors = raise_descriptor_limit();
         let memory = portolan_memory::limit().unwrap_or(u64::MAX);
         let limits = ClientLimits::within_descriptors(descriptors).within_memory(memory);
-        let server_families = portolan_server::ServerMetrics::register(registry)?;
+        let server_metrics = portolan_server::ServerMetrics::register(registry)?;
         let server = Server::new(
             queries.clone(),
             Arc::clone(&table),
-            server_families.clone(),
+            server_metrics.clone(),
             limits,
             cores(),
         )
         .with_inherited_sockets(sockets);
+
         let zones = ZoneServices::new(
             Arc::clone(&table),
             builder.clone(),
@@ -160,15 +168,12 @@ impl SharedServices {
             memory_limit: memory,
             tasks: tasks.clone(),
         };
+
         Ok(Self {
             plugins: RunningPlugins::new(plugins, &for_plugins)?,
             for_plugins,
             clock,
-            state_subdirectories: plugins
-                .iter()
-                .filter_map(|it| it.state_subdirectory)
-                .chain([RECOVERY_DIRECTORY])
-                .collect(),
+            state_subdirectories: state_subdirectories(plugins),
             sources: RecordSourceServices {
                 builder,
                 table: Arc::clone(&table),
@@ -186,31 +191,63 @@ impl SharedServices {
             table,
             server: Arc::new(server),
             certificates: CertificateWatcher::new(registry, &tasks)?,
-            directive_counters: CounterRegistry::new(registry),
-            server_families,
-            unexported_families: portolan_server::ServerMetrics::register(&Registry::new())?,
+            block_metrics: BlockMetrics::register(server_metrics, registry)?,
             clients,
             refused_clients: Arc::default(),
             failed_names: Arc::default(),
-            forward_families: portolan_forward::ForwardMetrics::register(registry)?,
-            cluster_families: portolan_cluster::ClusterMetrics::new(registry)?,
-            clusters: ActiveClusters::default(),
+            forwarding: ForwardServices {
+                queries: queries.clone(),
+                metrics: forward::ForwardMetrics::register(registry)?,
+                max_in_flight: limits.pending,
+                socket_budget: forward::SocketBudget::from_limits(descriptors, memory, cores()),
+            },
+            cluster: ClusterServices::register(member_requests, registry)?,
             access: ConsoleAccess::new(settings.clone()),
             settings,
             state_directory,
-            member_requests,
-            member_reports: Arc::default(),
             caches,
             active_config: ActiveConfig::default(),
-            plugin_enabled: register_plugin_enabled(registry)?,
-            queries: queries.clone(),
-            pending: limits.pending,
-            socket_budget: forward::SocketBudget::from_limits(descriptors, memory, cores()),
             zones,
             tasks,
-            layers: TableLayerIdAllocator::default(),
+            layer_ids: TableLayerIdAllocator::default(),
         })
     }
+}
+
+impl ForwardServices {
+    /// Returns a context for the server's own lookups, which run until `tasks` are cancelled.
+    pub(crate) fn context(&self, tasks: &Tasks) -> forward::ForwardContext {
+        // The background tasks of the forwarder must run on the query runtime.
+        let _queries = self.queries.enter();
+        forward::ForwardContext::new(tasks, self.metrics.clone())
+    }
+
+    /// Returns a context for the queries of clients, which is subject to the limits of the process.
+    pub(crate) fn limited_context(&self, tasks: &Tasks) -> forward::ForwardContext {
+        self.context(tasks)
+            .with_max_in_flight(self.max_in_flight)
+            .with_socket_budget(self.socket_budget.clone())
+    }
+}
+
+impl ClusterServices {
+    fn register(requests: MemberRequests, registry: &Registry) -> anyhow::Result<Self> {
+        Ok(Self {
+            metrics: ClusterMetrics::new(registry)?,
+            active: ActiveClusters::default(),
+            requests,
+            reports: Arc::default(),
+        })
+    }
+}
+
+/// Returns the names of the folders that the state directory may contain.
+fn state_subdirectories(plugins: &[PluginFactory]) -> Vec<&'static str> {
+    plugins
+        .iter()
+        .filter_map(|plugin| plugin.state_subdirectory)
+        .chain([RECOVERY_DIRECTORY])
+        .collect()
 }
 
 /// Creates the settings, which are not open yet, and starts the task that maintains their files.
@@ -228,12 +265,6 @@ fn start_settings(
     let settings = SharedSettings::with_policy(directory.clone(), policy);
     tasks.spawn(settings.clone().maintain());
     settings
-}
-
-fn register_plugin_enabled(registry: &Registry) -> prometheus::Result<IntGaugeVec> {
-    let help = "Directives in effect, by server, zone and name.";
-    let labels = ["server", "zone", "view", "name"];
-    IntGaugeVec::declare(registry, ("coredns_plugin_enabled", help, labels))
 }
 
 /// Raises the soft limit on open files to the hard limit if possible, and returns the resulting

@@ -73,7 +73,7 @@ impl StandaloneServices {
         let services = &mut self.0;
         let mut sources = Vec::new();
         for config in services.directives.sources(block) {
-            let layer = services.layers.allocate(|_| true);
+            let layer = services.layer_ids.allocate(|_| true);
             sources.push(
                 RunningRecordSource::start(
                     &*config,

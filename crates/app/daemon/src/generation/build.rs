@@ -29,7 +29,7 @@ use crate::comparison::MemberSetup;
 use crate::hooks::{QueryErrorHook, QueryLogs};
 use crate::pipeline::{ServerBlockPipeline, ZoneServingContext};
 use crate::plugin::{BlockAdditions, PluginBlock};
-use crate::services::SharedServices;
+use crate::services::{EnabledDirective, SharedServices};
 use crate::{clusters, hooks, pipeline};
 
 /// A builder for a generation: the sources, caches and listener routes that run for one
@@ -59,7 +59,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
         services: &'a mut SharedServices,
     ) -> Self {
         Self {
-            predecessors: upstreams::predecessors(services),
+            predecessors: upstreams::active_stanzas(services),
             before,
             next,
             services,
@@ -97,8 +97,12 @@ impl<'a> ConfigGenerationBuilder<'a> {
         for (listener, zones) in self.routes {
             let label = listener.label();
             let counted = self.exported.contains(&listener);
-            let unrouted =
-                counted.then(|| self.services.server_families.block(&label, "dropped", ""));
+            let unrouted = counted.then(|| {
+                self.services
+                    .block_metrics
+                    .exported
+                    .block(&label, "dropped", "")
+            });
             // Several blocks may serve the same zone in different views.
             let mut seen = BTreeSet::new();
             let served = zones
@@ -118,11 +122,11 @@ impl<'a> ConfigGenerationBuilder<'a> {
     async fn add_block(&mut self, block: &ServerBlock) -> anyhow::Result<()> {
         let before = self.before;
         let clusters = &mut self.next.retained.clusters;
-        let families = &self.services.cluster_families;
+        let families = &self.services.cluster.metrics;
         let shared = portolan_cluster::MemberServices {
             settings: self.services.settings.clone(),
             required_level: portolan_household::required_level,
-            requests: self.services.member_requests.clone(),
+            requests: self.services.cluster.requests.clone(),
         };
         clusters::add_member(block, &before.clusters, clusters, families, shared).await?;
         let local = ServerBlockSources::build(block, before, self.next, self.services).await?;
@@ -147,7 +151,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
             additions: BlockAdditions::default(),
         };
         self.services.plugins.prepare(&mut for_plugins).await?;
-        let counters = &self.services.directive_counters;
+        let counters = &self.services.block_metrics.directive_counters;
         let zone_context = ZoneServingContext {
             zones: &self.services.zones,
             keys: Arc::clone(&self.keys),
@@ -256,14 +260,18 @@ impl<'a> ConfigGenerationBuilder<'a> {
         let zone = longest_zone(&zones).to_string();
         let view = block.view_name();
         for name in block.handlers() {
-            let labels = [label.clone(), zone.clone(), view.to_owned()];
-            self.next.enabled.insert((labels, name));
+            self.next.enabled.insert(EnabledDirective {
+                server: label.clone(),
+                zone: zone.clone(),
+                view: view.to_owned(),
+                name,
+            });
         }
         let families = if block.prometheus.is_some() {
             self.exported.insert(listener);
-            &self.services.server_families
+            &self.services.block_metrics.exported
         } else {
-            &self.services.unexported_families
+            &self.services.block_metrics.unexported
         };
         families.block(&label, &zone, view)
     }
@@ -293,7 +301,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
     }
 
     async fn resolver(&mut self, block: &ServerBlock) -> anyhow::Result<Option<Resolver>> {
-        upstreams::resolver(
+        upstreams::build_resolver(
             block,
             Arc::clone(&self.predecessors),
             &self.before.caches,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use portolan_clients::{ClientSettings, ClientSources, ReverseLookupBlock, ReverseLookups};
 use portolan_config::{ServerBlock, ValidatedConfig};
-use portolan_forward::{ForwardContext, Resolver};
+use portolan_forward::Resolver;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
 use portolan_server::{QueryStage, RuntimeServerBlock};
@@ -34,10 +34,10 @@ impl ClientDirectoryPlan {
             .iter()
             .find_map(|block| block.docker_cluster.as_deref());
         Self {
-            settings: config.clients.as_ref().map(|it| it.value.clone()),
+            settings: config.clients.as_ref().map(|clients| clients.value.clone()),
             is_needed: config.blocks.iter().any(|block| uses_clients(block)),
             node_name: clusters::node_name(docker),
-            has_host_names: docker.is_some_and(|it| it.docker.host_name.is_some()),
+            has_host_names: docker.is_some_and(|directive| directive.docker.host_name.is_some()),
             blocks: Vec::new(),
         }
     }
@@ -66,7 +66,11 @@ impl ClientDirectoryPlan {
                 keys,
                 zones: zones.to_vec(),
                 resolver: resolver.cloned(),
-                forwards: block.forward.iter().map(|it| it.value.clone()).collect(),
+                forwards: block
+                    .forward
+                    .iter()
+                    .map(|forward| forward.value.clone())
+                    .collect(),
             });
         }
     }
@@ -78,25 +82,22 @@ impl ClientDirectoryPlan {
         if !self.is_needed {
             return directory.stop();
         }
-        let context = {
-            let _queries = services.queries.enter();
-            let families = services.forward_families.clone();
-            ForwardContext::new(tasks, families)
-        };
+
         let sources = ClientSources {
             reverse: ReverseLookups {
                 table: Arc::clone(&services.table),
                 blocks: self.blocks,
                 has_host_names: self.has_host_names,
-                context,
+                context: services.forwarding.context(tasks),
             },
             node_name: self.node_name,
-            queries: services.queries.clone(),
+            queries: services.forwarding.queries.clone(),
             is_in_bridged_container: container::has_marker_file()
                 && portolan_host_network::is_default_route_veth(),
         };
         let maintain = directory.start(&self.settings.unwrap_or_default(), sources);
         tasks.spawn(maintain);
+
         let active = services.active_config.load();
         let engines = active
             .engines()

@@ -34,26 +34,21 @@ pub(super) struct ListenerSetup {
 
 impl ListenerSetup {
     pub(super) fn new(config: &ValidatedConfig, services: &SharedServices) -> anyhow::Result<Self> {
-        let watcher = &services.certificates;
-        let running = services.server.listeners();
-        let mut listeners = Self::default();
+        let open = services.server.listeners();
+        let mut setup = Self::default();
         if config.blocks.iter().any(|block| !block.bind.is_empty()) {
-            listeners.interfaces = interfaces().map_err(bind::BindResolutionError::from)?;
+            setup.interfaces = interfaces().map_err(bind::BindResolutionError::from)?;
         }
+
         let mut designated = Vec::new();
-        for (addr, blocks) in blocks_by_listener(config, &listeners.interfaces)? {
-            let mut settings = settings(addr.scheme, &blocks);
+        for (addr, blocks) in blocks_by_listener(config, &setup.interfaces)? {
+            let mut settings = basic_settings(addr.scheme, &blocks);
             if addr.scheme == ServerBlockScheme::Dns {
-                settings.rate_limiter = Some(rate_limiter(&blocks, services));
+                settings.rate_limiter = Some(new_rate_limiter(&blocks, services));
             } else {
-                let directive = first(&blocks, |block| &block.tls).with_context(|| {
-                    let label = addr.label();
-                    format!(
-                        "no server block on {label} has a certificate: add 'tls CERTIFICATE KEY' \
-                         to one of them"
-                    )
-                })?;
-                settings.tls = tls::serve(directive, watcher, running.contains(&addr))
+                let directive = first_directive(&blocks, |block| &block.tls)
+                    .with_context(|| missing_certificate_message(addr))?;
+                settings.tls = tls::serve(directive, &services.certificates, open.contains(&addr))
                     .with_context(|| ConfigLocation::directive("tls", directive).to_string())?;
                 if let Some(tls) = &settings.tls
                     && serves_root(addr, &blocks)
@@ -61,18 +56,22 @@ impl ListenerSetup {
                     designated.extend(DesignatedResolver::advertised(directive, addr, tls));
                 }
             }
-            let sockets = first(&blocks, |block| &block.multisocket)
-                .map(|it| it.value)
+            let sockets = first_directive(&blocks, |block| &block.multisocket)
+                .map(|multisocket| multisocket.value)
                 .unwrap_or_default();
-            listeners.settings.insert(addr, (sockets, settings));
+            setup.settings.insert(addr, (sockets, settings));
         }
-        let is_encrypted = listeners
-            .settings
+
+        if setup.has_encrypted_listener() {
+            setup.discovery = Some(Arc::new(ResolverDiscoveryStage::new(designated)));
+        }
+        Ok(setup)
+    }
+
+    fn has_encrypted_listener(&self) -> bool {
+        self.settings
             .keys()
-            .any(|addr| addr.scheme != ServerBlockScheme::Dns);
-        listeners.discovery =
-            is_encrypted.then(|| Arc::new(ResolverDiscoveryStage::new(designated)));
-        Ok(listeners)
+            .any(|addr| addr.scheme != ServerBlockScheme::Dns)
     }
 
     /// Returns `stages`, preceded by the one that advertises the encrypted listeners (RFC 9462) if
@@ -115,7 +114,11 @@ fn blocks_by_listener<'c>(
 ) -> anyhow::Result<BTreeMap<ListenAddr, Vec<&'c ServerBlock>>> {
     let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for block in &config.blocks {
-        let ports: BTreeSet<_> = block.keys.iter().map(|it| (it.scheme, it.port)).collect();
+        let ports: BTreeSet<_> = block
+            .keys
+            .iter()
+            .map(|key| (key.scheme, key.port))
+            .collect();
         for (scheme, port) in ports {
             for addr in bind::listeners_among(&block.bind, scheme, port, interfaces)?.into_keys() {
                 listeners.entry(addr).or_default().push(&block.value);
@@ -125,27 +128,33 @@ fn blocks_by_listener<'c>(
     Ok(listeners)
 }
 
+fn missing_certificate_message(addr: ListenAddr) -> String {
+    let label = addr.label();
+    format!(
+        "no server block on {label} has a certificate: add 'tls CERTIFICATE KEY' to one of them"
+    )
+}
+
 /// Returns whether a listener serves the root zone, as clients expect of a resolver.
 fn serves_root(addr: ListenAddr, blocks: &[&ServerBlock]) -> bool {
     blocks.iter().flat_map(|block| &block.keys).any(|key| {
-        key.port == addr.port
-            && key.scheme.as_str() == addr.scheme.as_str()
-            && key.zones.iter().any(Name::is_root)
+        key.port == addr.port && key.scheme == addr.scheme && key.zones.iter().any(Name::is_root)
     })
 }
 
 /// Builds the settings of a listener, except for TLS and rate limiting.
-fn settings(scheme: ServerBlockScheme, blocks: &[&ServerBlock]) -> ListenerSettings {
-    let timeouts = first(blocks, |block| &block.timeouts);
-    let https = first(blocks, |block| &block.https)
-        .map(|it| it.value)
+fn basic_settings(scheme: ServerBlockScheme, blocks: &[&ServerBlock]) -> ListenerSettings {
+    let timeouts = first_directive(blocks, |block| &block.timeouts);
+    let https = first_directive(blocks, |block| &block.https)
+        .map(|https| https.value)
         .unwrap_or_default();
-    let quic = first(blocks, |block| &block.quic);
+    let quic = first_directive(blocks, |block| &block.quic);
     ListenerSettings {
-        timeouts: timeouts.map(|it| it.value).unwrap_or_default(),
+        timeouts: timeouts.map(|timeouts| timeouts.value).unwrap_or_default(),
         tls: None,
         rate_limiter: None,
-        proxies: first(blocks, |block| &block.proxyproto).map(|it| it.value.clone()),
+        proxies: first_directive(blocks, |block| &block.proxyproto)
+            .map(|proxies| proxies.value.clone()),
         max_connections: match scheme {
             ServerBlockScheme::Https => https.max_connections,
             ServerBlockScheme::Quic => quic.and_then(|quic| quic.max_connections),
@@ -155,7 +164,7 @@ fn settings(scheme: ServerBlockScheme, blocks: &[&ServerBlock]) -> ListenerSetti
     }
 }
 
-fn rate_limiter(blocks: &[&ServerBlock], services: &SharedServices) -> Arc<RateLimiter> {
+fn new_rate_limiter(blocks: &[&ServerBlock], services: &SharedServices) -> Arc<RateLimiter> {
     let limits: Vec<_> = blocks
         .iter()
         .map(|block| (block.zones().collect(), &block.rrl[..]))
@@ -163,13 +172,13 @@ fn rate_limiter(blocks: &[&ServerBlock], services: &SharedServices) -> Arc<RateL
     Arc::new(RateLimiter::new(
         AllowedClients::local(services.sources.network.neighbors()),
         &limits,
-        services.server_families.clone(),
+        services.block_metrics.exported.clone(),
     ))
 }
 
 /// Returns the settings of a directive from the first server block that contains it, or `None` if
 /// none does.
-fn first<'b, T>(
+fn first_directive<'b, T>(
     blocks: &[&'b ServerBlock],
     directive: fn(&ServerBlock) -> &Option<Located<T>>,
 ) -> Option<&'b Located<T>> {

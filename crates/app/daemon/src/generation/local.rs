@@ -115,7 +115,7 @@ async fn source_layer(
         }
         None => {
             let is_free = |layer| running.iter().all(|it| it.with_layer(layer).is_none());
-            let layer = services.layers.allocate(is_free);
+            let layer = services.layer_ids.allocate(is_free);
             let clusters = &next.retained.clusters;
             let source = RunningRecordSource::start(
                 config,

@@ -22,6 +22,7 @@ use super::upstreams::RetainedCaches;
 use crate::clusters::RunningClusterMember;
 use crate::comparison::MemberSetup;
 use crate::location::ListenerConfigLocations;
+use crate::services::EnabledDirective;
 use crate::source::RecordSourceIdentity;
 use crate::startup::BlockStartup;
 
@@ -61,8 +62,8 @@ pub(crate) struct PendingConfigGeneration {
     pub(super) clients: ClientDirectoryPlan,
     /// The part of the configuration that is compared with other cluster members, if any.
     pub(super) setup: Option<MemberSetup>,
-    /// The labels of the "plugin enabled" metric: server, zone and view, and the directive name.
-    pub(super) enabled: BTreeSet<([String; 3], &'static str)>,
+    /// The directives that are in effect on each listener.
+    pub(super) enabled: BTreeSet<EnabledDirective>,
     /// The settings of public address discovery, if it is enabled.
     pub(super) wan: Option<WanDiscoverySettings>,
 }

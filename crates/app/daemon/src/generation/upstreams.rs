@@ -9,6 +9,7 @@ use portolan_corefile::location::ConfigLocation;
 use portolan_forward as forward;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
+use tokio::runtime::Handle;
 
 use crate::services::SharedServices;
 
@@ -34,6 +35,21 @@ struct CacheIdentity {
     forwards: Vec<forward::ForwardConfig>,
 }
 
+impl CacheIdentity {
+    fn new(block: &ServerBlock, zones: Arc<[Name]>, directive: &forward::CacheConfig) -> Self {
+        Self {
+            zones,
+            view: block.view_name().to_owned(),
+            directive: directive.clone(),
+            forwards: block
+                .forward
+                .iter()
+                .map(|forward| forward.value.clone())
+                .collect(),
+        }
+    }
+}
+
 impl RetainedCaches {
     pub(super) fn all(&self) -> Vec<Arc<forward::ResponseCache>> {
         self.0
@@ -44,7 +60,11 @@ impl RetainedCaches {
     }
 
     fn get(&self, key: &CacheIdentity) -> Option<&Arc<forward::ResponseCache>> {
-        let kept = self.0.get(&key.zones)?.iter().find(|it| it.key == *key)?;
+        let kept = self
+            .0
+            .get(&key.zones)?
+            .iter()
+            .find(|kept| kept.key == *key)?;
         Some(&kept.cache)
     }
 
@@ -56,9 +76,9 @@ impl RetainedCaches {
 
 /// Returns the running `forward` directives of the active configuration, whose upstream state the
 /// new configuration may inherit.
-pub(super) fn predecessors(services: &SharedServices) -> Arc<forward::PreviousForwardStanzas> {
-    let layout = services.active_config.load();
-    let stanzas = layout
+pub(super) fn active_stanzas(services: &SharedServices) -> Arc<forward::PreviousForwardStanzas> {
+    let config = services.active_config.load();
+    let stanzas = config
         .blocks
         .iter()
         .flat_map(|block| &block.resolver)
@@ -71,7 +91,7 @@ pub(super) fn predecessors(services: &SharedServices) -> Arc<forward::PreviousFo
 /// Builds the cache and upstreams of a block, which run until `tasks` are cancelled. The cache is
 /// reused from `before` if possible, and is added to `next`. Returns `None` if the block has no
 /// `forward` directive.
-pub(super) async fn resolver(
+pub(super) async fn build_resolver(
     block: &ServerBlock,
     previous: Arc<forward::PreviousForwardStanzas>,
     before: &RetainedCaches,
@@ -83,49 +103,49 @@ pub(super) async fn resolver(
         return Ok(None);
     }
     let zones: Arc<[Name]> = block.zones().cloned().collect();
-    let context = {
-        // The background tasks of the forwarder must run on the query runtime.
-        let _queries = services.queries.enter();
-        forward::ForwardContext::new(tasks, services.forward_families.clone())
-            .with_shutdown(services.tasks.token().clone())
-            .with_max_in_flight(services.pending)
-            .with_socket_budget(services.socket_budget.clone())
-            .with_neighbors(services.sources.network.neighbors())
-    };
-    let mut stanzas = Vec::new();
-    for directive in &block.forward {
-        let location = ConfigLocation::directive("forward", directive);
-        let config = directive.value.clone();
-        let zones = Arc::clone(&zones);
-        let forward_context = context.clone();
-        let building = services.queries.spawn(async move {
-            forward::ForwardStanza::prepare(zones, config, &forward_context).await
-        });
-        stanzas.push(building.await?.with_context(|| location.to_string())?);
-    }
-    let starting = async move { forward::UnstartedForwardStanza::start(stanzas, &previous).await };
-    let stanzas = services.queries.spawn(starting).await?;
+    let context = services
+        .forwarding
+        .limited_context(tasks)
+        .with_shutdown(services.tasks.token().clone())
+        .with_neighbors(services.sources.network.neighbors());
+
+    let queries = &services.forwarding.queries;
+    let prepared = prepare_stanzas(block, &zones, &context, queries).await?;
+    let starting = async move { forward::UnstartedForwardStanza::start(prepared, &previous).await };
+    let stanzas = queries.spawn(starting).await?;
+
     let cache = block.cache.as_ref().map(|directive| {
-        let key = CacheIdentity {
-            zones,
-            view: block.view_name().to_owned(),
-            directive: directive.value.clone(),
-            forwards: block
-                .forward
-                .iter()
-                .map(|forward| forward.value.clone())
-                .collect(),
-        };
-        let cache = cache(&key, block, before, &context);
+        let key = CacheIdentity::new(block, zones, &directive.value);
+        let cache = reuse_or_create_cache(&key, block, before, &context);
         next.insert(key, Arc::clone(&cache));
         cache
     });
     Ok(Some(forward::Resolver::new(cache, stanzas, &context)))
 }
 
+/// Prepares each `forward` directive of a block on the runtime `queries`, without starting it.
+async fn prepare_stanzas(
+    block: &ServerBlock,
+    zones: &Arc<[Name]>,
+    context: &forward::ForwardContext,
+    queries: &Handle,
+) -> anyhow::Result<Vec<forward::UnstartedForwardStanza>> {
+    let mut stanzas = Vec::new();
+    for directive in &block.forward {
+        let location = ConfigLocation::directive("forward", directive);
+        let config = directive.value.clone();
+        let zones = Arc::clone(zones);
+        let context = context.clone();
+        let preparing = queries
+            .spawn(async move { forward::ForwardStanza::prepare(zones, config, &context).await });
+        stanzas.push(preparing.await?.with_context(|| location.to_string())?);
+    }
+    Ok(stanzas)
+}
+
 /// Returns the cache from before the reload if its configuration is unchanged and `flush_on_reload`
 /// is off, otherwise a new cache.
-fn cache(
+fn reuse_or_create_cache(
     key: &CacheIdentity,
     block: &ServerBlock,
     before: &RetainedCaches,
