@@ -3,16 +3,19 @@
 
 mod build;
 mod clients;
+mod endpoints;
 mod listeners;
 mod local;
 mod next;
 mod source_set;
 mod upstreams;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_config::ValidatedConfig;
+use portolan_inspection::ActiveServerBlock;
 use portolan_runtime::Tasks;
 use portolan_targets::WanDiscoverySettings;
 use portolan_telemetry::errors::QueryErrorLogger;
@@ -21,9 +24,10 @@ use tokio::time::{Instant, timeout_at};
 use self::build::ConfigGenerationBuilder;
 pub(crate) use self::next::ListenPlan;
 use self::next::{PendingConfigGeneration, StateKeptAcrossReloads};
+use self::source_set::RecordSourceSet;
 use crate::plugin::LoadDeadlines;
 use crate::services::SharedServices;
-use crate::source::RunningRecordSource;
+use crate::source::{RecordSourceIdentity, RunningRecordSource};
 use crate::{clusters, comparison, pools, wan};
 
 /// The minimum time for which a new configuration waits for its files. Until a hosts file is read,
@@ -71,7 +75,10 @@ impl ConfigGeneration {
     ) -> anyhow::Result<PendingConfigGeneration> {
         let mut next = PendingConfigGeneration::new(&services.tasks);
         services.plugins.begin();
-        match self.build(config, &mut next, services, load_timeout).await {
+        match self
+            .build_and_load(config, &mut next, services, load_timeout)
+            .await
+        {
             Ok(()) => Ok(next),
             Err(error) => {
                 self.discard(next, services).await;
@@ -80,7 +87,8 @@ impl ConfigGeneration {
         }
     }
 
-    async fn build(
+    /// Builds `next`, and waits until its data has loaded or is late.
+    async fn build_and_load(
         &self,
         config: &ValidatedConfig,
         next: &mut PendingConfigGeneration,
@@ -89,13 +97,31 @@ impl ConfigGeneration {
     ) -> anyhow::Result<()> {
         let builder = ConfigGenerationBuilder::new(&self.retained, next, services);
         builder.build(config).await?;
+
         let started = Instant::now();
         let deadlines = LoadDeadlines {
             network: started + load_timeout,
             files: started + load_timeout.max(FILE_LOAD_TIMEOUT),
         };
         services.plugins.ready(deadlines).await?;
-        for source in next.retained.sources.all() {
+        self.wait_for_sources(next.retained.sources.all(), deadlines)
+            .await?;
+        clusters::wait_until_settled(&next.retained.clusters, &self.retained.clusters).await;
+
+        for startup in &next.startups {
+            startup.finish_if_loaded();
+        }
+        Ok(())
+    }
+
+    /// Waits until each of the new `sources` has loaded or has missed its deadline. Fails a reload
+    /// if one of their files does not fit into the memory.
+    async fn wait_for_sources(
+        &self,
+        sources: &[RunningRecordSource],
+        deadlines: LoadDeadlines,
+    ) -> anyhow::Result<()> {
+        for source in sources {
             let deadline = if source.is_local() {
                 deadlines.files
             } else {
@@ -111,10 +137,6 @@ impl ConfigGeneration {
                     "not enough memory to load {path} beside the running configuration: raise the memory limit, or restart the server"
                 );
             }
-        }
-        clusters::wait_until_settled(&next.retained.clusters, &self.retained.clusters).await;
-        for startup in &next.startups {
-            startup.finish_if_loaded();
         }
         Ok(())
     }
@@ -142,37 +164,31 @@ impl ConfigGeneration {
             enabled,
             wan,
         } = next;
+
+        // Prepare everything that the first query of the new configuration needs.
         let before = std::mem::replace(&mut self.retained, retained);
         for source in self.retained.sources.all() {
             source.notify_served();
         }
-        let is_kept = |source: &RunningRecordSource| identities.contains(source.identity());
-        let sources = before.sources.into_vec().into_iter();
-        let (kept, ended): (Vec<_>, Vec<_>) = sources.partition(is_kept);
-        for source in kept {
-            self.retained.sources.push(source);
-        }
+        let unused_sources = self.adopt_sources(before.sources, &identities);
         clusters::hand_over(before.clusters, &self.retained.clusters, &services.tasks);
         services.cluster.active.replace(&self.retained.clusters);
         services.plugins.activate(&tasks);
+
         commit(services);
+
+        // The previous configuration receives no more queries.
         services.plugins.drop_previous();
-        for source in ended {
+        for source in unused_sources {
             source.retire(&services.sources);
         }
         self.tasks.cancel();
         self.flush_errors();
+
+        // Start what runs beside the queries.
         self.tasks = tasks;
         activated.cancel();
-        services.caches.replace(self.retained.caches.all());
-        let sources = self
-            .retained
-            .sources
-            .all()
-            .iter()
-            .map(RunningRecordSource::info)
-            .collect();
-        services.active_config.replace(blocks, sources);
+        self.show_in_console(blocks, services);
         clients.start(services, &self.tasks);
         comparison::start(setup, services, &self.tasks);
         pools::hand_over(
@@ -187,6 +203,36 @@ impl ConfigGeneration {
         services.block_metrics.set_enabled(&enabled);
     }
 
+    /// Takes over those of the `previous` sources that are still `in_use`, and returns the others.
+    fn adopt_sources(
+        &mut self,
+        previous: RecordSourceSet,
+        in_use: &HashSet<RecordSourceIdentity>,
+    ) -> Vec<RunningRecordSource> {
+        let mut unused = Vec::new();
+        for source in previous.into_vec() {
+            if in_use.contains(source.identity()) {
+                self.retained.sources.push(source);
+            } else {
+                unused.push(source);
+            }
+        }
+        unused
+    }
+
+    /// Makes `blocks`, with this configuration's caches and sources, those that the console shows.
+    fn show_in_console(&self, blocks: Vec<ActiveServerBlock>, services: &SharedServices) {
+        services.caches.replace(self.retained.caches.all());
+        let sources = self
+            .retained
+            .sources
+            .all()
+            .iter()
+            .map(RunningRecordSource::info)
+            .collect();
+        services.active_config.replace(blocks, sources);
+    }
+
     /// Reconfigures public address discovery, or stops it if `settings` is `None`.
     fn configure_public_address(
         &self,
@@ -199,8 +245,8 @@ impl ConfigGeneration {
             return wan.update_records("", &[]);
         }
         let table = Arc::clone(&services.table);
-        let layout = Arc::clone(&services.active_config.load());
-        let work = wan::track_records(wan.clone(), table, services.sources.builder.clone(), layout);
+        let config = Arc::clone(&services.active_config.load());
+        let work = wan::track_records(wan.clone(), table, services.sources.builder.clone(), config);
         self.tasks.spawn(work);
     }
 

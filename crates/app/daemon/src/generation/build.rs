@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_admin::{AdminEndpoint, EndpointKind};
 use portolan_authority::LocalNameSources;
 use portolan_config as config;
 use portolan_config::{ServerBlock, ServerBlockScheme, ValidatedConfig};
@@ -11,7 +10,6 @@ use portolan_corefile::location::ConfigLocation;
 use portolan_forward::{PreviousForwardStanzas, Resolver};
 use portolan_inspection::ActiveServerBlock;
 use portolan_proto::Name;
-use portolan_runtime::readiness::ReadinessMode;
 use portolan_server::bind::listeners_among;
 use portolan_server::{
     ListenAddr, ListenerRouting, QueryLog, RuntimeServerBlock, ServerBlockComponents,
@@ -49,7 +47,15 @@ pub(super) struct ConfigGenerationBuilder<'a> {
     routes: BTreeMap<ListenAddr, Vec<(Name, Arc<RuntimeServerBlock>)>>,
     /// The listeners that serve a block with a `prometheus` directive.
     exported: BTreeSet<ListenAddr>,
-    predecessors: Arc<PreviousForwardStanzas>,
+    /// The `forward` directives of the previous configuration, whose state may be inherited.
+    previous_stanzas: Arc<PreviousForwardStanzas>,
+}
+
+/// The zones that a block serves with one scheme on one port.
+struct PortZones {
+    /// The location of the first key that names the port.
+    first_key: ConfigLocation,
+    zones: Vec<Name>,
 }
 
 impl<'a> ConfigGenerationBuilder<'a> {
@@ -59,7 +65,7 @@ impl<'a> ConfigGenerationBuilder<'a> {
         services: &'a mut SharedServices,
     ) -> Self {
         Self {
-            predecessors: upstreams::active_stanzas(services),
+            previous_stanzas: upstreams::active_stanzas(services),
             before,
             next,
             services,
@@ -76,33 +82,29 @@ impl<'a> ConfigGenerationBuilder<'a> {
         self.next.clients = ClientDirectoryPlan::new(config);
         self.next.setup = MemberSetup::from_config(config);
         self.listeners = ListenerSetup::new(config, self.services)?;
+
         for block in &config.blocks {
             self.add_block(&block.value).await?;
         }
-        self.add_console(config);
-        self.next.plan.console_tls = crate::tls::for_console(config, &self.services.certificates)?;
-        self.add_wan(config);
-        // Like Joyride, serve the version endpoint if container names are served.
-        if config
-            .blocks
-            .iter()
-            .any(|block| block.value.docker_cluster.is_some())
-            && let Some(address) = config.version.address()
-        {
-            self.next.plan.endpoints.push(AdminEndpoint {
-                addr: address.to_string(),
-                serves: EndpointKind::Version,
-            });
-        }
+
+        self.next.wan = config.wan_address.as_ref().map(|wan| wan.settings.clone());
+        let plan = &mut self.next.plan;
+        plan.add_console_endpoints(config);
+        plan.console_tls = crate::tls::for_console(config, &self.services.certificates)?;
+        plan.add_public_address_endpoints(config);
+        plan.add_version_endpoint(config);
+        self.add_routings()
+    }
+
+    /// Adds to the plan, for each listener, the routing of its zones to their blocks.
+    fn add_routings(mut self) -> anyhow::Result<()> {
+        let metrics = &self.services.block_metrics.exported;
         for (listener, zones) in self.routes {
-            let label = listener.label();
-            let counted = self.exported.contains(&listener);
-            let unrouted = counted.then(|| {
-                self.services
-                    .block_metrics
-                    .exported
-                    .block(&label, "dropped", "")
-            });
+            let unrouted_metrics = self
+                .exported
+                .contains(&listener)
+                .then(|| metrics.block(&listener.label(), "dropped", ""));
+
             // Several blocks may serve the same zone in different views.
             let mut seen = BTreeSet::new();
             let served = zones
@@ -110,36 +112,23 @@ impl<'a> ConfigGenerationBuilder<'a> {
                 .filter(|(zone, _)| seen.insert(zone))
                 .map(|(zone, _)| (zone.clone(), listener));
             self.next.plan.zones.extend(served);
+
             let routing = self
                 .listeners
-                .configure(listener, ListenerRouting::new(zones, unrouted))?;
+                .configure(listener, ListenerRouting::new(zones, unrouted_metrics))?;
             self.next.plan.routings.insert(listener, routing);
         }
         Ok(())
     }
 
-    /// Adds one server block to its listeners.
+    /// Starts everything that one server block needs, and adds the block to its listeners.
     async fn add_block(&mut self, block: &ServerBlock) -> anyhow::Result<()> {
-        let before = self.before;
-        let clusters = &mut self.next.retained.clusters;
-        let families = &self.services.cluster.metrics;
-        let shared = portolan_cluster::MemberServices {
-            settings: self.services.settings.clone(),
-            required_level: portolan_household::required_level,
-            requests: self.services.cluster.requests.clone(),
-        };
-        clusters::add_member(block, &before.clusters, clusters, families, shared).await?;
-        let local = ServerBlockSources::build(block, before, self.next, self.services).await?;
-        let resolver = self.resolver(block).await?;
-        let sources = local.running(&before.sources, &self.next.retained.sources);
-        let gateways = sources
-            .iter()
-            .filter_map(|source| source.kubernetes().cloned())
-            .filter(|gateway| !gateway.config().publish_only)
-            .collect();
-        let pools = sources
-            .iter()
-            .find_map(|it| it.info().inspector.pools().cloned());
+        self.add_cluster_member(block).await?;
+        let local = ServerBlockSources::build(block, self.before, self.next, self.services).await?;
+        let resolver = self.build_resolver(block).await?;
+
+        // Plugins are called twice, because they add records to the zones and then use these zones.
+        let sources = local.running(&self.before.sources, &self.next.retained.sources);
         let mut for_plugins = PluginBlock {
             config: block,
             id: ServerBlockId::new(&block.keys, &block.bind, block.view.as_deref()),
@@ -151,57 +140,101 @@ impl<'a> ConfigGenerationBuilder<'a> {
             additions: BlockAdditions::default(),
         };
         self.services.plugins.prepare(&mut for_plugins).await?;
-        let counters = &self.services.block_metrics.directive_counters;
-        let zone_context = ZoneServingContext {
-            zones: &self.services.zones,
-            keys: Arc::clone(&self.keys),
-            pools: pools.map(|it| it.resolved()).unwrap_or_default(),
-            activated: &self.next.activated,
-        };
-        let member = block
-            .docker_cluster
-            .as_deref()
-            .and_then(|it| clusters::running_member(it, &self.next.retained.clusters));
-        let names = LocalNameSources {
-            gateways,
-            feeds: for_plugins.additions.feeds.clone(),
-            layers: &local.layers,
-            startup: local.startup.clone(),
-            inputs: sources
-                .iter()
-                .flat_map(|source| source.zone_inputs())
-                .collect(),
-            versions: member.map(|member| member.versions()),
-        };
-        let tasks = &self.next.tasks;
-        let mut pipeline =
-            ServerBlockPipeline::new(block, counters, &zone_context, names, tasks).await?;
+        let mut pipeline = self.build_pipeline(&for_plugins).await?;
         self.services
             .plugins
             .connect(&mut for_plugins, &pipeline.active_zones);
+
         let mut added = for_plugins.additions;
         pipeline
             .handlers
             .early_stages
             .append(&mut added.early_stages);
         pipeline.zones.append(&mut added.stages_after_zones);
-        let hooks = self.hooks(block, &local, std::mem::take(&mut added.logs));
-        self.add_endpoints(block);
-        let built_blocks =
+        let hooks = self.build_hooks(block, &local, std::mem::take(&mut added.logs));
+
+        self.next.plan.add_block_endpoints(block);
+        if let Some(health) = &block.health {
+            self.next.lameduck = self.next.lameduck.max(health.value.lameduck);
+        }
+
+        let instances =
             self.add_instances(block, &local, &pipeline, &added, resolver.as_ref(), &hooks)?;
-        let clients = &mut self.next.clients;
-        clients.add_block(block, &built_blocks, &pipeline.zones, resolver.as_ref());
-        let zones = pipeline.active_zones;
-        let active = ActiveServerBlock::new(
+        self.next
+            .clients
+            .add_block(block, &instances, &pipeline.zones, resolver.as_ref());
+        self.next.blocks.push(ActiveServerBlock::new(
             block,
             &local.layers,
-            zones,
+            pipeline.active_zones,
             resolver,
-            built_blocks,
+            instances,
             added.states,
-        );
-        self.next.blocks.push(active);
+        ));
         Ok(())
+    }
+
+    /// Reuses or starts the block's cluster member, if it has one.
+    async fn add_cluster_member(&mut self, block: &ServerBlock) -> anyhow::Result<()> {
+        let member_services = portolan_cluster::MemberServices {
+            settings: self.services.settings.clone(),
+            required_level: portolan_household::required_level,
+            requests: self.services.cluster.requests.clone(),
+        };
+        clusters::add_member(
+            block,
+            &self.before.clusters,
+            &mut self.next.retained.clusters,
+            &self.services.cluster.metrics,
+            member_services,
+        )
+        .await
+    }
+
+    /// Builds the filters, stages and zones of a block whose sources and plugins have been started.
+    async fn build_pipeline(&self, block: &PluginBlock<'_>) -> anyhow::Result<ServerBlockPipeline> {
+        let pools = block.sources.iter().find_map(|source| source.pools());
+        let zone_context = ZoneServingContext {
+            zones: &self.services.zones,
+            keys: Arc::clone(&self.keys),
+            pools: pools.map(|pools| pools.resolved()).unwrap_or_default(),
+            activated: &self.next.activated,
+        };
+        ServerBlockPipeline::new(
+            block.config,
+            &self.services.block_metrics.directive_counters,
+            &zone_context,
+            self.local_name_sources(block),
+            &self.next.tasks,
+        )
+        .await
+    }
+
+    /// Collects the sources whose names are merged into the zones of a block.
+    fn local_name_sources<'b>(&self, block: &PluginBlock<'b>) -> LocalNameSources<'b> {
+        let members = &self.next.retained.clusters;
+        let member = block
+            .config
+            .docker_cluster
+            .as_deref()
+            .and_then(|directive| clusters::running_member(directive, members));
+        LocalNameSources {
+            gateways: block
+                .sources
+                .iter()
+                .filter_map(|source| source.kubernetes().cloned())
+                .filter(|gateway| !gateway.config().publish_only)
+                .collect(),
+            feeds: block.additions.feeds.clone(),
+            layers: block.layers,
+            startup: block.startup.clone(),
+            inputs: block
+                .sources
+                .iter()
+                .flat_map(|source| source.zone_inputs())
+                .collect(),
+            versions: member.map(|member| member.versions()),
+        }
     }
 
     /// Creates a running instance of a block for each of its listeners.
@@ -214,20 +247,21 @@ impl<'a> ConfigGenerationBuilder<'a> {
         resolver: Option<&Resolver>,
         hooks: &ServerBlockTelemetry,
     ) -> anyhow::Result<Vec<Arc<RuntimeServerBlock>>> {
-        let mut built_blocks = Vec::new();
-        for ((scheme, port), (key, names)) in by_port(block) {
+        let mut instances = Vec::new();
+        for ((scheme, port), PortZones { first_key, zones }) in zones_by_port(block) {
             let interfaces = &self.listeners.interfaces;
             for (listener, bind) in listeners_among(&block.bind, scheme, port, interfaces)? {
-                let location = bind.unwrap_or_else(|| key.clone());
+                let location = bind.unwrap_or_else(|| first_key.clone());
                 self.next.plan.locations.add_listener(listener, location);
+
                 let label = listener.label();
-                let metrics = Some(self.metrics(block, listener));
-                let built = Arc::new(RuntimeServerBlock::new(ServerBlockComponents {
+                let metrics = Some(self.register_metrics(block, listener));
+                let instance = Arc::new(RuntimeServerBlock::new(ServerBlockComponents {
                     view: pipeline.view.clone(),
                     query_filters: pipeline.handlers.query_filters(&label),
                     early_stages: self
                         .listeners
-                        .with_discovery(&names, &pipeline.handlers.early_stages),
+                        .with_discovery(&zones, &pipeline.handlers.early_stages),
                     local: local.layers.clone(),
                     zones: pipeline.zones.clone(),
                     forward_policy: added.forward_policy.clone(),
@@ -245,16 +279,25 @@ impl<'a> ConfigGenerationBuilder<'a> {
                         ..hooks.clone()
                     },
                 }));
-                built_blocks.push(Arc::clone(&built));
+
+                instances.push(Arc::clone(&instance));
                 let route = self.routes.entry(listener).or_default();
-                route.extend(names.iter().map(|name| (name.clone(), Arc::clone(&built))));
+                route.extend(
+                    zones
+                        .iter()
+                        .map(|zone| (zone.clone(), Arc::clone(&instance))),
+                );
             }
         }
-        Ok(built_blocks)
+        Ok(instances)
     }
 
     /// Returns the metrics of a block on one listener, and records its directives as enabled there.
-    fn metrics(&mut self, block: &ServerBlock, listener: ListenAddr) -> Arc<ServerBlockMetrics> {
+    fn register_metrics(
+        &mut self,
+        block: &ServerBlock,
+        listener: ListenAddr,
+    ) -> Arc<ServerBlockMetrics> {
         let zones: Vec<Name> = block.zones().cloned().collect();
         let label = listener.label();
         let zone = longest_zone(&zones).to_string();
@@ -267,23 +310,27 @@ impl<'a> ConfigGenerationBuilder<'a> {
                 name,
             });
         }
-        let families = if block.prometheus.is_some() {
+
+        let metrics = if block.prometheus.is_some() {
             self.exported.insert(listener);
             &self.services.block_metrics.exported
         } else {
             &self.services.block_metrics.unexported
         };
-        families.block(&label, &zone, view)
+        metrics.block(&label, &zone, view)
     }
 
     /// Returns the logs of a block. Its metrics are added for each listener.
-    fn hooks(
+    fn build_hooks(
         &mut self,
         block: &ServerBlock,
         local: &ServerBlockSources,
         plugin_logs: Vec<Box<dyn QueryLog>>,
     ) -> ServerBlockTelemetry {
-        let errors = block.errors.as_ref().map(|it| self.error_reporter(it));
+        let errors = block
+            .errors
+            .as_ref()
+            .map(|directive| self.start_error_reporter(directive));
         let clients = self
             .next
             .clients
@@ -300,10 +347,10 @@ impl<'a> ConfigGenerationBuilder<'a> {
         }
     }
 
-    async fn resolver(&mut self, block: &ServerBlock) -> anyhow::Result<Option<Resolver>> {
+    async fn build_resolver(&mut self, block: &ServerBlock) -> anyhow::Result<Option<Resolver>> {
         upstreams::build_resolver(
             block,
-            Arc::clone(&self.predecessors),
+            Arc::clone(&self.previous_stanzas),
             &self.before.caches,
             &mut self.next.retained.caches,
             self.services,
@@ -312,112 +359,11 @@ impl<'a> ConfigGenerationBuilder<'a> {
         .await
     }
 
-    /// Adds the admin endpoints of a block.
-    fn add_endpoints(&mut self, block: &ServerBlock) {
-        let mut add =
-            |address: &config::ListenAddress, serves: EndpointKind, location: ConfigLocation| {
-                let addr = address.to_string();
-                self.next.plan.locations.add_endpoint(&addr, location);
-                self.next
-                    .plan
-                    .endpoints
-                    .push(AdminEndpoint { addr, serves });
-            };
-        if let Some(health) = &block.health {
-            let location = ConfigLocation::directive("health", health);
-            add(&health.value.address, EndpointKind::Health, location);
-            self.next.lameduck = self.next.lameduck.max(health.value.lameduck);
-        }
-        if let Some(ready) = &block.ready {
-            let location = ConfigLocation::directive("ready", ready);
-            add(&ready.value.address, EndpointKind::Ready, location);
-            if ready.value.monitor == ReadinessMode::Continuously {
-                self.next.plan.monitor = ReadinessMode::Continuously;
-            }
-        }
-        if let Some(prometheus) = &block.prometheus {
-            let location = ConfigLocation::directive("prometheus", prometheus);
-            add(&prometheus.value.address, EndpointKind::Metrics, location);
-        }
-        let admin_port = block
-            .plugins
-            .iter()
-            .find_map(|plugin| Some((plugin.effects.admin_port?, plugin)));
-        if let Some((port, directive)) = admin_port {
-            let address = config::ListenAddress::any(port);
-            for serves in [
-                EndpointKind::Health,
-                EndpointKind::Ready,
-                EndpointKind::Metrics,
-            ] {
-                add(
-                    &address,
-                    serves,
-                    ConfigLocation::at(directive.name, directive.position),
-                );
-            }
-        }
-    }
-
-    /// Adds the console and API endpoints: at every `health` address, unless the `console`
-    /// directive overrides that.
-    fn add_console(&mut self, config: &ValidatedConfig) {
-        let console = config.console.as_ref();
-        let plan = &mut self.next.plan;
-        let addresses: Vec<String> = match console.map(|console| &console.value.endpoint) {
-            Some(config::ConsoleEndpoint::Off) => Vec::new(),
-            Some(config::ConsoleEndpoint::Address(address)) => {
-                let address = address.to_string();
-                let location = console.map(|console| ConfigLocation::directive("console", console));
-                if let Some(location) = location {
-                    plan.locations.add_endpoint(&address, location);
-                }
-                vec![address]
-            }
-            None | Some(config::ConsoleEndpoint::Health) => plan
-                .endpoints
-                .iter()
-                .filter(|endpoint| endpoint.serves == EndpointKind::Health)
-                .map(|endpoint| endpoint.addr.clone())
-                .collect(),
-        };
-        let endpoints = addresses.into_iter().map(|addr| AdminEndpoint {
-            addr,
-            serves: EndpointKind::Console,
-        });
-        plan.endpoints.extend(endpoints);
-    }
-
-    /// Adds the settings for public IP address discovery, and its `/raw` HTTP endpoint at every
-    /// `health` address and at the address given in `wan-address`.
-    fn add_wan(&mut self, config: &ValidatedConfig) {
-        let Some(wan) = &config.wan_address else {
-            return;
-        };
-        self.next.wan = Some(wan.settings.clone());
-        let plan = &mut self.next.plan;
-        if let Some(address) = &wan.endpoint {
-            let addr = address.to_string();
-            plan.locations
-                .add_endpoint(&addr, ConfigLocation::directive("wan-address", wan));
-            plan.endpoints.push(AdminEndpoint {
-                addr,
-                serves: EndpointKind::PublicAddressPage,
-            });
-        }
-        let health = config
-            .blocks
-            .iter()
-            .filter_map(|block| Some(&block.health.as_ref()?.address));
-        plan.endpoints
-            .extend(health.chain(&wan.endpoint).map(|address| AdminEndpoint {
-                addr: address.to_string(),
-                serves: EndpointKind::PublicAddress,
-            }));
-    }
-
     /// Creates and starts the reporter for a block's `errors` directive.
-    fn error_reporter(&mut self, directive: &config::ErrorLogSettings) -> Arc<QueryErrorLogger> {
+    fn start_error_reporter(
+        &mut self,
+        directive: &config::ErrorLogSettings,
+    ) -> Arc<QueryErrorLogger> {
         let reporter = Arc::new(hooks::new_error_logger(directive));
         let running = Arc::clone(&reporter);
         let stop = self.next.tasks.token().clone();
@@ -429,14 +375,17 @@ impl<'a> ConfigGenerationBuilder<'a> {
     }
 }
 
-/// Groups a block's zones by scheme and port, each group with the location of its first key.
-fn by_port(block: &ServerBlock) -> BTreeMap<(ServerBlockScheme, u16), (ConfigLocation, Vec<Name>)> {
+/// Groups a block's zones by scheme and port.
+fn zones_by_port(block: &ServerBlock) -> BTreeMap<(ServerBlockScheme, u16), PortZones> {
     let mut ports = BTreeMap::new();
     for key in &block.keys {
-        let (_, names) = ports
+        let port = ports
             .entry((key.value.scheme, key.value.port))
-            .or_insert_with(|| (ConfigLocation::block_key(key), Vec::new()));
-        names.extend(key.value.zones.iter().cloned());
+            .or_insert_with(|| PortZones {
+                first_key: ConfigLocation::block_key(key),
+                zones: Vec::new(),
+            });
+        port.zones.extend(key.value.zones.iter().cloned());
     }
     ports
 }
