@@ -22,7 +22,7 @@ pub(crate) fn start_log(
 ) -> anyhow::Result<LogGuard> {
     Ok(log::init(log::LogConfig {
         format: options.log_format,
-        debug: debug(config),
+        debug: wants_debug_log(config),
         quiet: options.quiet,
         threshold: match config.log_level {
             Some(LogLevel::Error) => Some(Level::ERROR),
@@ -33,7 +33,7 @@ pub(crate) fn start_log(
 }
 
 /// Creates the process's metrics registry.
-pub(crate) fn metrics(log: &LogGuard) -> anyhow::Result<MetricsRegistry> {
+pub(crate) fn new_metrics_registry(log: &LogGuard) -> anyhow::Result<MetricsRegistry> {
     Ok(MetricsRegistry::new(
         &BuildInfo {
             version: version::VERSION.to_owned(),
@@ -45,7 +45,7 @@ pub(crate) fn metrics(log: &LogGuard) -> anyhow::Result<MetricsRegistry> {
 }
 
 /// Returns a builder for a multi-threaded runtime with named threads.
-pub(crate) fn runtime(name: &str, threads: usize) -> Builder {
+pub(crate) fn runtime_builder(name: &str, threads: usize) -> Builder {
     let mut builder = Builder::new_multi_thread();
     builder
         .worker_threads(threads)
@@ -55,7 +55,7 @@ pub(crate) fn runtime(name: &str, threads: usize) -> Builder {
 }
 
 /// Returns whether the environment or a server block enables debug messages.
-pub(crate) fn debug(config: &ValidatedConfig) -> bool {
+pub(crate) fn wants_debug_log(config: &ValidatedConfig) -> bool {
     config.log_level == Some(LogLevel::Debug)
         || config
             .blocks
@@ -64,12 +64,12 @@ pub(crate) fn debug(config: &ValidatedConfig) -> bool {
 }
 
 /// Returns whether a server block enables stack traces for panics.
-pub(crate) fn stacktrace(config: &ValidatedConfig) -> bool {
-    let errors = config
+pub(crate) fn wants_stack_traces(config: &ValidatedConfig) -> bool {
+    config
         .blocks
         .iter()
-        .filter_map(|block| block.value.errors.as_ref());
-    errors.into_iter().any(|errors| errors.value.stacktrace)
+        .filter_map(|block| block.value.errors.as_ref())
+        .any(|errors| errors.value.stacktrace)
 }
 
 /// Installs a hook that counts and logs panics. A panic ends at most its own task.
@@ -86,14 +86,14 @@ pub(crate) fn hook_panics(panics: IntCounter, stacktrace: Arc<AtomicBool>) {
 }
 
 /// Logs the configuration's warnings.
-pub(crate) fn warn(loaded: &LoadedConfig) {
+pub(crate) fn log_warnings(loaded: &LoadedConfig) {
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }
 }
 
 /// Prints the startup banner: the served zones and the version, which scripts wait for.
-pub(crate) fn banner(zones: &[String]) {
+pub(crate) fn print_banner(zones: &[String]) {
     for zone in zones {
         tracing::info!(target: "banner", "{}", crate::load::redact(zone));
     }

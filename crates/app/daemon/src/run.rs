@@ -1,28 +1,32 @@
 //! `portolan serve`: start, reload, stop.
 
 mod admin_ports;
+mod config_input;
 mod container_ports;
 mod digests;
 mod inspect;
 mod listeners;
 mod problems;
+mod process_log;
 mod reload;
 mod state;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_admin::{AdminServer, AdminServices};
+use portolan_admin::{AdminServer, AdminServices, PreparedEndpoints};
 use portolan_config::{LoadedConfig, ValidatedConfig};
 use portolan_problems::ProblemReporter;
+use portolan_proto::Name;
 use portolan_runtime::clock::tick;
 use portolan_runtime::readiness::Readiness;
+use portolan_server::{ListenAddr, ListenerRouting, PreparedListeners};
 use portolan_state::StateDirectory;
 use portolan_telemetry::errors::GoDuration;
 use portolan_telemetry::log::LogGuard;
@@ -31,8 +35,10 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use self::admin_ports::{ADMIN_RETRY_INTERVAL, AdminPlan, ContainerPorts};
+use self::config_input::ConfigInput;
 use self::digests::{ConfigDigests, ReloadCounters};
 use self::listeners::LoggedListeners;
+use self::process_log::ProcessLog;
 use crate::admin::reload::{MAX_QUEUED_RELOADS, ReloadRequest};
 use crate::bindings::BindAddressWatcher;
 use crate::generation::{ConfigGeneration, ListenPlan};
@@ -42,7 +48,9 @@ use crate::options::ServerOptions;
 use crate::plugin::{LoadDeadlines, PluginFactory};
 use crate::priority::LowPriorityThreads;
 use crate::privileges::{PrivilegeDrop, PrivilegeDropResult};
-use crate::process::{banner, debug, hook_panics, metrics, runtime, stacktrace, start_log, warn};
+use crate::process::{
+    log_warnings, new_metrics_registry, print_banner, runtime_builder, start_log,
+};
 use crate::services::{SharedServices, cores};
 use crate::signals::{SignalListener, SignalRequest};
 use crate::socket_activation::inherited_sockets;
@@ -67,25 +75,13 @@ const NO_THREADS: &str = "cannot start threads";
 
 /// The top-level state of a running server, which handles startup, signals, reloads and shutdown.
 struct Supervisor {
-    /// The source that the next reload reads.
-    origin: ConfigOrigin,
-    /// Whether the active configuration is the built-in one.
-    is_built_in: bool,
+    input: ConfigInput,
     /// The requests of `portolan reload`.
     reload_requests: mpsc::Receiver<ReloadRequest>,
-    /// The port for server blocks that do not specify one.
-    port: Option<u16>,
     /// The process-wide services that outlive reloads.
     services: SharedServices,
     /// Everything that runs for the active configuration. A reload replaces it.
     generation: ConfigGeneration,
-    /// The digests of the active configuration and of the last one that failed.
-    digests: ConfigDigests,
-    /// The `reload` directive of the active configuration.
-    reload: Option<portolan_config::ReloadSettings>,
-    /// Detects whether a program is writing the configuration file. Set once `reload` polls the
-    /// file.
-    writers: Option<portolan_file_watch::FileWriteWatch>,
     /// Watches the host's addresses for the `bind` directives of the active configuration.
     bindings: BindAddressWatcher,
     admin: AdminServer,
@@ -94,24 +90,36 @@ struct Supervisor {
     listener_log: LoggedListeners,
     /// The state that `/ready` reports.
     readiness: Readiness,
-    log: LogGuard,
+    log: ProcessLog,
     /// The reload metrics.
     counters: ReloadCounters,
-    /// Whether panics are logged with a stack trace, as the `errors` directive can request.
-    stacktrace: Arc<AtomicBool>,
     problems: ProblemReporter,
-    /// Whether the configuration came from a regular file, which can be read again.
-    was_file: bool,
     /// The path of the pid file that is still to be written; `None` once written or if none is
     /// requested.
     pending_pid_file: Option<PathBuf>,
     /// The DNS port that names the Unix socket for commands such as `portolan status`; `None` once
     /// the socket is open.
     pending_command_socket: Option<u16>,
-    /// The number of log lines that had been dropped at the last periodic check.
-    dropped_lines: u64,
     /// The time limit for a graceful shutdown, if any.
     shutdown_timeout: Option<Duration>,
+}
+
+/// Something that the supervisor must react to.
+enum Event {
+    Signal(SignalRequest),
+    /// The `reload` directive is due to check the configuration for changes.
+    ReloadDue,
+    /// `portolan reload` has been run.
+    ReloadCommand(ReloadRequest),
+    AdminRetryDue,
+    ContainerPortsChanged,
+    /// An interface that `bind` names has gained an address. Holds the active configuration.
+    NewBindAddress(Arc<ValidatedConfig>),
+    InspectionDue,
+    /// The task that writes the record table has ended.
+    TableFailed,
+    /// A cluster member of this process has ended.
+    MemberFailed,
 }
 
 /// Runs the server until a signal stops it, and returns the exit code of the process.
@@ -130,18 +138,22 @@ pub fn serve(options: &ServerOptions, plugins: &[PluginFactory]) -> anyhow::Resu
         privilege_drop.forbid_new_privileges()?;
     }
     let log = start_log(options, &loaded.config)?;
+
     let low_priority = LowPriorityThreads::default();
-    let control = runtime("control", 1)
+    let control = runtime_builder("control", 1)
         .on_thread_start(low_priority.on_thread_start())
         .on_thread_stop(low_priority.on_thread_stop())
         .build()
         .context(NO_THREADS)?;
-    let queries = runtime("query", cores()).build().context(NO_THREADS)?;
+    let queries = runtime_builder("query", cores())
+        .build()
+        .context(NO_THREADS)?;
+
     let code = control.block_on(async {
         // Handle signals from here on: scripts send them as soon as they see the banner.
         let mut signals = SignalListener::listen().context("cannot listen for signals")?;
         let starting = async {
-            let metrics = metrics(&log)?;
+            let metrics = new_metrics_registry(&log)?;
             let readiness = Readiness::default();
             let state = StateDirectory::from_environment(&dns_ports(&loaded.config));
             let services = SharedServices::new(
@@ -175,6 +187,7 @@ pub fn serve(options: &ServerOptions, plugins: &[PluginFactory]) -> anyhow::Resu
             Err(_stop) => Ok(ExitCode::SUCCESS),
         }
     });
+
     control.shutdown_timeout(TASK_SHUTDOWN_TIMEOUT);
     queries.shutdown_timeout(TASK_SHUTDOWN_TIMEOUT);
     code
@@ -193,6 +206,15 @@ fn dns_ports(config: &ValidatedConfig) -> Vec<u16> {
     if ports.is_empty() { vec![0] } else { ports }
 }
 
+/// Returns the line of the banner for a zone on one listener.
+fn banner_line(zone: &Name, listener: ListenAddr) -> String {
+    let key = block_key(listener.scheme.as_str(), zone, listener.port);
+    match listener.ip {
+        None => key,
+        Some(ip) => format!("{key} on {ip}"),
+    }
+}
+
 impl Supervisor {
     /// Opens all ports and starts serving.
     async fn start(
@@ -204,8 +226,7 @@ impl Supervisor {
         metrics: &MetricsRegistry,
         services: SharedServices,
     ) -> anyhow::Result<Self> {
-        let stacktrace = Arc::new(AtomicBool::new(false));
-        hook_panics(metrics.panics().clone(), Arc::clone(&stacktrace));
+        let log = ProcessLog::start(log, metrics.panics().clone());
         let readiness = services.sources.readiness.clone();
         // `/ready` is served before the socket for commands, the pid file and the stored state are.
         let starting = readiness.latch("startup");
@@ -215,6 +236,7 @@ impl Supervisor {
             services.state_directory.hold();
             services.server.hold_queries();
         }
+
         let (reload_sender, reload_requests) = mpsc::channel(MAX_QUEUED_RELOADS);
         let admin_services = AdminServices {
             metrics: metrics.clone(),
@@ -227,20 +249,13 @@ impl Supervisor {
         let counters = ReloadCounters::register(metrics.registry())?;
         let mut supervisor = Self {
             problems: ProblemReporter::new(),
-            was_file: origin.path().is_some_and(Path::is_file),
+            input: ConfigInput::new(origin, options.port),
             pending_pid_file: options.pidfile.clone(),
             pending_command_socket: dns_ports(&loaded.config).first().copied(),
-            dropped_lines: 0,
             shutdown_timeout: loaded.config.shutdown_timeout,
-            origin,
-            is_built_in: false,
             reload_requests,
-            port: options.port,
             services,
             generation: ConfigGeneration::empty(),
-            digests: ConfigDigests::default(),
-            reload: None,
-            writers: None,
             bindings: BindAddressWatcher::new(),
             admin,
             admin_plan: AdminPlan::default(),
@@ -249,26 +264,48 @@ impl Supervisor {
             readiness,
             log,
             counters,
-            stacktrace,
         };
-        warn(&loaded);
-        supervisor.note_origin();
+
+        log_warnings(&loaded);
+        supervisor.input.note_origin();
         supervisor.put_settings_on_standby();
-        let switches_users = privilege_drop.is_some();
         let zones = supervisor.apply(&loaded, START_LOAD_TIMEOUT).await?;
         supervisor.write_pid_file();
-        if let Some(privilege_drop) = privilege_drop {
-            supervisor
-                .drop_privileges(&privilege_drop, &loaded.config)
-                .await?;
+        supervisor
+            .continue_as_final_user(privilege_drop, &loaded.config)
+            .await?;
+
+        supervisor.report_settings_elsewhere();
+        supervisor.report_crashes(&loaded.config).await;
+        // Commands take the socket as the sign that they can read and change the stored state.
+        supervisor.open_command_socket();
+        drop(starting);
+        print_banner(&zones);
+        supervisor
+            .counters
+            .loaded(&supervisor.input.digests.current);
+        Ok(supervisor)
+    }
+
+    /// Drops privileges if that is planned, and then releases the stored state and the queries,
+    /// which have waited for the final user.
+    async fn continue_as_final_user(
+        &mut self,
+        privilege_drop: Option<PrivilegeDrop>,
+        config: &ValidatedConfig,
+    ) -> anyhow::Result<()> {
+        if let Some(privilege_drop) = &privilege_drop {
+            self.drop_privileges(privilege_drop, config).await?;
         }
-        let services = &supervisor.services;
+
+        let services = &self.services;
         services.sources.has_final_user.send_replace(true);
         services.state_directory.release();
         services.zones.save_serials();
-        if switches_users {
-            supervisor.update_state(&loaded.config).await;
+        if privilege_drop.is_some() {
+            self.update_state(config).await;
         }
+
         let now = Instant::now();
         let deadlines = LoadDeadlines {
             network: now,
@@ -276,14 +313,7 @@ impl Supervisor {
         };
         services.plugins.ready(deadlines).await?;
         services.server.release_queries();
-        supervisor.report_settings_elsewhere();
-        supervisor.report_crashes(&loaded.config).await;
-        // Commands take the socket as the sign that they can read and change the stored state.
-        supervisor.open_command_socket();
-        drop(starting);
-        banner(&zones);
-        supervisor.counters.loaded(&supervisor.digests.current);
-        Ok(supervisor)
+        Ok(())
     }
 
     /// Switches to a loaded configuration, or changes nothing on error. Returns the banner line for
@@ -294,20 +324,21 @@ impl Supervisor {
         load_timeout: Duration,
     ) -> anyhow::Result<Vec<String>> {
         let config = &loaded.config;
-        self.watch_writers(config).await;
+        self.input.watch_writers(config).await;
         let zones = Box::pin(self.install(config, load_timeout)).await?;
-        self.note_origin();
+        self.input.note_origin();
         self.update_state(config).await;
-        self.digests = ConfigDigests {
+        self.input.digests = ConfigDigests {
             current: config.digest.clone(),
             ..ConfigDigests::default()
         };
         self.note_up_to_date();
+
         // Each warning has already been logged.
         let ignored = loaded.ignored.iter().map(problems::directive_ignored);
         self.problems
             .replace_with(problems::DIRECTIVE_IGNORED, ignored, |_| ());
-        let warnings = problems::config_warnings(&self.origin.to_string(), loaded);
+        let warnings = problems::config_warnings(&self.input.origin.to_string(), loaded);
         self.problems
             .replace_with(problems::CONFIG_WARNINGS, warnings, |_| ());
         Ok(zones)
@@ -344,28 +375,17 @@ impl Supervisor {
             console_tls,
         } = std::mem::take(&mut next.plan);
         self.services.server.wait_for_closing(routings.keys()).await;
+
         let plan = AdminPlan::new(endpoints, locations, config);
-        let endpoints = self.container_ports.allowed(&plan);
-        let locations = &plan.locations;
-        // Open the DNS sockets last: after a later failure, queries already waiting in them would
-        // be lost.
-        let bound = port_conflict::check(&endpoints, routings.keys())
-            .and_then(|()| self.admin.prepare(&endpoints))
-            .map_err(|error| locations.admin_error(error))
-            .and_then(|admin| {
-                let server = &self.services.server;
-                let dns = server
-                    .prepare(routings)
-                    .map_err(|error| port_conflict::dns_error(server, locations, &error))?;
-                Ok((dns, admin))
-            });
-        let (dns, mut admin) = match bound {
-            Ok(bound) => bound,
+        let (dns, mut admin) = match self.open_ports(&plan, routings) {
+            Ok(opened) => opened,
             Err(error) => {
                 self.generation.discard(next, &mut self.services).await;
                 return Err(error);
             }
         };
+
+        // Nothing can fail from here on.
         self.admin_plan = plan;
         self.report_admin_ports(&mut admin);
         self.generation.gate_readiness(&next, &self.services);
@@ -377,23 +397,42 @@ impl Supervisor {
                 self.admin.commit(admin);
                 self.readiness.set_monitor(monitor);
             });
-        self.log.set_debug(debug(config));
-        self.stacktrace.store(stacktrace(config), Ordering::Relaxed);
-        self.reload = config.reload.as_ref().map(|reload| reload.value);
+        self.follow_active_config(config);
+
+        Ok(zones
+            .iter()
+            .map(|(zone, listener)| banner_line(zone, *listener))
+            .collect())
+    }
+
+    /// Opens the new HTTP and DNS ports of a configuration, without serving them yet.
+    fn open_ports(
+        &self,
+        plan: &AdminPlan,
+        routings: BTreeMap<ListenAddr, ListenerRouting>,
+    ) -> anyhow::Result<(PreparedListeners, PreparedEndpoints)> {
+        let endpoints = self.container_ports.allowed(plan);
+        let admin = port_conflict::check(&endpoints, routings.keys())
+            .and_then(|()| self.admin.prepare(&endpoints))
+            .map_err(|error| plan.locations.admin_error(error))?;
+
+        // Open the DNS sockets last: after a later failure, queries already waiting in them would
+        // be lost.
+        let server = &self.services.server;
+        let dns = server
+            .prepare(routings)
+            .map_err(|error| port_conflict::dns_error(server, &plan.locations, &error))?;
+        Ok((dns, admin))
+    }
+
+    /// Adapts the log, the reload timer and the watchers to `config`, which has just become active.
+    fn follow_active_config(&mut self, config: &ValidatedConfig) {
+        self.log.configure(config);
+        self.input.reload = config.reload.as_ref().map(|reload| reload.value);
         self.bindings.follow(config);
         self.follow_container_ports();
         self.services.sources.network.set_bound(config);
         self.listener_log.update(&self.services.server, &self.admin);
-        Ok(zones
-            .into_iter()
-            .map(|(zone, listener)| {
-                let key = block_key(listener.scheme.as_str(), &zone, listener.port);
-                match listener.ip {
-                    None => key,
-                    Some(ip) => format!("{key} on {ip}"),
-                }
-            })
-            .collect())
     }
 
     /// Switches from root to an ordinary user that keeps access to the Docker engines' sockets.
@@ -415,9 +454,10 @@ impl Supervisor {
         if has_containers || state::uses_directory(config) {
             self.services.state_directory.create_system_default();
         }
+
         let directory = self.services.state_directory.path();
         match privilege_drop.apply(&sockets, directory, &self.services.state_subdirectories)? {
-            PrivilegeDropResult::Dropped if self.was_file => self.check_access().await,
+            PrivilegeDropResult::Dropped if self.input.is_regular_file => self.check_access().await,
             PrivilegeDropResult::Dropped => {}
             PrivilegeDropResult::StillRoot { error, user } => {
                 let problem = problems::running_as_root(&error, &user);
@@ -433,98 +473,109 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Handles signals and the reload timer until shutdown. `waiting` is a signal that arrived
-    /// during startup.
+    /// Handles signals and timers until shutdown. `waiting` is a signal that arrived during
+    /// startup.
     async fn run(
         mut self,
         pidfile: Option<&Path>,
         mut signals: SignalListener,
         mut waiting: Option<SignalRequest>,
     ) -> ExitCode {
-        let mut retry = tokio::time::interval(ADMIN_RETRY_INTERVAL);
-        retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut admin_retry = tokio::time::interval(ADMIN_RETRY_INTERVAL);
+        admin_retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // The reload timer keeps running while admin ports are retried.
-        let mut due = pin!(self.reload_timer());
-        let mut inspection = pin!(tick(inspect::MIN_INTERVAL));
+        let mut reload_timer = pin!(self.input.reload_timer());
+        let mut inspection_timer = pin!(tick(inspect::MIN_INTERVAL));
+
         let code = loop {
-            let request = match waiting.take() {
-                Some(request) => Some(request),
+            let event = match waiting.take() {
+                Some(request) => Event::Signal(request),
                 None => tokio::select! {
-                    request = signals.next() => Some(request),
-                    () = &mut due => None,
-                    Some(request) = self.reload_requests.recv() => {
-                        waiting = signals.until_stop(self.answer_reload(request)).await;
-                        due.set(self.reload_timer());
-                        continue;
-                    }
-                    _ = retry.tick(), if self.admin.is_waiting() => {
-                        self.retry_admin_ports();
-                        continue;
-                    }
-                    () = self.container_ports.changed() => {
-                        self.apply_container_ports();
-                        continue;
-                    }
+                    request = signals.next() => Event::Signal(request),
+                    () = &mut reload_timer => Event::ReloadDue,
+                    Some(request) = self.reload_requests.recv() => Event::ReloadCommand(request),
+                    _ = admin_retry.tick(), if self.admin.is_waiting() => Event::AdminRetryDue,
+                    () = self.container_ports.changed() => Event::ContainerPortsChanged,
                     config = self.bindings.wait_for_new_address(&self.services.server) => {
-                        waiting = Box::pin(signals.until_stop(self.rebind(&config))).await;
-                        continue;
+                        Event::NewBindAddress(config)
                     }
-                    () = &mut inspection => {
-                        let mut interval = inspect::MIN_INTERVAL;
-                        let checks = async { interval = self.inspect().await };
-                        waiting = signals.until_stop(checks).await;
-                        inspection.set(tick(interval));
-                        continue;
-                    }
-                    () = self.services.sources.builder.ended() => {
-                        // Names would never change again, so exit and let the service manager
-                        // restart us.
-                        tracing::error!("the record table is no longer kept, ending");
-                        self.stop(&mut signals).await;
-                        break ExitCode::FAILURE;
-                    }
-                    () = self.generation.wait_for_member_failure() => {
-                        // Likewise, names would stop being exchanged with other hosts.
-                        tracing::error!("the member of the cluster has broken down, ending");
-                        self.stop(&mut signals).await;
-                        break ExitCode::FAILURE;
-                    }
+                    () = &mut inspection_timer => Event::InspectionDue,
+                    () = self.services.sources.builder.ended() => Event::TableFailed,
+                    () = self.generation.wait_for_member_failure() => Event::MemberFailed,
                 },
             };
-            match request {
-                None => waiting = signals.until_stop(self.reload_if_changed()).await,
-                Some(SignalRequest::Reload(signal)) => {
+
+            match event {
+                Event::Signal(SignalRequest::Reload(signal)) => {
                     // The log has the result.
                     let reload = async { drop(self.reload_now(signal).await) };
                     waiting = signals.until_stop(reload).await;
+                    reload_timer.set(self.input.reload_timer());
                 }
-                Some(SignalRequest::Quit) => break ExitCode::SUCCESS,
-                Some(SignalRequest::Terminate) => {
+                Event::ReloadDue => {
+                    waiting = signals.until_stop(self.reload_if_changed()).await;
+                    reload_timer.set(self.input.reload_timer());
+                }
+                Event::ReloadCommand(request) => {
+                    waiting = signals.until_stop(self.answer_reload(request)).await;
+                    reload_timer.set(self.input.reload_timer());
+                }
+                Event::AdminRetryDue => self.retry_admin_ports(),
+                Event::ContainerPortsChanged => self.apply_container_ports(),
+                Event::NewBindAddress(config) => {
+                    waiting = Box::pin(signals.until_stop(self.rebind(&config))).await;
+                }
+                Event::InspectionDue => {
+                    let mut interval = inspect::MIN_INTERVAL;
+                    let checks = async { interval = self.inspect().await };
+                    waiting = signals.until_stop(checks).await;
+                    inspection_timer.set(tick(interval));
+                }
+                Event::Signal(SignalRequest::Quit) => break ExitCode::SUCCESS,
+                Event::Signal(SignalRequest::Terminate) => {
                     tracing::info!("SIGTERM: Shutting down servers then terminating");
                     break self.stop(&mut signals).await;
                 }
-                Some(SignalRequest::Interrupt) => {
+                Event::Signal(SignalRequest::Interrupt) => {
                     tracing::info!("SIGINT: Shutting down");
                     break self.stop(&mut signals).await;
                 }
+                Event::TableFailed => {
+                    // Names would never change again, so exit and let the service manager restart
+                    // us.
+                    tracing::error!("the record table is no longer kept, ending");
+                    self.stop(&mut signals).await;
+                    break ExitCode::FAILURE;
+                }
+                Event::MemberFailed => {
+                    // Likewise, names would stop being exchanged with other hosts.
+                    tracing::error!("the member of the cluster has broken down, ending");
+                    self.stop(&mut signals).await;
+                    break ExitCode::FAILURE;
+                }
             }
-            due.set(self.reload_timer());
         };
+
+        self.prepare_exit(code, pidfile).await;
+        code
+    }
+
+    /// Saves what must outlive the process, removes the pid file and flushes the log.
+    async fn prepare_exit(&self, code: ExitCode, pidfile: Option<&Path>) {
         if code != ExitCode::FAILURE {
             crashes::note_stop(&self.services.state_directory);
         }
+
         let saving = tokio::time::timeout(SAVE_TIMEOUT, self.services.settings.save_before_exit());
-        if tokio::join!(saving, self.services.plugins.shut_down())
-            .0
-            .is_err()
-        {
+        let (saved, ()) = tokio::join!(saving, self.services.plugins.shut_down());
+        if saved.is_err() {
             tracing::warn!("the settings were not saved within {SAVE_TIMEOUT:?}");
         }
+
         if let Some(path) = pidfile {
             drop(fs::remove_file(path));
         }
         self.log.flush(TASK_SHUTDOWN_TIMEOUT);
-        code
     }
 
     /// Stops gracefully, unless that takes longer than the shutdown timeout.
@@ -577,10 +628,10 @@ impl Supervisor {
             () = graceful => ExitCode::SUCCESS,
             code = interrupted => return code,
         };
+
         self.generation.leave().await;
         self.generation.flush_errors();
         self.services.tasks.cancel();
-
         drop(tokio::time::timeout(TASK_SHUTDOWN_TIMEOUT, self.services.tasks.wait()).await);
         code
     }

@@ -32,10 +32,10 @@ pub fn run_without_server<T>(
 ) -> anyhow::Result<T> {
     let loaded = ConfigOrigin::find(options)?.load(options.port)?;
     let log = process::start_log(options, &loaded.config)?;
-    process::warn(&loaded);
-    let runtime = process::runtime("control", 1).build()?;
+    process::log_warnings(&loaded);
+    let runtime = process::runtime_builder("control", 1).build()?;
     let result = runtime.block_on(async {
-        let metrics = process::metrics(&log)?;
+        let metrics = process::new_metrics_registry(&log)?;
         let readiness = Readiness::default();
         let sockets = InheritedSockets::default();
         let services = SharedServices::new(

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use portolan_admin::{AdminEndpoint, AdminServer, EndpointKind, PreparedEndpoints};
+use portolan_admin::{AdminBindError, AdminEndpoint, AdminServer, EndpointKind, PreparedEndpoints};
 use portolan_config::{ValidatedConfig, VersionEndpoint};
 use portolan_runtime::clock::now;
 use portolan_state::StateDirectory;
@@ -150,62 +150,73 @@ impl Supervisor {
         self.listener_log.update(&self.services.server, &self.admin);
     }
 
-    /// Raises a problem for each admin endpoint that a new configuration cannot open.
+    /// Raises a problem for each admin endpoint that a new configuration cannot open, and clears
+    /// those of all other addresses.
     pub(super) fn report_admin_ports(&self, admin: &mut PreparedEndpoints) {
-        let mut addresses = Vec::new();
+        let mut unavailable = Vec::new();
         for error in admin.waiting_errors() {
             let address = error.addr().unwrap_or_default().to_owned();
-            let container = self
-                .admin_plan
-                .requested
-                .iter()
-                .filter(|endpoint| endpoint.addr == address)
-                .find_map(|endpoint| self.container_ports.reserved.user(endpoint, now()));
-            let error = match container {
-                Some(container) => self
-                    .admin_plan
-                    .locations
-                    .reserved_error(&address, &container),
-                None => self.admin_plan.locations.admin_error(error),
-            };
-            let problem = problems::admin_port_unavailable(&address, &error);
-            self.problems.raise_with(problem, |problem| {
-                let error = error.to_string().replace('\n', "; ");
-                tracing::error!(
-                    problem = problem.kind.code,
-                    "{error}; trying again every {ADMIN_RETRY_INTERVAL:?}"
-                );
-            });
-            addresses.push(address);
+            self.report_waiting_endpoint(&address, error);
+            unavailable.push(address);
         }
-        for (addr, cause) in admin.skipped() {
-            self.problems
-                .raise_with(problems::no_version_endpoint(&addr, &cause), |problem| {
-                    let is_default = problem.kind == problems::VERSION_PORT_TAKEN;
-                    let hint = &problem.remedy;
-                    let problem = problem.kind.code;
-                    let message = "version endpoint cannot listen";
-                    if is_default {
-                        tracing::info!(addr, cause, problem, hint, "{message}");
-                    } else {
-                        tracing::error!(addr, cause, problem, hint, "{message}");
-                    }
-                });
-            addresses.push(addr);
+        for (address, cause) in admin.skipped() {
+            self.report_skipped_version_endpoint(&address, &cause);
+            unavailable.push(address);
         }
         if let Some(version) = &self.admin_plan.default_version
             && let Some(container) = self.container_ports.reserved.publisher(version)
         {
             self.problems
                 .raise(problems::version_port_published(&version.addr, container));
-            addresses.push(version.addr.clone());
+            unavailable.push(version.addr.clone());
         }
+
         for kind in [
             problems::ADMIN_PORT_UNAVAILABLE,
             problems::VERSION_PORT_TAKEN,
         ] {
-            self.problems
-                .retain(kind, |address| addresses.iter().any(|it| it == address));
+            self.problems.retain(kind, |subject| {
+                unavailable.iter().any(|address| address == subject)
+            });
         }
+    }
+
+    /// Reports an endpoint that will be retried, and names the container that has its port, if any.
+    fn report_waiting_endpoint(&self, address: &str, error: AdminBindError) {
+        let plan = &self.admin_plan;
+        let container = plan
+            .requested
+            .iter()
+            .filter(|endpoint| endpoint.addr == address)
+            .find_map(|endpoint| self.container_ports.reserved.recent_user(endpoint, now()));
+        let error = match container {
+            Some(container) => plan.locations.reserved_error(address, &container),
+            None => plan.locations.admin_error(error),
+        };
+
+        let problem = problems::admin_port_unavailable(address, &error);
+        self.problems.raise_with(problem, |problem| {
+            let error = error.to_string().replace('\n', "; ");
+            tracing::error!(
+                problem = problem.kind.code,
+                "{error}; trying again every {ADMIN_RETRY_INTERVAL:?}"
+            );
+        });
+    }
+
+    /// Reports a version endpoint that cannot listen. That is an error only if its port was chosen.
+    fn report_skipped_version_endpoint(&self, addr: &str, cause: &str) {
+        self.problems
+            .raise_with(problems::no_version_endpoint(addr, cause), |problem| {
+                let is_default = problem.kind == problems::VERSION_PORT_TAKEN;
+                let hint = &problem.remedy;
+                let problem = problem.kind.code;
+                let message = "version endpoint cannot listen";
+                if is_default {
+                    tracing::info!(addr, cause, problem, hint, "{message}");
+                } else {
+                    tracing::error!(addr, cause, problem, hint, "{message}");
+                }
+            });
     }
 }

@@ -33,6 +33,15 @@ struct Reservation {
     expires: Instant,
 }
 
+/// The ports that the containers of all engines publish at one time.
+struct PortListing {
+    ports: Vec<ContainerPort>,
+    /// Whether every engine has listed all of its ports.
+    is_complete: bool,
+    /// Whether each engine has listed its ports or has turned out to be missing.
+    is_known: bool,
+}
+
 /// The ports of the containers that have run lately, as they are stored.
 type StoredPorts = BTreeMap<SocketAddr, StoredPort>;
 
@@ -91,15 +100,15 @@ impl ReservedPorts {
     }
 
     /// Returns the name of a container that has lately run with the port of `endpoint`.
-    pub(super) fn user(&self, endpoint: &AdminEndpoint, now: Instant) -> Option<String> {
-        self.stored(now)
+    pub(super) fn recent_user(&self, endpoint: &AdminEndpoint, now: Instant) -> Option<String> {
+        self.to_stored(now)
             .into_iter()
             .find_map(|(address, port)| endpoint.overlaps(address).then_some(port.container))
     }
 
     /// Returns the addresses of the containers that have run lately.
     pub(super) fn in_use(&self, now: Instant) -> Vec<SocketAddr> {
-        self.stored(now).into_keys().collect()
+        self.to_stored(now).into_keys().collect()
     }
 
     /// Keeps `reserved` up to date for the ports of `endpoints`, and stores it.
@@ -113,44 +122,39 @@ impl ReservedPorts {
         if self.is_known {
             sleep(RELOAD_PAUSE).await;
         }
-        let mut stored = self.stored(now());
+        let mut stored = self.to_stored(now());
         let uptime_of_engines = if engines.is_empty() { None } else { uptime() };
         let expires =
             now() + RESERVATION_TIME.saturating_sub(uptime_of_engines.unwrap_or(Duration::MAX));
-        self.ports
-            .values_mut()
-            .for_each(|port| port.expires = expires);
+        for port in self.ports.values_mut() {
+            port.expires = expires;
+        }
         self.is_known = false;
+
         loop {
             let is_booting = uptime().is_some_and(|time| time < ENGINE_BOOT_TIME);
-            let mut found = Vec::new();
-            let mut is_complete = true;
-            let mut is_known = true;
             let time = now();
             let expired = self.containers_with_expired_ports(time);
-            for engine in &engines {
-                let Some(snapshot) = engine.snapshot_with_ports_of(&expired).await else {
-                    return;
-                };
-                is_complete &= snapshot.has_all_ports;
-                is_known &= snapshot.has_all_ports || snapshot.is_missing && !is_booting;
-                found.extend(snapshot.ports());
-            }
-            found.retain(|port| {
+            let Some(mut listing) = list_ports(&engines, &expired, is_booting).await else {
+                return;
+            };
+            listing.ports.retain(|port| {
                 endpoints
                     .iter()
                     .any(|endpoint| endpoint.overlaps(port.address))
             });
-            self.update(found, is_complete, time);
-            self.is_known |= is_known;
+            self.update(listing.ports, listing.is_complete, time);
+            self.is_known |= listing.is_known;
             if self.is_known {
                 reserved.send_replace(self.clone());
             }
-            let current = self.stored(now());
+
+            let current = self.to_stored(now());
             if current != stored {
                 stored.clone_from(&current);
                 store(&directory, current).await;
             }
+
             sleep(PAUSE).await;
             DockerHandle::any_changed(&mut engines).await;
         }
@@ -197,7 +201,7 @@ impl ReservedPorts {
             .retain(|_, port| !is_complete || port.expires > now);
     }
 
-    fn stored(&self, now: Instant) -> StoredPorts {
+    fn to_stored(&self, now: Instant) -> StoredPorts {
         self.ports
             .iter()
             .filter(|(_, port)| port.used_until > now)
@@ -217,6 +221,28 @@ impl ReservedPorts {
             })
             .collect()
     }
+}
+
+/// Asks all engines for the ports of their containers, including the `expired` ones. Returns `None`
+/// if the watcher of an engine has ended.
+async fn list_ports(
+    engines: &[DockerHandle],
+    expired: &[String],
+    is_booting: bool,
+) -> Option<PortListing> {
+    let mut listing = PortListing {
+        ports: Vec::new(),
+        is_complete: true,
+        is_known: true,
+    };
+    for engine in engines {
+        let snapshot = engine.snapshot_with_ports_of(expired).await?;
+        let stays_missing = snapshot.is_missing && !is_booting;
+        listing.is_complete &= snapshot.has_all_ports;
+        listing.is_known &= snapshot.has_all_ports || stays_missing;
+        listing.ports.extend(snapshot.ports());
+    }
+    Some(listing)
 }
 
 async fn store(directory: &StateDirectory, ports: StoredPorts) {
@@ -257,7 +283,7 @@ mod tests {
             }]
         };
         assert_eq!(
-            Some(ReservedPorts::read(&directory, start).stored(start)),
+            Some(ReservedPorts::read(&directory, start).to_stored(start)),
             file(&directory).read()
         );
         for (found, is_complete, hours, is_reserved) in [

@@ -86,11 +86,11 @@ impl Supervisor {
 
     /// Checks that the configuration can still be loaded now that the process is no longer root.
     pub(super) async fn check_access(&mut self) {
-        let Err(error) = self.load().await else {
+        let Err(error) = self.input.load().await else {
             return;
         };
-        self.digests.unreadable = Some(error.to_string());
-        let path = self.origin.to_string();
+        self.input.digests.unreadable = Some(error.to_string());
+        let path = self.input.origin.to_string();
         let uid = Uid::effective().as_raw();
         self.problems
             .raise_with(problems::config_unreadable(&path, uid), |problem| {
@@ -104,14 +104,13 @@ impl Supervisor {
     }
 
     fn check_log(&mut self) {
-        let dropped = self.log.dropped_lines().get();
-        if std::mem::replace(&mut self.dropped_lines, dropped) < dropped {
+        if let Some(dropped) = self.log.check_dropped_lines() {
             self.problems.raise(problems::log_stalled(dropped));
         }
     }
 
     fn check_mount(&self) {
-        let stale = self.origin.path().filter(|path| is_stale_mount(path));
+        let stale = self.input.origin.path().filter(|path| is_stale_mount(path));
         // The configuration can affect the answer for any name.
         let problem = stale.map(|path| stale_mount(&path.to_string_lossy()).with_zone(&"."));
         self.problems.replace(STALE_MOUNT, problem);
@@ -120,24 +119,27 @@ impl Supervisor {
     /// Compares the configuration on disk, with its imports, to the active one.
     async fn check_configuration_file(&mut self) {
         // A pipe, such as `-conf <(...)`, can be read only once.
-        if !self.was_file {
+        if !self.input.is_regular_file {
             return;
         }
-        let loaded = self.load().await;
+
+        let loaded = self.input.load().await;
         let on_disk = Some(match &loaded {
             Ok(loaded) => loaded.config.digest.clone(),
             Err(error) => error.to_string(),
         });
         if loaded.is_ok() {
-            self.digests.unreadable = None;
+            self.input.digests.unreadable = None;
             self.problems.replace(problems::CONFIG_UNREADABLE, None);
         }
-        if on_disk.as_ref() == Some(&self.digests.current) {
+        if on_disk.as_ref() == Some(&self.input.digests.current) {
             return self.note_unchanged();
         }
-        let is_new = on_disk != self.digests.failed && on_disk != self.digests.unreadable;
-        let file = self.origin.to_string();
-        match self.reload {
+
+        let digests = &self.input.digests;
+        let is_new = on_disk != digests.failed && on_disk != digests.unreadable;
+        let file = self.input.origin.to_string();
+        match self.input.reload {
             Some(reload) => {
                 let pending = is_new.then(|| problems::reload_pending(&file, reload.interval));
                 self.problems.replace(problems::RELOAD_PENDING, pending);

@@ -21,8 +21,8 @@ impl LoggedListeners {
         let mut dns = BTreeSet::new();
         for listener in &listeners {
             let inherited = server.inherited_addresses(listener.port);
-            for place in places(*listener, &listeners, &inherited) {
-                dns.insert((place, protocol(listener.scheme)));
+            for place in describe_places(*listener, &listeners, &inherited) {
+                dns.insert((place, protocol_name(listener.scheme)));
             }
         }
         for (place, protocol) in dns.difference(&self.dns) {
@@ -45,7 +45,7 @@ impl LoggedListeners {
 
 /// Describes where one of `listeners` receives queries. `inherited` are the inherited sockets on its
 /// port.
-fn places(
+fn describe_places(
     listener: ListenAddr,
     listeners: &[ListenAddr],
     inherited: &BTreeSet<SocketAddr>,
@@ -77,7 +77,7 @@ fn places(
     }
 }
 
-fn protocol(scheme: ServerBlockScheme) -> &'static str {
+fn protocol_name(scheme: ServerBlockScheme) -> &'static str {
     match scheme {
         ServerBlockScheme::Dns => "UDP and TCP",
         ServerBlockScheme::Https => "HTTPS",

@@ -12,7 +12,7 @@ use crate::crashes;
 impl Supervisor {
     /// Makes the built-in configuration do without stored settings until someone makes the first.
     pub(super) fn put_settings_on_standby(&self) {
-        if self.is_built_in {
+        if self.input.is_built_in {
             self.services.settings.put_on_standby();
             // The first setting may be a timed one, which needs the clock to be watched.
             let mut opened = self.services.settings.opened();
@@ -42,12 +42,16 @@ impl Supervisor {
     /// taken over, because that server may start again. This blocks.
     pub(super) fn report_settings_elsewhere(&self) {
         let settings = &self.services.settings;
-        if settings.accept_changes()
-            && settings.snapshot().active(now()).next().is_none()
-            && let Some(own) = settings.directory().path()
-            && let Some((port, other)) =
-                directories_of_other_ports(own).find(|(port, _)| !is_server_running(*port))
-        {
+        let starts_empty =
+            settings.accept_changes() && settings.snapshot().active(now()).next().is_none();
+        if !starts_empty {
+            return;
+        }
+        let Some(own) = settings.directory().path() else {
+            return;
+        };
+        let stopped = directories_of_other_ports(own).find(|(port, _)| !is_server_running(*port));
+        if let Some((port, other)) = stopped {
             self.problems
                 .raise(problems::settings_elsewhere(port, &other, own));
         }
@@ -58,9 +62,10 @@ impl Supervisor {
     pub(super) async fn update_state(&self, config: &ValidatedConfig) {
         let services = &self.services;
         let settings = &self.services.settings;
-        if self.is_built_in && settings.is_on_standby() {
+        if self.input.is_built_in && settings.is_on_standby() {
             return;
         }
+
         settings.end_standby();
         let is_needed = needs_settings(config);
         if is_needed || settings.are_stored() {
@@ -69,15 +74,18 @@ impl Supervisor {
         if !is_needed && !password::is_set(settings) && !tokens::are_in_use(settings) {
             settings.close().await;
         }
+
         services.access.accounts.apply_settings();
         let is_open = *settings.opened().borrow();
         if is_open && self.admin_plan.has_console() {
             services.access.log_setup_code(settings).await;
         }
+
         let active = services.active_config.load().clone();
         for source in active.custom_records() {
             source.catch_up().await;
         }
+
         services.clock.set_needed(uses_directory(config));
         if !needs_directory(config) {
             services.state_directory.clear_problems();
@@ -100,5 +108,8 @@ fn needs_directory(config: &ValidatedConfig) -> bool {
 
 fn needs_settings(config: &ValidatedConfig) -> bool {
     config.any_plugin(|effects| effects.uses_shared_settings)
-        || config.blocks.iter().any(|it| it.custom_records.is_some())
+        || config
+            .blocks
+            .iter()
+            .any(|block| block.custom_records.is_some())
 }
