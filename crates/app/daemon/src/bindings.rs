@@ -98,20 +98,24 @@ impl BindAddressWatcher {
         let all: Vec<_> = config
             .blocks
             .iter()
-            .flat_map(|block| inspect(&block.bind, interfaces))
+            .flat_map(|block| find_problems(&block.bind, interfaces))
             .collect();
         for kind in [
             problems::ADDRESS_MISSING,
             problems::INTERFACE_MISSING,
             problems::NO_LISTENER,
         ] {
-            let mut of_kind: Vec<_> = all.iter().filter(|it| it.kind == kind).cloned().collect();
+            let mut of_kind: Vec<_> = all
+                .iter()
+                .filter(|problem| problem.kind == kind)
+                .cloned()
+                .collect();
             // Blocks that share an address would replace each other's remedy on every check.
             of_kind.sort_by(|a, b| a.subject.cmp(&b.subject));
             of_kind.dedup_by(|a, b| a.subject == b.subject);
             self.reporter.replace(kind, of_kind);
         }
-        let position = loopback_only(config, interfaces);
+        let position = loopback_only_bind(config, interfaces);
         self.reporter.replace(
             problems::LOOPBACK_ONLY,
             position.map(problems::loopback_only),
@@ -122,7 +126,7 @@ impl BindAddressWatcher {
 /// Returns the `bind` directive that keeps all other machines from a server that is set up for them:
 /// it blocks names at the standard port, and offers its console to the network. A server for its own
 /// host, or one behind another DNS server, differs in one of these.
-fn loopback_only<'c>(
+fn loopback_only_bind<'c>(
     config: &'c ValidatedConfig,
     interfaces: &[HostInterfaceAddress],
 ) -> Option<&'c SourcePosition> {
@@ -145,7 +149,7 @@ fn loopback_only<'c>(
     let is_complete = config
         .blocks
         .iter()
-        .all(|block| inspect(&block.bind, interfaces).is_empty());
+        .all(|block| find_problems(&block.bind, interfaces).is_empty());
     let first = config.blocks.first()?.bind.first()?;
     (is_for_network && is_complete && config.blocks.iter().all(is_loopback))
         .then_some(&first.position)
@@ -158,7 +162,7 @@ fn is_loopback_host(host: &str) -> bool {
 /// Returns the `portolan check` warnings about `bind` addresses that this host does not have.
 pub(crate) fn warnings(bind: &[Located<BindDirective>]) -> Vec<String> {
     let interfaces = interfaces().unwrap_or_default();
-    inspect(bind, &interfaces)
+    find_problems(bind, &interfaces)
         .into_iter()
         .filter(|problem| problem.kind != problems::NO_LISTENER)
         .map(|problem| {
@@ -171,45 +175,58 @@ pub(crate) fn warnings(bind: &[Located<BindDirective>]) -> Vec<String> {
 }
 
 /// Returns the problems of the `bind` directives of one block.
-fn inspect(bind: &[Located<BindDirective>], interfaces: &[HostInterfaceAddress]) -> Vec<Problem> {
+fn find_problems(
+    bind: &[Located<BindDirective>],
+    interfaces: &[HostInterfaceAddress],
+) -> Vec<Problem> {
     let mut found = Vec::new();
     let mut is_reachable = false;
     for directive in bind {
         let position = &directive.position;
         for target in &directive.addresses {
-            let problem = match target {
-                BindTarget::Interface(name)
-                | BindTarget::Address {
-                    scope: Some(name), ..
-                } if bind::interface_index(name).is_none() => {
-                    Some(problems::interface_missing(name, position))
-                }
-                BindTarget::Address { address, .. } => {
-                    (!has_address(*address, interfaces)).then(|| {
-                        let title = format!("This host does not have the address {address}.");
-                        problems::address_missing(&address.to_string(), title, position)
-                    })
-                }
-                BindTarget::Interface(name) => {
-                    // An interface has a link-local address before it is configured.
-                    let is_own = |own: &HostInterfaceAddress| {
-                        own.interface == *name && !bind::is_link_local(own.address)
-                    };
-                    (!interfaces.iter().any(is_own)).then(|| {
-                        let title = format!("The interface {name} has no routable address.");
-                        problems::address_missing(name, title, position)
-                    })
-                }
-            };
+            let problem = target_problem(target, position, interfaces);
             is_reachable |= problem.is_none();
             found.extend(problem);
         }
     }
     if !is_reachable && let Some(first) = bind.first() {
-        let missing: Vec<_> = found.iter().map(|it| it.subject.clone()).collect();
+        let missing: Vec<_> = found
+            .iter()
+            .map(|problem| problem.subject.clone())
+            .collect();
         found.push(problems::no_listener(&missing, &first.position));
     }
     found
+}
+
+/// Returns the problem if this host lacks the address or the interface that `target` names.
+fn target_problem(
+    target: &BindTarget,
+    position: &SourcePosition,
+    interfaces: &[HostInterfaceAddress],
+) -> Option<Problem> {
+    match target {
+        BindTarget::Interface(name)
+        | BindTarget::Address {
+            scope: Some(name), ..
+        } if bind::interface_index(name).is_none() => {
+            Some(problems::interface_missing(name, position))
+        }
+        BindTarget::Address { address, .. } => (!has_address(*address, interfaces)).then(|| {
+            let title = format!("This host does not have the address {address}.");
+            problems::address_missing(&address.to_string(), title, position)
+        }),
+        BindTarget::Interface(name) => {
+            // An interface has a link-local address before it is configured.
+            let is_own = |own: &HostInterfaceAddress| {
+                own.interface == *name && !bind::is_link_local(own.address)
+            };
+            (!interfaces.iter().any(is_own)).then(|| {
+                let title = format!("The interface {name} has no routable address.");
+                problems::address_missing(name, title, position)
+            })
+        }
+    }
 }
 
 fn has_address(address: IpAddr, interfaces: &[HostInterfaceAddress]) -> bool {

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use anyhow::Context as _;
 use portolan_authority::{dnssec, file};
 use portolan_config::{
-    ConfigWarning, LoadedConfig, ServerBlockScheme, SourcePosition, ValidatedConfig,
+    ConfigWarning, LoadedConfig, ServerBlock, ServerBlockScheme, SourcePosition, ValidatedConfig,
 };
 use portolan_forward::{ForwardConfig, UpstreamConfig};
 use portolan_server::bind;
@@ -36,39 +36,18 @@ pub fn check(loaded: &LoadedConfig) -> Vec<ConfigCheckFinding> {
         let message = format!("{WOULD_NOT_START}: {error:#}");
         ConfigCheckFinding::from(&ConfigWarning { position, message })
     }));
+
     // Several zones may share a file, so report each finding only once.
     let mut reported = BTreeSet::new();
     for block in &loaded.config.blocks {
-        if let Some(bind) = block.bind.first() {
-            findings.extend(bindings::warnings(&block.bind).into_iter().map(|message| {
-                let position = bind.position.clone();
-                ConfigCheckFinding::from(&ConfigWarning { position, message })
-            }));
-        }
-        for forward in &block.forward {
-            findings.extend(unreadable_upstreams(forward).map(|message| {
-                let position = forward.position.clone();
-                ConfigCheckFinding::from(&ConfigWarning { position, message })
-            }));
-        }
-        findings.extend(block.plugins.check().iter().map(ConfigCheckFinding::from));
-        findings.extend(
-            unchangeable_zones(block)
-                .iter()
-                .map(ConfigCheckFinding::from),
-        );
-        if let Some(tls) = &block.tls {
-            findings.extend(certificates::warnings(tls).into_iter().map(|message| {
-                let position = tls.position.clone();
-                ConfigCheckFinding::from(&ConfigWarning { position, message })
-            }));
-        }
-        let keys = dnssec::check(block.dnssec.as_ref(), &block.file)
+        findings.extend(block_warnings(block).iter().map(ConfigCheckFinding::from));
+
+        let key_findings = dnssec::check(block.dnssec.as_ref(), &block.file)
             .into_iter()
-            .map(|it| (it, &block.position));
+            .map(|finding| (finding, &block.position));
         for (finding, directive_position) in file::check(&block.file, &block.auto)
             .into_iter()
-            .chain(keys)
+            .chain(key_findings)
         {
             let finding = ConfigCheckFinding::from_zone_finding(&finding, directive_position);
             if reported.insert(finding.line.clone()) {
@@ -79,10 +58,44 @@ pub fn check(loaded: &LoadedConfig) -> Vec<ConfigCheckFinding> {
     findings
 }
 
-/// Warns of plugins that add records to a zone that was signed elsewhere.
-fn unchangeable_zones(block: &portolan_config::ServerBlock) -> Vec<ConfigWarning> {
+/// Returns the warnings about the addresses, upstreams, plugins and certificates of a block.
+fn block_warnings(block: &ServerBlock) -> Vec<ConfigWarning> {
     let mut warnings = Vec::new();
-    for plugin in block.plugins.iter().filter(|it| it.effects.provides_zones) {
+    if let Some(bind) = block.bind.first() {
+        warnings.extend(warnings_at(&bind.position, bindings::warnings(&block.bind)));
+    }
+    for forward in &block.forward {
+        warnings.extend(warnings_at(
+            &forward.position,
+            unreadable_upstreams(forward),
+        ));
+    }
+    warnings.extend(block.plugins.check());
+    warnings.extend(unchangeable_zones(block));
+    if let Some(tls) = &block.tls {
+        warnings.extend(warnings_at(&tls.position, certificates::warnings(tls)));
+    }
+    warnings
+}
+
+fn warnings_at(
+    position: &SourcePosition,
+    messages: impl IntoIterator<Item = String>,
+) -> impl Iterator<Item = ConfigWarning> {
+    messages.into_iter().map(|message| ConfigWarning {
+        position: position.clone(),
+        message,
+    })
+}
+
+/// Warns of plugins that add records to a zone that was signed elsewhere.
+fn unchangeable_zones(block: &ServerBlock) -> Vec<ConfigWarning> {
+    let mut warnings = Vec::new();
+    for plugin in block
+        .plugins
+        .iter()
+        .filter(|plugin| plugin.effects.provides_zones)
+    {
         for apex in plugin.effects.zones {
             let mut files = block.file.iter().filter(|file| file.zones.contains(apex));
             if files.any(|file| dnssec::is_presigned(file, apex)) {

@@ -50,7 +50,7 @@ impl ClockWatch {
         let file = RecoveryFile::new(directory, "latest-time");
         remember(file.read().map(Duration::from_secs), earliest_time());
         let (is_needed, receiver) = watch::channel(false);
-        tasks.spawn(run(Arc::new(file), directory.clone(), receiver));
+        tasks.spawn(watch_clock(Arc::new(file), directory.clone(), receiver));
         Self { is_needed }
     }
 
@@ -60,7 +60,8 @@ impl ClockWatch {
     }
 }
 
-async fn run(
+/// Reports a clock that is in doubt, and stores the trusted time regularly and when a doubt ends.
+async fn watch_clock(
     file: Arc<RecoveryFile<u64>>,
     directory: StateDirectory,
     mut need: watch::Receiver<bool>,
@@ -73,10 +74,11 @@ async fn run(
         // The cache must learn of a suspend even if nothing is stored.
         let time = time_of_day();
         let is_needed = *need.borrow();
-        let problem = if is_needed { in_doubt(time) } else { None };
+        let problem = if is_needed { clock_problem(time) } else { None };
         for kind in [CLOCK_BEHIND, CLOCK_AHEAD] {
             problems.replace(kind, problem.clone().filter(|problem| problem.kind == kind));
         }
+
         let has_doubt_ended =
             std::mem::replace(&mut was_in_doubt, problem.is_some()) && problem.is_none();
         let is_due = is_needed && (has_doubt_ended || next_save <= now());
@@ -86,6 +88,7 @@ async fn run(
             // The stores report a disk that cannot be written, and an older time is still a lower bound.
             drop(tokio::task::spawn_blocking(move || file.write(&trusted.as_secs())).await);
         }
+
         tokio::select! {
             () = tick(CHECK_INTERVAL) => {}
             Ok(()) = need.changed() => {}
@@ -93,7 +96,7 @@ async fn run(
     }
 }
 
-fn in_doubt(time: TimeOfDay) -> Option<Problem> {
+fn clock_problem(time: TimeOfDay) -> Option<Problem> {
     let remembered = time.remembered?;
     let [clock, known] = [time.clock, remembered].map(|time| format_timestamp(UNIX_EPOCH + time));
     let problem = if time.clock < remembered {

@@ -65,13 +65,14 @@ fn file(directory: &StateDirectory) -> RecoveryFile<RecentCrashes> {
 
 impl RecentCrashes {
     /// Returns the crashes up to this start, given what the last run has left behind.
-    fn at_start(left: Option<Self>, boot: &str, uptime: u64) -> Self {
+    fn at_start(last_run: Option<Self>, boot: &str, uptime: u64) -> Self {
         let mut restarts = Vec::new();
-        if let Some(left) = left.filter(|left| left.boot == boot) {
+        if let Some(last_run) = last_run.filter(|last_run| last_run.boot == boot) {
             let is_recent = |restart: &u64| uptime.saturating_sub(*restart) < PERIOD.as_secs();
             restarts.push(uptime);
             restarts.extend(
-                left.restarts
+                last_run
+                    .restarts
                     .into_iter()
                     .filter(is_recent)
                     .take(MAX_CRASHES - 1),

@@ -46,10 +46,14 @@ impl NetworkMonitor {
         let mut host_ips = HostIps::default();
         host_ips.refresh(now());
         let mut history = LostAddressTracker::default();
-        history.update(update(&neighbors, &networks).unwrap_or_default(), now());
+        history.update(
+            read_interfaces(&neighbors, &networks).unwrap_or_default(),
+            now(),
+        );
+
         let (lost_sender, lost) = watch::channel(BTreeSet::new());
         let (bound, bound_receiver) = watch::channel(BTreeSet::new());
-        let (sender, addresses) = watch::channel(host_ips.addresses());
+        let (addresses_sender, addresses) = watch::channel(host_ips.addresses());
         let (second_sender, second) = watch::channel(host_ips.second().to_vec());
         let network = Self {
             addresses,
@@ -59,16 +63,17 @@ impl NetworkMonitor {
             lost,
             bound,
         };
+
         tasks.spawn(async move {
             loop {
                 tick(POLL_INTERVAL).await;
                 if host_ips.refresh(now()) {
-                    sender.send_replace(host_ips.addresses());
+                    addresses_sender.send_replace(host_ips.addresses());
                 }
                 if host_ips.second() != *second_sender.borrow() {
                     second_sender.send_replace(host_ips.second().to_vec());
                 }
-                if let Some(present) = update(&neighbors, &networks) {
+                if let Some(present) = read_interfaces(&neighbors, &networks) {
                     let lost = &history.update(present, now()) - &*bound_receiver.borrow();
                     if lost != *lost_sender.borrow() {
                         lost_sender.send_replace(lost);
@@ -124,7 +129,10 @@ impl NetworkMonitor {
 
 /// Updates `neighbors` and `networks` from the interfaces, and returns the host's addresses, or
 /// `None` if they cannot be listed.
-fn update(neighbors: &NeighborNetworks, networks: &HostNetworks) -> Option<BTreeSet<IpAddr>> {
+fn read_interfaces(
+    neighbors: &NeighborNetworks,
+    networks: &HostNetworks,
+) -> Option<BTreeSet<IpAddr>> {
     // If the interfaces cannot be listed, keep the previous state.
     let interfaces = interfaces().ok()?;
     neighbors.set(&interfaces);

@@ -28,52 +28,62 @@ pub(crate) async fn track_records(
     wan: WanMonitor,
     table: Arc<RecordTable>,
     builder: TableBuilderHandle,
-    layout: Arc<ActiveConfigSnapshot>,
+    config: Arc<ActiveConfigSnapshot>,
 ) {
-    let mut names = Vec::new();
-    for group in layout.sources.iter().filter_map(|it| it.inspector.pools()) {
-        names.extend(
-            group
-                .public()
-                .iter()
-                .flat_map(|it| &it.names)
-                .map(ToString::to_string),
-        );
-    }
-    wan.prefer(names);
+    wan.prefer(public_pool_names(&config));
     let changes = Arc::new(TableChangeNotifier::default());
     builder
         .add_observer(Arc::<TableChangeNotifier>::downgrade(&changes))
         .await;
+
     let mut before: Option<Arc<TableSnapshot>> = None;
     let mut records: Vec<PublicAddressRecord> = Vec::new();
     loop {
-        let now = table.load_full();
+        let snapshot = table.load_full();
         let public = *wan.public().borrow();
-        now.changes_since(before.as_deref(), |name| {
-            records.retain(|it| it.name.as_wire() != name);
+        snapshot.changes_since(before.as_deref(), |name| {
+            records.retain(|record| record.name.as_wire() != name);
             if records.len() < MAX_RECORDS
                 && let Ok(name) = Name::from_wire(name)
             {
-                records.extend(find(&name, &now, &layout, &public));
+                records.extend(records_with_address(&name, &snapshot, &config, &public));
             }
         });
         wan.update_records("", &records);
-        before = Some(now);
+        before = Some(snapshot);
         changes.0.notified().await;
     }
 }
 
+/// Returns the names of the pools that have the public address as a target.
+fn public_pool_names(config: &ActiveConfigSnapshot) -> Vec<String> {
+    let mut names = Vec::new();
+    for group in config
+        .sources
+        .iter()
+        .filter_map(|source| source.inspector.pools())
+    {
+        names.extend(
+            group
+                .public()
+                .iter()
+                .flat_map(|pool| &pool.names)
+                .map(ToString::to_string),
+        );
+    }
+    names
+}
+
 /// Returns the records of a name that contain the public address.
-fn find(
+fn records_with_address(
     name: &Name,
     snapshot: &TableSnapshot,
-    layout: &ActiveConfigSnapshot,
+    config: &ActiveConfigSnapshot,
     public: &PublicAddresses,
 ) -> Vec<PublicAddressRecord> {
     let entries = snapshot.find(name.as_wire());
     let mut records = Vec::new();
-    for block in &layout.blocks {
+    for block in &config.blocks {
         let sets = block
             .layers
             .iter()
@@ -83,7 +93,7 @@ fn find(
             let address = set
                 .rdata()
                 .filter_map(address_from_rdata)
-                .find(|it| public.has(*it));
+                .find(|address| public.has(*address));
             records.extend(address.map(|address| PublicAddressRecord {
                 name: name.clone(),
                 zone: block.zone.clone(),
