@@ -88,7 +88,7 @@ impl TableBuilder {
     }
 
     /// Tells the history of a layer about a name that it may soon have.
-    pub(crate) fn expect(&self, id: TableLayerId, name: &Name) {
+    pub(crate) fn expect_name(&self, id: TableLayerId, name: &Name) {
         if let Some(layer) = self.layers.get(&id) {
             layer.history.record_removed(name);
         }
@@ -96,13 +96,13 @@ impl TableBuilder {
 
     /// Removes a layer and all its records from the table.
     pub fn remove_layer(&mut self, id: TableLayerId) {
-        let gone = self
+        let withdrawals = self
             .sources
             .of_layer(id)
             .into_iter()
             .map(|source| (source, PackedRows::default()))
             .collect();
-        self.pending.insert(id, gone);
+        self.pending.insert(id, withdrawals);
         self.write_pending();
         self.layers.remove(&id);
     }
@@ -124,24 +124,40 @@ impl TableBuilder {
     /// snapshot, if they have no effect.
     pub fn publish(&mut self) -> bool {
         self.write_pending();
+
         let written = std::mem::take(&mut self.written);
         let layers: Box<[LayerLookupParams]> = self
             .layers
             .iter()
-            .map(|(&id, layer)| layer.view(id))
+            .map(|(&id, layer)| layer.lookup_params(id))
             .collect();
-        let is_changed = *layers != *self.current.layers()
-            || written.into_iter().any(|number| {
-                self.draft.shard(number).served() != self.current.shard(number).served()
-            });
+        let is_changed = *layers != *self.current.layers() || self.serves_other_records(&written);
         if is_changed {
-            let histories = self.layers.values().map(|it| Arc::clone(&it.history));
-            self.current = Arc::new(self.current.next(&self.draft, layers, histories.collect()));
-            self.retired
-                .push(self.table.swap(Arc::clone(&self.current)));
+            self.swap_in_draft(layers);
         }
+
         self.reclaim();
         is_changed
+    }
+
+    /// Returns whether lookups find other records in any of these shards of the draft than in the
+    /// current snapshot.
+    fn serves_other_records(&self, shards: &BTreeSet<u16>) -> bool {
+        shards
+            .iter()
+            .any(|&number| self.draft.shard(number).served() != self.current.shard(number).served())
+    }
+
+    /// Makes the draft the snapshot that queries read, and retires the previous one.
+    fn swap_in_draft(&mut self, layers: Box<[LayerLookupParams]>) {
+        let histories = self
+            .layers
+            .values()
+            .map(|layer| Arc::clone(&layer.history))
+            .collect();
+        self.current = Arc::new(self.current.next(&self.draft, layers, histories));
+        let replaced = self.table.swap(Arc::clone(&self.current));
+        self.retired.push(replaced);
     }
 
     /// Frees replaced snapshots that no reader holds any more. Publishing does this too; call it

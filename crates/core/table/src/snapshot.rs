@@ -98,7 +98,7 @@ impl TableSnapshot {
     /// not exist.
     #[inline]
     pub fn history(&self, layer: TableLayerId) -> Option<&NameHistory> {
-        let index = self.layers.binary_search_by_key(&layer, |view| view.id);
+        let index = self.layers.binary_search_by_key(&layer, |params| params.id);
         self.histories.get(index.ok()?).map(Arc::as_ref)
     }
 
@@ -144,6 +144,8 @@ impl TableSnapshot {
                 cursor.shard = self.shard(hash_slot.shard);
                 cursor.tag = hash_slot.tag;
             }
+
+            // These reads only bring the shards and the records into the CPU cache.
             let mut touched = 0;
             for cursor in cursors.iter().take(names.len()) {
                 touched ^= cursor.shard.touch_head();
@@ -156,10 +158,12 @@ impl TableSnapshot {
                 touched ^= cursor.record.map_or(0, touch);
             }
             black_box(touched);
+
             for ((cursor, name), found) in cursors.iter().zip(names).zip(found) {
-                let run = cursor.record.map(|record| entries_if_owner(record, name));
-                *found = NameEntries(match run {
-                    Some(Some(run)) => run,
+                let entries = cursor.record.map(|record| entries_if_owner(record, name));
+                *found = NameEntries(match entries {
+                    Some(Some(entries)) => entries,
+                    // Another name has the same tag.
                     Some(None) => cursor.shard.find_from(cursor.first + 1, cursor.tag, name),
                     None => ShardEntrySlice::default(),
                 });
@@ -213,7 +217,7 @@ impl TableSnapshot {
     /// Returns the encoded shard, or `None` if it is empty.
     #[inline]
     pub(crate) fn octets(&self, number: u16) -> Option<&Arc<[u8]>> {
-        let [group, block, shard] = indices(number);
+        let [group, block, shard] = tree_indices(number);
         let block = self.groups.get(group)?.0.get(block)?;
         block.0.get(shard)?.as_ref()
     }
@@ -221,30 +225,31 @@ impl TableSnapshot {
     /// Returns the numbers of the shards that differ from an earlier snapshot. A shared group or
     /// block is skipped with one pointer comparison.
     pub(crate) fn shards_since(&self, before: Option<&Self>) -> Vec<u16> {
-        let mut apart = Vec::new();
-        for (number, group) in (0_usize..).zip(&self.groups) {
-            let old = before.and_then(|before| before.groups.get(number));
-            if is_shared(Some(group), old) {
+        let mut changed = Vec::new();
+        for (group_number, group) in self.groups.iter().enumerate() {
+            let old_group = before.and_then(|before| before.groups.get(group_number));
+            if is_shared(Some(group), old_group) {
                 continue;
             }
-            for (at, block) in (number * BLOCKS..).zip(&group.0) {
-                let old = old.and_then(|group| group.0.get(at % BLOCKS));
-                if is_shared(Some(block), old) {
+            for (block_number, block) in (group_number * BLOCKS..).zip(&group.0) {
+                let old_block = old_group.and_then(|group| group.0.get(block_number % BLOCKS));
+                if is_shared(Some(block), old_block) {
                     continue;
                 }
-                for (at, shard) in (at * SHARDS..).zip(&block.0) {
-                    let old = old.and_then(|block| block.0.get(at % SHARDS)?.as_ref());
-                    if !is_shared(shard.as_ref(), old) {
-                        apart.extend(u16::try_from(at));
+                for (number, shard) in (block_number * SHARDS..).zip(&block.0) {
+                    let old_shard =
+                        old_block.and_then(|block| block.0.get(number % SHARDS)?.as_ref());
+                    if !is_shared(shard.as_ref(), old_shard) {
+                        changed.extend(u16::try_from(number));
                     }
                 }
             }
         }
-        apart
+        changed
     }
 
-    pub(crate) fn replace(&mut self, number: u16, octets: Option<Arc<[u8]>>) {
-        let [group, block, shard] = indices(number);
+    pub(crate) fn replace_shard(&mut self, number: u16, octets: Option<Arc<[u8]>>) {
+        let [group, block, shard] = tree_indices(number);
         let entry = self
             .groups
             .get_mut(group)
@@ -262,9 +267,9 @@ impl TableSnapshot {
     pub(crate) fn wildcards_of(&self, layer: TableLayerId) -> Option<LayerLookupParams> {
         self.layers
             .iter()
-            .find(|view| view.id == layer)
+            .find(|params| params.id == layer)
             .copied()
-            .filter(|view| view.shortest_wildcard_parent.is_some())
+            .filter(|params| params.shortest_wildcard_parent.is_some())
     }
 
     /// Counts the shards that two snapshots do not share.
@@ -302,7 +307,7 @@ fn is_shared<T: ?Sized>(one: Option<&Arc<T>>, other: Option<&Arc<T>>) -> bool {
 
 /// Splits a shard number into the indices of its group, block and shard.
 #[inline]
-fn indices(number: u16) -> [usize; 3] {
+fn tree_indices(number: u16) -> [usize; 3] {
     let number = usize::from(number);
     let block = number / SHARDS;
     [block / BLOCKS, block % BLOCKS, number % SHARDS]

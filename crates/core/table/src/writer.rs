@@ -16,7 +16,8 @@ use tokio_util::sync::CancellationToken;
 use crate::change_history::NameChangeLog;
 use crate::{
     EarlierNames, NameCounts, RecordChangeBatch, RecordChangeFeed, RecordServingStatus,
-    TableBuilder, TableLayerId, TableLayerOptions, TableRecordListing, TableStats,
+    SourceRecordsUpdate, TableBuilder, TableLayerId, TableLayerOptions, TableRecordListing,
+    TableStats,
 };
 
 /// The time for which changes are collected after a snapshot is published. A burst of changes
@@ -82,7 +83,7 @@ struct TableBuilderTask {
     /// The change feeds of the table layers whose records have subscribers.
     feeds: BTreeMap<TableLayerId, RecordChangeFeed>,
     observers: Vec<Weak<dyn TableObserver>>,
-    families: TableBuilderMetrics,
+    metrics: TableBuilderMetrics,
     /// Callbacks of batches that are applied and not yet published.
     unpublished: Vec<Box<dyn FnOnce() + Send>>,
     /// The published changes of which the observers have not been told yet.
@@ -90,9 +91,9 @@ struct TableBuilderTask {
     /// The thread that is updating the observers. New snapshots do not wait for it.
     observing: JoinSet<()>,
     /// Whether changes were applied since the last snapshot.
-    applied: bool,
+    needs_publish: bool,
     /// Whether a replaced snapshot may still need to be freed.
-    retired: bool,
+    needs_reclaim: bool,
     change_log: NameChangeLog,
 }
 
@@ -157,12 +158,12 @@ impl TableBuilderHandle {
             commands: commands_in,
             feeds: BTreeMap::new(),
             observers: Vec::new(),
-            families: TableBuilderMetrics::register(registry)?,
+            metrics: TableBuilderMetrics::register(registry)?,
             unpublished: Vec::new(),
             unobserved: PublishedChanges::default(),
             observing: JoinSet::new(),
-            applied: false,
-            retired: false,
+            needs_publish: false,
+            needs_reclaim: false,
             change_log: change_log.clone(),
         };
         let handle = Self {
@@ -254,9 +255,10 @@ impl TableBuilderHandle {
 impl TableBuilderTask {
     /// Applies changes and commands until `stop` is cancelled.
     async fn run(mut self, stop: CancellationToken) {
-        let mut quiet_at = Instant::now();
+        let mut publish_at = Instant::now();
         loop {
             let has_room = self.unobserved.callbacks.len() < MAX_UNOBSERVED_CALLBACKS;
+            let reclaim_at = publish_at + RECLAIM_DELAY;
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
@@ -265,11 +267,7 @@ impl TableBuilderTask {
                         // An observer has panicked, and would never be current again.
                         return;
                     }
-                    // Frequent changes must not keep the commands waiting.
-                    while let Ok(command) = self.commands.try_recv() {
-                        self.execute(command);
-                    }
-                    self.notify_observers();
+                    self.on_observers_done();
                 }
                 // Commands wait for the observers, so a report is ahead of the zones
                 // only by the changes that have arrived meanwhile.
@@ -278,21 +276,29 @@ impl TableBuilderTask {
                 }
                 Some(batch) = self.batches.recv(), if has_room => {
                     self.apply(batch);
-                    if Instant::now() >= quiet_at {
+                    if Instant::now() >= publish_at {
                         self.publish();
-                        quiet_at = Instant::now() + COALESCE_INTERVAL;
+                        publish_at = Instant::now() + COALESCE_INTERVAL;
                     }
                 }
-                () = tokio::time::sleep_until(quiet_at), if self.applied => {
+                () = tokio::time::sleep_until(publish_at), if self.needs_publish => {
                     self.publish();
-                    quiet_at = Instant::now() + COALESCE_INTERVAL;
+                    publish_at = Instant::now() + COALESCE_INTERVAL;
                 }
-                () = tokio::time::sleep_until(quiet_at + RECLAIM_DELAY), if self.retired => {
+                () = tokio::time::sleep_until(reclaim_at), if self.needs_reclaim => {
                     self.builder.reclaim();
-                    self.retired = false;
+                    self.needs_reclaim = false;
                 }
             }
         }
+    }
+
+    fn on_observers_done(&mut self) {
+        // Frequent changes must not keep the commands waiting.
+        while let Ok(command) = self.commands.try_recv() {
+            self.execute(command);
+        }
+        self.notify_observers();
     }
 
     /// Executes one command. Send errors are ignored, because the caller may have stopped waiting.
@@ -336,34 +342,39 @@ impl TableBuilderTask {
     /// Applies a batch of changes to the table, and passes them to the change feeds of the affected
     /// layers.
     fn apply(&mut self, batch: RecordChangeBatch) {
-        let layers = batch.changes.chunk_by(|one, next| one.layer == next.layer);
-        for changes in layers {
-            let layer = changes.first().map(|change| change.layer);
-            if let Some(feed) = layer.and_then(|layer| self.feeds.get(&layer)) {
-                feed.apply(changes);
-            }
-        }
+        self.pass_to_feeds(&batch.changes);
         for change in batch.changes {
-            self.families.changes.inc();
+            self.metrics.changes.inc();
             self.builder.apply(change);
         }
         for (layer, name) in &batch.expected {
-            self.builder.expect(*layer, name);
+            self.builder.expect_name(*layer, name);
         }
         self.unpublished.extend(batch.published);
-        self.applied = true;
+        self.needs_publish = true;
+    }
+
+    fn pass_to_feeds(&self, changes: &[SourceRecordsUpdate]) {
+        for of_layer in changes.chunk_by(|one, next| one.layer == next.layer) {
+            if let Some(first) = of_layer.first()
+                && let Some(feed) = self.feeds.get(&first.layer)
+            {
+                feed.apply(of_layer);
+            }
+        }
     }
 
     /// Publishes the applied changes as a new snapshot, then notifies observers and runs the
     /// batches' callbacks.
     fn publish(&mut self) {
-        self.applied = false;
-        let timer = self.families.build.start_timer();
+        self.needs_publish = false;
+        let timer = self.metrics.build.start_timer();
         if self.builder.publish() {
             timer.observe_duration();
-            self.retired = true;
-            self.families.swaps.inc();
-            self.families.update_gauges(&self.builder);
+            self.needs_reclaim = true;
+            self.metrics.swaps.inc();
+            self.metrics.update_gauges(&self.builder);
+
             let log = self.change_log.clone();
             let changes = self.builder.take_name_changes();
             self.unobserved.has_new_snapshot = true;
@@ -373,6 +384,7 @@ impl TableBuilderTask {
         } else {
             timer.stop_and_discard();
         }
+
         self.unobserved.callbacks.append(&mut self.unpublished);
         self.notify_observers();
     }
@@ -382,22 +394,25 @@ impl TableBuilderTask {
         if !self.observing.is_empty() {
             return;
         }
+
         let PublishedChanges {
             has_new_snapshot,
             callbacks,
         } = std::mem::take(&mut self.unobserved);
-        let finish = || callbacks.into_iter().for_each(|callback| callback());
+        let run_callbacks = || callbacks.into_iter().for_each(|callback| callback());
         self.observers
             .retain(|observer| observer.strong_count() > 0);
         if !has_new_snapshot || self.observers.is_empty() {
-            return finish();
+            run_callbacks();
+            return;
         }
+
         let observers = self.observers.clone();
         self.observing.spawn_blocking(move || {
             for observer in observers.iter().filter_map(Weak::upgrade) {
                 observer.on_table_change();
             }
-            finish();
+            run_callbacks();
         });
     }
 }
@@ -418,7 +433,7 @@ mod tests {
     use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 
     use super::*;
-    use crate::{RecordRow, RecordSource, RecordTable, SourceRecordsUpdate};
+    use crate::{RecordRow, RecordSource, RecordTable};
 
     /// Starts a builder task, and returns its handle, its table and its tasks.
     fn start() -> (TableBuilderHandle, Arc<RecordTable>, Tasks) {

@@ -29,6 +29,13 @@ pub(super) struct TableLayerState {
     hidden: usize,
 }
 
+/// The number of an owner's rows in one layer, and how many of them are not served.
+#[derive(Clone, Copy)]
+pub(super) struct RowCounts {
+    pub(super) rows: usize,
+    pub(super) hidden: usize,
+}
+
 impl TableLayerState {
     pub(super) fn new(options: TableLayerOptions) -> Self {
         Self {
@@ -99,15 +106,14 @@ impl TableLayerState {
         !self.wildcards.is_empty()
     }
 
-    /// Updates the layer's totals for one changed owner name. `before` and `after` each hold its
-    /// number of records and how many of them are not served.
-    pub(super) fn recount(&mut self, before: (usize, usize), after: (usize, usize)) {
-        self.rows = self.rows + after.0 - before.0;
-        self.hidden = self.hidden + after.1 - before.1;
+    /// Updates the layer's totals for one changed owner name.
+    pub(super) fn recount(&mut self, before: RowCounts, after: RowCounts) {
+        self.rows = self.rows + after.rows - before.rows;
+        self.hidden = self.hidden + after.hidden - before.hidden;
     }
 
     /// Returns the layer's lookup parameters for a snapshot.
-    pub(super) fn view(&self, id: TableLayerId) -> LayerLookupParams {
+    pub(super) fn lookup_params(&self, id: TableLayerId) -> LayerLookupParams {
         LayerLookupParams {
             id,
             wildcard_depth: self.options.wildcard_depth,

@@ -108,7 +108,7 @@ impl RecordSourceRegistry {
     }
 
     /// Stores the hash slots of a source's owner names and returns the previous ones.
-    pub(super) fn replace(
+    pub(super) fn replace_hash_slots(
         &mut self,
         number: u32,
         hash_slots: Box<[NameHashSlot]>,

@@ -3,14 +3,16 @@
 use portolan_proto::{Name, RrsetRef, is_reverse};
 
 use super::TableBuilder;
-use super::layer::TableLayerState;
+use super::layer::{RowCounts, TableLayerState};
 use crate::change_log::ChangeLog;
 use crate::claim::{
     RecordPriority, SourcedRecord, SourcedRecords, claims_at, claims_of, encode_provenance,
 };
 use crate::merge::{hidden_reasons, merge};
 use crate::packed::{PackedRow, PackedRows};
-use crate::shard::{ShardEdit, ShardEntryKind, ShardEntrySlice, ShardView, write_entry};
+use crate::shard::{
+    ShardEdit, ShardEntryKind, ShardEntrySlice, ShardRecordProvenance, ShardView, write_entry,
+};
 use crate::snapshot::NameHashSlot;
 use crate::{NameChange, TableLayerId, wire};
 
@@ -30,6 +32,22 @@ struct PackedRowRef {
     source_index: u32,
     /// The offset of the row in the source's packed rows.
     at: u32,
+}
+
+/// A hash slot in which a changed source had owners before the change.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct PreviousSlot {
+    hash_slot: NameHashSlot,
+    /// The source's number in the `RecordSourceRegistry`.
+    source: u32,
+}
+
+/// The addition or removal of an owner name.
+struct OwnerChange {
+    name: Name,
+    /// The source's number in the `RecordSourceRegistry`.
+    source: u32,
+    is_added: bool,
 }
 
 /// One source's new records for one owner name, or the withdrawal of its records for that name.
@@ -55,8 +73,7 @@ struct TableLayerWriter<'a> {
     /// The ancestor names to rewrite, because their existence or the wildcard below them may have
     /// changed.
     stale: Vec<Name>,
-    /// The owners that were added or removed: name, source number, and whether it was added.
-    change_log: ChangeLog<(Name, u32, bool)>,
+    change_log: ChangeLog<OwnerChange>,
 }
 
 impl TableBuilder {
@@ -69,10 +86,13 @@ impl TableBuilder {
             };
             let mut changed = Vec::with_capacity(changes.len());
             for (source, rows) in changes {
-                let found = self.sources.find_or_open(id, source, &rows);
-                changed.extend(found.map(|source| ChangedSourceRows { source, rows }));
+                if let Some(source) = self.sources.find_or_open(id, source, &rows) {
+                    changed.push(ChangedSourceRows { source, rows });
+                }
             }
-            self.write(id, &mut layer, &changed);
+
+            self.write_layer(id, &mut layer, &changed);
+
             for ChangedSourceRows { source, rows } in changed {
                 if rows.is_empty() {
                     self.sources.close(source);
@@ -84,33 +104,14 @@ impl TableBuilder {
 
     /// Writes the new records of the `changed` sources of one table layer into the draft of the
     /// next snapshot.
-    fn write(
+    fn write_layer(
         &mut self,
         id: TableLayerId,
         layer: &mut TableLayerState,
         changed: &[ChangedSourceRows],
     ) {
-        let mut row_refs: Vec<PackedRowRef> =
-            Vec::with_capacity(changed.iter().map(|changed| changed.rows.len()).sum());
-        let mut previous: Vec<(NameHashSlot, u32)> = Vec::new();
-        for (number, changed) in (0..).zip(changed) {
-            let start = row_refs.len();
-            row_refs.extend(changed.rows.iter().map(|(at, row)| PackedRowRef {
-                hash_slot: self.draft.hash_slot(row.owner),
-                source_index: number,
-                at,
-            }));
-            let mut hash_slots: Vec<NameHashSlot> = row_refs
-                .iter()
-                .skip(start)
-                .map(|row_refs| row_refs.hash_slot)
-                .collect();
-            hash_slots.sort_unstable();
-            hash_slots.dedup();
-            let before = self.sources.replace(changed.source, hash_slots.into());
-            previous.extend(before.iter().map(|hash_slot| (*hash_slot, changed.source)));
-        }
-        previous.sort_unstable();
+        let mut row_refs = self.hash_rows(changed);
+        let previous_slots = self.replace_hash_slots(changed, &row_refs);
 
         let mut writer = TableLayerWriter {
             id,
@@ -120,77 +121,130 @@ impl TableBuilder {
             stale: Vec::new(),
             change_log: ChangeLog::default(),
         };
-        writer.sort(&mut row_refs);
-        for (changed, names) in changed.iter().zip(writer.names_by_source(&row_refs)) {
+        writer.sort_and_deduplicate(&mut row_refs);
+        for (changed, names) in changed.iter().zip(writer.count_names_by_source(&row_refs)) {
             self.sources
                 .recount(changed.source, names, &mut self.name_counts);
         }
 
-        let mut previous = &previous[..];
-        let mut row_refs = &row_refs[..];
-        loop {
-            let first_previous = previous.first().map(|(hash_slot, _)| hash_slot.shard);
-            let first_new = row_refs.first().map(|row_ref| row_ref.hash_slot.shard);
-            let Some(number) = first_previous.into_iter().chain(first_new).min() else {
-                break;
-            };
-            let previous = split_leading(&mut previous, |(hash_slot, _)| hash_slot.shard == number);
-            let row_refs =
-                split_leading(&mut row_refs, |row_refs| row_refs.hash_slot.shard == number);
-            let edits = writer.edits(self.draft.shard(number), previous, row_refs);
-            self.replace(number, &edits);
-        }
+        self.write_shards(&mut writer, &previous_slots, &row_refs);
 
         self.name_counts.names = writer.names;
         let TableLayerWriter {
             stale, change_log, ..
         } = writer;
-        for (name, source, is_added) in change_log {
-            if let Some(source) = self.sources.source(source).cloned() {
-                self.change_log.add(NameChange {
-                    name,
-                    layer: id,
-                    source,
-                    is_added,
-                });
-            }
+        self.log_name_changes(id, change_log);
+        self.refresh_ancestors(id, layer, stale);
+    }
+
+    /// Returns a reference to each new row with its owner's hash slot, in the order of the sources.
+    fn hash_rows(&self, changed: &[ChangedSourceRows]) -> Vec<PackedRowRef> {
+        let count = changed.iter().map(|changed| changed.rows.len()).sum();
+        let mut row_refs = Vec::with_capacity(count);
+        for (source_index, changed) in (0..).zip(changed) {
+            row_refs.extend(changed.rows.iter().map(|(at, row)| PackedRowRef {
+                hash_slot: self.draft.hash_slot(row.owner),
+                source_index,
+                at,
+            }));
         }
-        self.refresh(id, layer, stale);
+        row_refs
+    }
+
+    /// Registers the hash slots in which each changed source now has owners, and returns the sorted
+    /// slots that they had before. `row_refs` must be in the order of the sources.
+    fn replace_hash_slots(
+        &mut self,
+        changed: &[ChangedSourceRows],
+        mut row_refs: &[PackedRowRef],
+    ) -> Vec<PreviousSlot> {
+        let mut previous_slots = Vec::new();
+        for (index, &ChangedSourceRows { source, .. }) in (0..).zip(changed) {
+            let rows = split_leading(&mut row_refs, |row_ref| row_ref.source_index == index);
+            let mut hash_slots: Vec<_> = rows.iter().map(|row_ref| row_ref.hash_slot).collect();
+            hash_slots.sort_unstable();
+            hash_slots.dedup();
+
+            let before = self.sources.replace_hash_slots(source, hash_slots.into());
+            previous_slots.extend(
+                before
+                    .iter()
+                    .map(|&hash_slot| PreviousSlot { hash_slot, source }),
+            );
+        }
+        previous_slots.sort_unstable();
+        previous_slots
+    }
+
+    /// Rewrites each shard in which the changed sources had owners or have new rows. Both lists must
+    /// be sorted by slot.
+    fn write_shards(
+        &mut self,
+        writer: &mut TableLayerWriter<'_>,
+        mut previous_slots: &[PreviousSlot],
+        mut row_refs: &[PackedRowRef],
+    ) {
+        loop {
+            let first_previous = previous_slots.first().map(|slot| slot.hash_slot.shard);
+            let first_new = row_refs.first().map(|row_ref| row_ref.hash_slot.shard);
+            let Some(number) = first_previous.into_iter().chain(first_new).min() else {
+                break;
+            };
+
+            let slots = split_leading(&mut previous_slots, |slot| slot.hash_slot.shard == number);
+            let rows = split_leading(&mut row_refs, |row_ref| row_ref.hash_slot.shard == number);
+            let edits = writer.edits_for_shard(self.draft.shard(number), slots, rows);
+            self.edit_shard(number, &edits);
+        }
     }
 
     /// Applies edits to one shard in the draft of the next snapshot.
-    fn replace(&mut self, number: u16, edits: &[ShardEdit]) {
+    fn edit_shard(&mut self, number: u16, edits: &[ShardEdit]) {
         if !edits.is_empty() {
             let octets = self.draft.shard(number).rebuilt(edits);
-            self.draft.replace(number, octets);
+            self.draft.replace_shard(number, octets);
             self.written.insert(number);
             self.name_counts.revision += 1;
         }
     }
 
+    fn log_name_changes(&mut self, layer: TableLayerId, changes: ChangeLog<OwnerChange>) {
+        for change in changes {
+            if let Some(source) = self.sources.source(change.source).cloned() {
+                self.change_log.add(NameChange {
+                    name: change.name,
+                    layer,
+                    source,
+                    is_added: change.is_added,
+                });
+            }
+        }
+    }
+
     /// Rewrites the derived entries of ancestor names: the empty non-terminal marker, and the copy
     /// of the child wildcard's RRsets.
-    fn refresh(&mut self, id: TableLayerId, layer: &TableLayerState, stale: Vec<Name>) {
-        let mut slotted: Vec<(NameHashSlot, Name)> = stale
+    fn refresh_ancestors(&mut self, id: TableLayerId, layer: &TableLayerState, stale: Vec<Name>) {
+        let mut ancestors: Vec<(NameHashSlot, Name)> = stale
             .into_iter()
             .map(|name| (self.draft.hash_slot(name.as_wire()), name))
             .collect();
-        slotted.sort_unstable();
-        slotted.dedup();
-        for of_shard in slotted.chunk_by(|(left, _), (right, _)| left.shard == right.shard) {
-            let Some((NameHashSlot { shard: number, .. }, _)) = of_shard.first() else {
+        ancestors.sort_unstable();
+        ancestors.dedup();
+
+        for of_shard in ancestors.chunk_by(|(left, _), (right, _)| left.shard == right.shard) {
+            let Some((first_slot, _)) = of_shard.first() else {
                 continue;
             };
             let edits: Vec<ShardEdit> = of_shard
                 .iter()
-                .filter_map(|(hash_slot, name)| self.refreshed(id, layer, *hash_slot, name))
+                .filter_map(|(hash_slot, name)| self.edit_for_ancestor(id, layer, *hash_slot, name))
                 .collect();
-            self.replace(*number, &edits);
+            self.edit_shard(first_slot.shard, &edits);
         }
     }
 
     /// Returns the edit for an ancestor's derived entries, or `None` if they are unchanged.
-    fn refreshed(
+    fn edit_for_ancestor(
         &self,
         id: TableLayerId,
         layer: &TableLayerState,
@@ -199,60 +253,73 @@ impl TableBuilder {
     ) -> Option<ShardEdit> {
         let shard = self.draft.shard(hash_slot.shard);
         let at = shard.position(hash_slot.tag, name.as_wire()).ok();
-        let all = at.map_or_else(ShardEntrySlice::default, |at| shard.entries_at(at));
-        let own = all.of_layer(id).of_kind(ShardEntryKind::Own);
-        let has_below = layer.has_below(name);
-        let child = if has_below && layer.has_wildcards() {
-            name.wildcard_child()
-        } else {
-            None
-        };
-        let below = child
-            .as_ref()
-            .map_or_else(ShardEntrySlice::default, |child| {
-                self.draft.layer_entries(id, child.as_wire())
-            });
-        let mut run = Vec::new();
-        for entry in own {
-            write_entry(&mut run, id, entry.kind, entry.priority, |out| {
+        let old_entries = at.map_or_else(ShardEntrySlice::default, |at| shard.entries_at(at));
+
+        let layer_entries = self.encode_ancestor_entries(id, layer, name, old_entries);
+        if layer_entries == old_entries.of_layer(id).as_octets() {
+            return None;
+        }
+
+        Some(ShardEdit {
+            tag: hash_slot.tag,
+            owner: name.clone(),
+            entries: old_entries.with_layer(id, &layer_entries),
+            provenance: at.map_or(ShardRecordProvenance::NoSource, |at| shard.provenance(at)),
+            chunk: at.map_or_else(Vec::new, |at| shard.chunk(at).to_vec()),
+        })
+    }
+
+    /// Encodes the entries that an ancestor needs in one layer: its own RRsets or the empty
+    /// non-terminal marker, and then the RRsets of the wildcard directly below it.
+    fn encode_ancestor_entries(
+        &self,
+        id: TableLayerId,
+        layer: &TableLayerState,
+        name: &Name,
+        old_entries: ShardEntrySlice<'_>,
+    ) -> Vec<u8> {
+        let mut entries = Vec::new();
+        for entry in old_entries.of_layer(id).of_kind(ShardEntryKind::Own) {
+            write_entry(&mut entries, id, entry.kind, entry.priority, |out| {
                 out.extend_from_slice(entry.rrset.as_wire());
             });
         }
-        if run.is_empty() && has_below {
-            push(
-                &mut run,
-                id,
-                ShardEntryKind::Empty,
-                RrsetRef::from_wire(&[]),
-            );
+        if !layer.has_below(name) {
+            return entries;
         }
-        for entry in below.of_kind(ShardEntryKind::Own) {
-            push(&mut run, id, ShardEntryKind::Wildcard, entry.rrset);
+
+        if entries.is_empty() {
+            write_empty_marker(&mut entries, id);
         }
-        (run != all.of_layer(id).as_octets()).then(|| ShardEdit {
-            tag: hash_slot.tag,
-            owner: name.clone(),
-            entries: all.with_layer(id, &run),
-            provenance: at.map_or(crate::shard::ShardRecordProvenance::NoSource, |at| {
-                shard.provenance(at)
-            }),
-            chunk: at.map_or_else(Vec::new, |at| shard.chunk(at).to_vec()),
-        })
+        if layer.has_wildcards()
+            && let Some(wildcard) = name.wildcard_child()
+        {
+            let wildcard_entries = self.draft.layer_entries(id, wildcard.as_wire());
+            for entry in wildcard_entries.of_kind(ShardEntryKind::Own) {
+                write_wildcard_copy(&mut entries, id, entry.rrset);
+            }
+        }
+        entries
+    }
+}
+
+impl PackedRowRef {
+    fn slot_and_source(&self) -> (NameHashSlot, u32) {
+        (self.hash_slot, self.source_index)
     }
 }
 
 impl<'a> TableLayerWriter<'a> {
     /// Sorts rows by hash slot, source, owner and value. A value that a source repeats is kept
     /// once, with its smallest TTL.
-    fn sort(&self, row_refs: &mut Vec<PackedRowRef>) {
+    fn sort_and_deduplicate(&self, row_refs: &mut Vec<PackedRowRef>) {
         row_refs.sort_unstable_by(|left, right| {
-            let key = |row_refs: &PackedRowRef| (row_refs.hash_slot, row_refs.source_index);
-            key(left)
-                .cmp(&key(right))
+            left.slot_and_source()
+                .cmp(&right.slot_and_source())
                 .then_with(|| self.row(left).cmp(&self.row(right)))
         });
         row_refs.dedup_by(|later, first| {
-            (later.hash_slot, later.source_index) == (first.hash_slot, first.source_index)
+            later.slot_and_source() == first.slot_and_source()
                 && self
                     .row(later)
                     .zip(self.row(first))
@@ -261,139 +328,125 @@ impl<'a> TableLayerWriter<'a> {
     }
 
     /// Counts the names of each changed source, without reverse names. `row_refs` must be sorted.
-    fn names_by_source(&self, row_refs: &[PackedRowRef]) -> Vec<usize> {
-        let mut names = vec![0; self.changed.len()];
-        let mut last = None;
-        for row_refs in row_refs {
-            let Some(row) = self.row(row_refs) else {
+    fn count_names_by_source(&self, row_refs: &[PackedRowRef]) -> Vec<usize> {
+        let mut counts = vec![0; self.changed.len()];
+        let mut previous = None;
+        for row_ref in row_refs {
+            let Some(row) = self.row(row_ref) else {
                 continue;
             };
-            let this = (row_refs.source_index, row.owner);
-            if last.replace(this) != Some(this)
-                && !is_reverse(row.owner)
-                && let Some(names) = usize::try_from(row_refs.source_index)
-                    .ok()
-                    .and_then(|at| names.get_mut(at))
+            let current = Some((row_ref.source_index, row.owner));
+            let is_same_name = current == previous;
+            previous = current;
+            if is_same_name || is_reverse(row.owner) {
+                continue;
+            }
+
+            if let Ok(index) = usize::try_from(row_ref.source_index)
+                && let Some(count) = counts.get_mut(index)
             {
-                *names += 1;
+                *count += 1;
             }
         }
-        names
+        counts
     }
 
-    fn row(&self, row_refs: &PackedRowRef) -> Option<PackedRow<'a>> {
-        self.source_of(row_refs)?.rows.row(row_refs.at)
+    fn row(&self, row_ref: &PackedRowRef) -> Option<PackedRow<'a>> {
+        self.source_of(row_ref)?.rows.row(row_ref.at)
     }
 
     /// Returns the source of a row.
-    fn source_of(&self, row_refs: &PackedRowRef) -> Option<&'a ChangedSourceRows> {
+    fn source_of(&self, row_ref: &PackedRowRef) -> Option<&'a ChangedSourceRows> {
         self.changed
-            .get(usize::try_from(row_refs.source_index).ok()?)
+            .get(usize::try_from(row_ref.source_index).ok()?)
     }
 
-    /// Computes the edits for one shard. `previous` lists the slots in which the changed sources
-    /// had owners, and `row_refs` their new rows. Both are sorted by slot.
-    fn edits(
+    /// Computes the edits for one shard, in which the changed sources had owners in
+    /// `previous_slots` and now have the rows `row_refs`. Both are sorted by slot.
+    fn edits_for_shard(
         &mut self,
         shard: ShardView<'_>,
-        previous: &[(NameHashSlot, u32)],
+        previous_slots: &[PreviousSlot],
         row_refs: &[PackedRowRef],
     ) -> Vec<ShardEdit> {
-        let owner = |row_refs: &PackedRowRef| self.row(row_refs).map(|row| row.owner);
-        let mut items: Vec<OwnerNameUpdate<'_>> = row_refs
+        let mut updates = self.group_by_owner_and_source(row_refs);
+        for same_slot in previous_slots.chunk_by(|left, right| left.hash_slot == right.hash_slot) {
+            let Some(tag) = same_slot.first().map(|slot| slot.hash_slot.tag) else {
+                continue;
+            };
+            for at in shard.of_tag(tag) {
+                updates.extend(withdrawals_at(shard, at, tag, same_slot));
+            }
+        }
+
+        // New rows sort before the withdrawal of the same source, so deduplication keeps them.
+        updates.sort_by_key(|update| {
+            (
+                update.tag,
+                update.owner,
+                update.source,
+                update.rows.is_empty(),
+            )
+        });
+        updates.dedup_by_key(|update| (update.tag, update.source, update.owner));
+
+        updates
+            .chunk_by(|left, right| left.tag == right.tag && left.owner == right.owner)
+            .filter_map(|of_owner| self.edit_for_owner(shard, of_owner))
+            .collect()
+    }
+
+    /// Groups sorted rows into one update for each owner name of each source.
+    fn group_by_owner_and_source<'r>(
+        &self,
+        row_refs: &'r [PackedRowRef],
+    ) -> Vec<OwnerNameUpdate<'r>>
+    where
+        'a: 'r,
+    {
+        let owner_of = |row_ref: &PackedRowRef| self.row(row_ref).map(|row| row.owner);
+        row_refs
             .chunk_by(|left, right| {
-                (left.hash_slot, left.source_index) == (right.hash_slot, right.source_index)
-                    && owner(left) == owner(right)
+                left.slot_and_source() == right.slot_and_source()
+                    && owner_of(left) == owner_of(right)
             })
             .filter_map(|rows| {
                 let first = rows.first()?;
                 Some(OwnerNameUpdate {
                     tag: first.hash_slot.tag,
-                    owner: owner(first)?,
+                    owner: owner_of(first)?,
                     source: self.source_of(first)?.source,
                     rows,
                 })
             })
-            .collect();
-        for same_slot in previous.chunk_by(|(left, _), (right, _)| left == right) {
-            let Some((NameHashSlot { tag, .. }, _)) = same_slot.first() else {
-                continue;
-            };
-            for at in shard.of_tag(*tag) {
-                items.extend(dropped(shard, at, *tag, same_slot));
-            }
-        }
-        // New rows sort before the withdrawal of the same source, so deduplication keeps them.
-        items.sort_by(|left, right| {
-            let left = (left.tag, left.owner, left.source, left.rows.is_empty());
-            let right = (right.tag, right.owner, right.source, right.rows.is_empty());
-            left.cmp(&right)
-        });
-        items.dedup_by(|later, first| {
-            (later.tag, later.source) == (first.tag, first.source) && later.owner == first.owner
-        });
-        items
-            .chunk_by(|left, right| left.tag == right.tag && left.owner == right.owner)
-            .filter_map(|items| self.edit(shard, items))
             .collect()
     }
 
-    /// Returns the shard edit that applies `items` to one owner name, or `None` if no source's
+    /// Returns the shard edit that applies `updates` to one owner name, or `None` if no source's
     /// records for it change.
-    fn edit(&mut self, shard: ShardView<'_>, items: &[OwnerNameUpdate<'_>]) -> Option<ShardEdit> {
-        let OwnerNameUpdate { tag, owner, .. } = *items.first()?;
+    fn edit_for_owner(
+        &mut self,
+        shard: ShardView<'_>,
+        updates: &[OwnerNameUpdate<'_>],
+    ) -> Option<ShardEdit> {
+        let OwnerNameUpdate { tag, owner, .. } = *updates.first()?;
         let at = shard.position(tag, owner).ok();
         let before = at.map_or_else(SourcedRecords::new, |at| claims_at(shard, at));
-        let mut fresh: SourcedRecords<'_> = items
-            .iter()
-            .flat_map(|item| {
-                let rows = item
-                    .rows
-                    .iter()
-                    .filter_map(|row| Some((row.at, self.row(row)?)));
-                claims_of(rows, item.source, self.id)
-            })
-            .collect();
-        fresh.sort_unstable();
-        let is_replaced = |claim: &&SourcedRecord<'_>| {
-            items
-                .binary_search_by_key(&claim.source, |item| item.source)
-                .is_ok()
-        };
-        if before.iter().filter(is_replaced).eq(fresh.iter()) {
-            return None;
-        }
-        let mut after: SourcedRecords<'_> = before
-            .iter()
-            .filter(|claim| !is_replaced(claim))
-            .copied()
-            .chain(fresh)
-            .collect();
-        after.sort_unstable();
+        let after = self.updated_claims(&before, updates)?;
         if !is_reverse(owner) {
             self.names += usize::from(!after.is_empty());
             self.names -= usize::from(!before.is_empty());
         }
 
         let owner = Name::from_wire(owner).expect("an owner is a name");
-        let all = at.map_or_else(ShardEntrySlice::default, |at| shard.entries_at(at));
-        let before = of_layer(&before, self.id);
-        let now = of_layer(&after, self.id);
-        let mut run = Vec::with_capacity(64);
-        let hidden = merge(now, self.id, &mut run);
-        if run.is_empty() && self.layer.has_below(&owner) {
-            push(
-                &mut run,
-                self.id,
-                ShardEntryKind::Empty,
-                RrsetRef::from_wire(&[]),
-            );
-        }
-        for entry in all.of_layer(self.id).of_kind(ShardEntryKind::Wildcard) {
-            push(&mut run, self.id, ShardEntryKind::Wildcard, entry.rrset);
-        }
-        self.count(&owner, before, now, hidden);
-        let entries = all.with_layer(self.id, &run);
+        let old_entries = at.map_or_else(ShardEntrySlice::default, |at| shard.entries_at(at));
+        let layer_claims = of_layer(&after, self.id);
+        let mut layer_entries = Vec::with_capacity(64);
+        let hidden = merge(layer_claims, self.id, &mut layer_entries);
+        self.append_derived_entries(&mut layer_entries, &owner, old_entries);
+        self.note_owner_change(&owner, of_layer(&before, self.id), layer_claims, hidden);
+
+        let entries = old_entries.with_layer(self.id, &layer_entries);
         let (provenance, chunk) = encode_provenance(&after, &entries);
         Some(ShardEdit {
             tag,
@@ -404,29 +457,106 @@ impl<'a> TableLayerWriter<'a> {
         })
     }
 
+    /// Returns an owner's sorted records after those of each source in `updates` are replaced, or
+    /// `None` if that changes nothing. `updates` must be sorted by source.
+    fn updated_claims<'c>(
+        &self,
+        before: &[SourcedRecord<'c>],
+        updates: &[OwnerNameUpdate<'_>],
+    ) -> Option<SourcedRecords<'c>>
+    where
+        'a: 'c,
+    {
+        let mut new_claims: SourcedRecords<'c> = updates
+            .iter()
+            .flat_map(|update| {
+                let rows = update
+                    .rows
+                    .iter()
+                    .filter_map(|row_ref| Some((row_ref.at, self.row(row_ref)?)));
+                claims_of(rows, update.source, self.id)
+            })
+            .collect();
+        new_claims.sort_unstable();
+
+        let is_replaced = |claim: &&SourcedRecord<'_>| {
+            updates
+                .binary_search_by_key(&claim.source, |update| update.source)
+                .is_ok()
+        };
+        if before.iter().filter(is_replaced).eq(new_claims.iter()) {
+            return None;
+        }
+
+        let mut after: SourcedRecords<'c> = before
+            .iter()
+            .filter(|claim| !is_replaced(claim))
+            .copied()
+            .chain(new_claims)
+            .collect();
+        after.sort_unstable();
+        Some(after)
+    }
+
+    /// Completes an owner's `entries` in this layer with the empty non-terminal marker, if it needs
+    /// one, and the copy of its child wildcard's RRsets from `old_entries`.
+    fn append_derived_entries(
+        &self,
+        entries: &mut Vec<u8>,
+        owner: &Name,
+        old_entries: ShardEntrySlice<'_>,
+    ) {
+        if entries.is_empty() && self.layer.has_below(owner) {
+            write_empty_marker(entries, self.id);
+        }
+        for entry in old_entries
+            .of_layer(self.id)
+            .of_kind(ShardEntryKind::Wildcard)
+        {
+            write_wildcard_copy(entries, self.id, entry.rrset);
+        }
+    }
+
     /// Updates the table layer's counters, the change log and the list of ancestors to rewrite for
-    /// one changed owner name.
-    fn count(
+    /// one changed owner name. `hidden` is the number of records in `after` that are not served.
+    fn note_owner_change(
         &mut self,
         owner: &Name,
         before: &[SourcedRecord<'_>],
-        now: &[SourcedRecord<'_>],
+        after: &[SourcedRecord<'_>],
         hidden: usize,
     ) {
-        let was_hidden = hidden_reasons(before).iter().flatten().count();
-        self.layer
-            .recount((before.len(), was_hidden), (now.len(), hidden));
-        match (before.first(), now.first()) {
+        let counts_before = RowCounts {
+            rows: before.len(),
+            hidden: hidden_reasons(before).iter().flatten().count(),
+        };
+        let counts_after = RowCounts {
+            rows: after.len(),
+            hidden,
+        };
+        self.layer.recount(counts_before, counts_after);
+
+        match (before.first(), after.first()) {
             (None, Some(first)) => {
                 self.layer.add_owner(owner, &mut self.stale);
-                self.change_log.add((owner.clone(), first.source, true));
+                self.change_log.add(OwnerChange {
+                    name: owner.clone(),
+                    source: first.source,
+                    is_added: true,
+                });
             }
             (Some(first), None) => {
                 self.layer.remove_owner(owner, &mut self.stale);
-                self.change_log.add((owner.clone(), first.source, false));
+                self.change_log.add(OwnerChange {
+                    name: owner.clone(),
+                    source: first.source,
+                    is_added: false,
+                });
             }
             _ => {}
         }
+
+        // The parent has a copy of the wildcard's RRsets.
         if owner.is_wildcard()
             && let Some(parent) = wire::parent(owner.as_wire())
         {
@@ -435,37 +565,36 @@ impl<'a> TableLayerWriter<'a> {
     }
 }
 
-/// Returns an empty update for each source in `previous` that has records for the name at index
-/// `at` of the shard, which withdraws those records.
-fn dropped<'a>(
+/// Returns an empty update for each source in `previous_slots` that has records for the name at
+/// index `at` of the shard, which withdraws those records.
+fn withdrawals_at<'a>(
     shard: ShardView<'a>,
     at: usize,
     tag: u16,
-    previous: &[(NameHashSlot, u32)],
+    previous_slots: &[PreviousSlot],
 ) -> Vec<OwnerNameUpdate<'a>> {
-    let claims = claims_at(shard, at);
-    let is_lost = |source: &u32| {
-        previous
-            .binary_search_by_key(source, |(_, source)| *source)
+    let has_changed = |source: &u32| {
+        previous_slots
+            .binary_search_by_key(source, |slot| slot.source)
             .is_ok()
     };
-    let mut sources: Vec<u32> = claims
+    let mut sources: Vec<u32> = claims_at(shard, at)
         .iter()
         .map(|claim| claim.source)
-        .filter(is_lost)
+        .filter(has_changed)
         .collect();
     sources.sort_unstable();
     sources.dedup();
-    if sources.is_empty() {
-        return Vec::new();
-    }
-    let item = |source| OwnerNameUpdate {
-        tag,
-        owner: shard.owner(at),
-        source,
-        rows: &[],
-    };
-    sources.into_iter().map(item).collect()
+
+    sources
+        .into_iter()
+        .map(|source| OwnerNameUpdate {
+            tag,
+            owner: shard.owner(at),
+            source,
+            rows: &[],
+        })
+        .collect()
 }
 
 /// Returns the part of `claims` that belongs to one table layer. `claims` must be sorted.
@@ -478,11 +607,28 @@ fn of_layer<'a, 'c>(
     claims.get(start..end).unwrap_or_default()
 }
 
-/// Appends an RRset to a buffer of encoded entries.
-fn push(run: &mut Vec<u8>, layer: TableLayerId, slot: ShardEntryKind, rrset: RrsetRef<'_>) {
-    write_entry(run, layer, slot, RecordPriority::Active, |out| {
-        out.extend_from_slice(rrset.as_wire());
-    });
+/// Appends the marker of an empty non-terminal to a buffer of encoded entries.
+fn write_empty_marker(entries: &mut Vec<u8>, layer: TableLayerId) {
+    write_entry(
+        entries,
+        layer,
+        ShardEntryKind::Empty,
+        RecordPriority::Active,
+        |_| {},
+    );
+}
+
+/// Appends an RRset of the wildcard directly below a name to that name's encoded entries.
+fn write_wildcard_copy(entries: &mut Vec<u8>, layer: TableLayerId, rrset: RrsetRef<'_>) {
+    write_entry(
+        entries,
+        layer,
+        ShardEntryKind::Wildcard,
+        RecordPriority::Active,
+        |out| {
+            out.extend_from_slice(rrset.as_wire());
+        },
+    );
 }
 
 /// Splits off the leading items that satisfy `is_alike`.
