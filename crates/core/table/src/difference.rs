@@ -30,22 +30,28 @@ impl TableSnapshot {
     pub fn changes_since(&self, before: Option<&Self>, mut visit: impl FnMut(&[u8])) {
         for number in self.shards_since(before) {
             let old = before.map_or_else(|| ShardView::new(&[]), |before| before.shard(number));
-            let new = self.shard(number);
-            for (at, owner) in new.owners() {
-                let was = old.position(new.tag(at), owner).map_or_else(
-                    |_| NameEntries::default(),
-                    |at| NameEntries(old.entries_at(at)),
-                );
-                if !NameEntries(new.entries_at(at)).own().eq(was.own()) {
-                    visit(owner);
-                }
-            }
-            for (at, owner) in old.owners() {
-                let is_gone = new.position(old.tag(at), owner).is_err();
-                if is_gone && NameEntries(old.entries_at(at)).own().next().is_some() {
-                    visit(owner);
-                }
-            }
+            visit_changed_names(old, self.shard(number), &mut visit);
+        }
+    }
+}
+
+/// Calls `visit` with each name whose own records differ between two versions of a shard.
+fn visit_changed_names(old: ShardView<'_>, new: ShardView<'_>, visit: &mut impl FnMut(&[u8])) {
+    for (at, owner) in new.owners() {
+        let new_entries = NameEntries(new.entries_at(at));
+        let old_entries = match old.position(new.tag(at), owner) {
+            Ok(old_at) => NameEntries(old.entries_at(old_at)),
+            Err(_) => NameEntries::default(),
+        };
+        if !new_entries.own().eq(old_entries.own()) {
+            visit(owner);
+        }
+    }
+
+    for (at, owner) in old.owners() {
+        let is_removed = new.position(old.tag(at), owner).is_err();
+        if is_removed && NameEntries(old.entries_at(at)).own().next().is_some() {
+            visit(owner);
         }
     }
 }

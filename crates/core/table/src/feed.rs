@@ -71,7 +71,7 @@ impl RecordChangeFeed {
         }
         let mut state = self.0.lock();
         for change in own {
-            state.change(change);
+            state.replace_rows(change);
         }
         for pending in state.pending.values() {
             pending.changed.notify_one();
@@ -126,7 +126,7 @@ impl Drop for RecordFeedSubscription {
 
 impl RecordFeedState {
     /// Replaces the rows of one source and marks it as pending for all subscribers.
-    fn change(&mut self, change: &SourceRecordsUpdate) {
+    fn replace_rows(&mut self, change: &SourceRecordsUpdate) {
         let source = &change.source;
         let is_withdrawn = change.rows.is_empty();
         let had_rows = if is_withdrawn {

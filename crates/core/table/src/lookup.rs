@@ -84,7 +84,7 @@ impl TableSnapshot {
         qname: &[u8],
         qtype: Rtype,
     ) -> LayerLookupResult<'s> {
-        let mut exists = None;
+        let mut other_type = None;
         for entry in name_entries.0.entries() {
             if entry.layer < layer {
                 continue;
@@ -94,18 +94,18 @@ impl TableSnapshot {
                 break;
             }
             if entry.kind == ShardEntryKind::Empty {
-                return match self.synthesize(layer, qname, qtype) {
+                return match self.lookup_wildcard(layer, qname, qtype) {
                     LayerLookupResult::Unknown => LayerLookupResult::EmptyNonTerminal,
                     found => found,
                 };
             }
-            let found = answer(entry.rrset, qtype);
+            let found = result_for_rrset(entry.rrset, qtype);
             if matches!(found, LayerLookupResult::Answer(_)) {
                 return found;
             }
-            exists = Some(found);
+            other_type = Some(found);
         }
-        exists.unwrap_or_else(|| self.synthesize(layer, qname, qtype))
+        other_type.unwrap_or_else(|| self.lookup_wildcard(layer, qname, qtype))
     }
 
     /// Returns the addresses that any layer has for a name, following aliases within the table.
@@ -115,9 +115,9 @@ impl TableSnapshot {
         let mut addresses = Vec::new();
         for _ in 0..=MAX_CHAIN {
             let mut target = None;
-            for view in self.layers() {
+            for params in self.layers() {
                 for qtype in [Rtype::A, Rtype::AAAA] {
-                    match self.lookup(view.id, &name, qtype) {
+                    match self.lookup(params.id, &name, qtype) {
                         LayerLookupResult::Answer(set) => {
                             addresses.extend(set.rdata().filter_map(address_from_rdata));
                         }
@@ -142,44 +142,52 @@ impl TableSnapshot {
 
     /// Looks for a wildcard that matches a name without records of its own.
     #[inline(never)]
-    fn synthesize(&self, layer: TableLayerId, qname: &[u8], qtype: Rtype) -> LayerLookupResult<'_> {
-        let mut exists = LayerLookupResult::Unknown;
+    fn lookup_wildcard(
+        &self,
+        layer: TableLayerId,
+        qname: &[u8],
+        qtype: Rtype,
+    ) -> LayerLookupResult<'_> {
+        let mut result = LayerLookupResult::Unknown;
         for entry in self
             .closest_encloser(layer, qname)
             .of_kind(ShardEntryKind::Wildcard)
         {
-            exists = answer(entry.rrset, qtype);
-            if matches!(exists, LayerLookupResult::Answer(_)) {
+            result = result_for_rrset(entry.rrset, qtype);
+            if matches!(result, LayerLookupResult::Answer(_)) {
                 break;
             }
         }
-        exists
+        result
     }
 
     /// Returns the entries of the nearest ancestor of `qname` that has records or a wildcard below
     /// it. Only that ancestor's wildcard can match `qname`.
     fn closest_encloser(&self, layer: TableLayerId, qname: &[u8]) -> ShardEntrySlice<'_> {
-        let Some(view) = self.wildcards_of(layer) else {
+        let Some(params) = self.wildcards_of(layer) else {
             return ShardEntrySlice::default();
         };
-        let may_match = |name: &&[u8]| Some(name.len()) >= view.shortest_wildcard_parent;
+        let may_match = |name: &&[u8]| Some(name.len()) >= params.shortest_wildcard_parent;
         let Some(parent) = wire::parent(qname).filter(may_match) else {
             return ShardEntrySlice::default();
         };
-        let run = self.layer_entries(layer, parent);
-        if view.wildcard_depth == WildcardDepth::One {
-            return run;
+
+        let entries = self.layer_entries(layer, parent);
+        if params.wildcard_depth == WildcardDepth::One {
+            return entries;
         }
-        let (nearest, run) = if run.is_empty() {
+
+        let (nearest, entries) = if entries.is_empty() {
             self.nearest_existing(layer, parent)
         } else {
-            (parent, run)
+            (parent, entries)
         };
         let above = wire::ancestors(nearest).take_while(may_match);
-        std::iter::once(run)
+        std::iter::once(entries)
             .chain(above.map(|name| self.layer_entries(layer, name)))
-            .find(|run| {
-                run.entries()
+            .find(|entries| {
+                entries
+                    .entries()
                     .any(|entry| entry.kind != ShardEntryKind::Empty)
             })
             .unwrap_or_default()
@@ -200,6 +208,7 @@ impl TableSnapshot {
             *start = u8::try_from(name.len() - above.len()).unwrap_or(u8::MAX);
             count += 1;
         }
+
         let mut low = 0usize;
         let mut high = count;
         let mut nearest = (&[][..], ShardEntrySlice::default());
@@ -207,11 +216,11 @@ impl TableSnapshot {
             let middle = low.midpoint(high);
             let start = starts.get(middle).copied().map_or(0, usize::from);
             let above = name.get(start..).unwrap_or_default();
-            let run = self.layer_entries(layer, above);
-            if run.is_empty() {
+            let entries = self.layer_entries(layer, above);
+            if entries.is_empty() {
                 low = middle + 1;
             } else {
-                nearest = (above, run);
+                nearest = (above, entries);
                 high = middle;
             }
         }
@@ -221,7 +230,7 @@ impl TableSnapshot {
 
 /// Returns the lookup result for `qtype`, given one RRset of the owner.
 #[inline]
-fn answer(rrset: RrsetRef<'_>, qtype: Rtype) -> LayerLookupResult<'_> {
+fn result_for_rrset(rrset: RrsetRef<'_>, qtype: Rtype) -> LayerLookupResult<'_> {
     match rrset.rtype() {
         rtype if rtype == qtype => LayerLookupResult::Answer(rrset),
         // RFC 1034 §3.6.2: a CNAME stands alone and restarts the query, unless the query is for

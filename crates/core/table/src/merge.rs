@@ -17,32 +17,37 @@ pub(crate) fn merge(
     layer: TableLayerId,
     entries: &mut Vec<u8>,
 ) -> usize {
-    let verdicts = hidden_reasons(claims);
+    let reasons = hidden_reasons(claims);
     let visible: SourcedRecords<'_> = claims
         .iter()
-        .zip(&verdicts)
-        .filter(|(_, verdict)| verdict.is_none())
+        .zip(&reasons)
+        .filter(|(_, reason)| reason.is_none())
         .map(|(claim, _)| *claim)
         .collect();
-    let priority = visible
-        .first()
-        .map_or(RecordPriority::Placeholder, SourcedRecord::rank);
-    for of_kind in visible.chunk_by(|left, right| left.kind == right.kind) {
-        write_entry(entries, layer, ShardEntryKind::Own, priority, |out| {
-            encode(of_kind, out);
-        });
-    }
-    if let ([], [placeholder, ..]) = (&visible[..], claims) {
-        write_entry(entries, layer, ShardEntryKind::Own, priority, |out| {
-            Rrset::write_record(
-                out,
-                Rtype::HINFO,
-                placeholder.seconds(),
-                b"\x0ano address\x00",
-            );
-        });
+
+    if let Some(priority) = visible.first().map(SourcedRecord::rank) {
+        for of_kind in visible.chunk_by(|left, right| left.kind == right.kind) {
+            write_entry(entries, layer, ShardEntryKind::Own, priority, |out| {
+                write_rrset(of_kind, out);
+            });
+        }
+    } else if let Some(placeholder) = claims.first() {
+        write_placeholder(entries, layer, placeholder.seconds());
     }
     claims.len() - visible.len()
+}
+
+/// Appends the HINFO record that keeps a name without an address in existence.
+fn write_placeholder(entries: &mut Vec<u8>, layer: TableLayerId, ttl: u32) {
+    write_entry(
+        entries,
+        layer,
+        ShardEntryKind::Own,
+        RecordPriority::Placeholder,
+        |out| {
+            Rrset::write_record(out, Rtype::HINFO, ttl, b"\x0ano address\x00");
+        },
+    );
 }
 
 /// Returns, for each record of one name in one table layer, the reason that it is not served, or
@@ -50,57 +55,75 @@ pub(crate) fn merge(
 pub(crate) fn hidden_reasons(
     claims: &[SourcedRecord<'_>],
 ) -> SmallVec<[Option<HiddenRecordReason>; 4]> {
-    let is_cname = |claim: &SourcedRecord<'_>| claim.kind == StoredRecordType::Cname;
+    // A placeholder ranks below standby, so it is never among the candidates.
     let best = claims
         .iter()
         .map(SourcedRecord::rank)
         .fold(RecordPriority::Standby, RecordPriority::min);
-    let is_best = |claim: &&SourcedRecord<'_>| claim.rank() == best;
-    let has_other_data = !claims.iter().filter(is_best).all(is_cname);
-    let first = claims
-        .iter()
-        .filter(is_best)
-        .find(|claim| claim.is_first_pointer);
-    let mut values = 0;
-    let mut before: Option<&SourcedRecord<'_>> = None;
-    let mut verdicts = SmallVec::with_capacity(claims.len());
+    let candidates = || claims.iter().filter(|claim| claim.rank() == best);
+    let has_other_data = candidates().any(|claim| claim.kind != StoredRecordType::Cname);
+    let first_pointer = candidates().find(|claim| claim.is_first_pointer);
+
+    let mut reasons = SmallVec::with_capacity(claims.len());
+    let mut previous: Option<&SourcedRecord<'_>> = None;
+    // The place of the claim's value among the distinct values of its RRset, counted from one.
+    let mut place = 0;
     for claim in claims {
-        if !is_best(&claim) {
-            verdicts.push(Some(match claim.rank() {
-                RecordPriority::Held | RecordPriority::EngineAway => HiddenRecordReason::Held,
-                RecordPriority::Down => HiddenRecordReason::Down,
-                RecordPriority::Placeholder => HiddenRecordReason::NoAddress,
-                RecordPriority::Active | RecordPriority::Standby => HiddenRecordReason::Standby,
-            }));
+        if claim.rank() != best {
+            reasons.push(Some(outranked_reason(claim.rank())));
             continue;
         }
-        if before.is_none_or(|before| before.kind != claim.kind) {
-            values = 1;
-        } else if before.is_some_and(|before| before.value != claim.value) {
-            values += 1;
+
+        match previous {
+            Some(previous) if previous.kind == claim.kind => {
+                place += usize::from(previous.value != claim.value);
+            }
+            _ => place = 1,
         }
-        before = Some(claim);
-        // The first name keeps its place in a full RRset.
-        let limit = match first.filter(|first| first.kind == claim.kind) {
-            Some(first) if first.value == claim.value => usize::MAX,
-            Some(first) if first.value > claim.value => MAX_VALUES - 1,
-            _ => MAX_VALUES,
-        };
-        verdicts.push(match is_cname(claim) {
+        previous = Some(claim);
+
+        reasons.push(match claim.kind {
             // RFC 2181 §10.1: a CNAME cannot coexist with other data. An address takes precedence
             // over an alias.
-            true if has_other_data => Some(HiddenRecordReason::CnameBesideOtherData),
-            true if values > 1 => Some(HiddenRecordReason::SeveralCnames),
-            false if values > limit => Some(HiddenRecordReason::RrsetFull),
+            StoredRecordType::Cname if has_other_data => {
+                Some(HiddenRecordReason::CnameBesideOtherData)
+            }
+            StoredRecordType::Cname => (place > 1).then_some(HiddenRecordReason::SeveralCnames),
+            _ if place > last_served_place(claim, first_pointer) => {
+                Some(HiddenRecordReason::RrsetFull)
+            }
             _ => None,
         });
     }
-    verdicts
+    reasons
+}
+
+/// Returns the reason for hiding a record whose priority is not the best of its name.
+fn outranked_reason(priority: RecordPriority) -> HiddenRecordReason {
+    match priority {
+        RecordPriority::Held | RecordPriority::EngineAway => HiddenRecordReason::Held,
+        RecordPriority::Down => HiddenRecordReason::Down,
+        RecordPriority::Placeholder => HiddenRecordReason::NoAddress,
+        RecordPriority::Active | RecordPriority::Standby => HiddenRecordReason::Standby,
+    }
+}
+
+/// Returns the last place in its RRset at which a record is still served. The PTR record that a
+/// source lists first is always served, so it takes one place from the values that sort before it.
+fn last_served_place(
+    claim: &SourcedRecord<'_>,
+    first_pointer: Option<&SourcedRecord<'_>>,
+) -> usize {
+    match first_pointer.filter(|first| first.kind == claim.kind) {
+        Some(first) if first.value == claim.value => usize::MAX,
+        Some(first) if first.value > claim.value => MAX_VALUES - 1,
+        _ => MAX_VALUES,
+    }
 }
 
 /// Appends the records in `claims` to `records` in wire form. They must share one owner name and
 /// type, and be sorted by value.
-fn encode(claims: &[SourcedRecord<'_>], records: &mut Vec<u8>) {
+fn write_rrset(claims: &[SourcedRecord<'_>], records: &mut Vec<u8>) {
     // RFC 2181 §5.2: all records of an RRset have the same TTL. The smallest one satisfies every
     // source.
     let ttl = claims.iter().map(SourcedRecord::seconds).min().unwrap_or(0);

@@ -69,11 +69,17 @@ impl<T: Into<Arc<str>>> From<T> for SourceOrigin {
 
 fn parse_workload(text: &str) -> Option<OriginWorkload> {
     let (kind, rest) = text.split_once(' ')?;
+    let is_service = match kind {
+        "container" => false,
+        "service" => true,
+        _ => return None,
+    };
+
     // The limit on the length may have cut off the ID.
     let (name, rest) = rest.split_once(" (").unwrap_or((rest, ""));
     let id = rest.split_once(')').map_or(rest, |(id, _)| id);
-    matches!(kind, "container" | "service").then(|| OriginWorkload {
-        is_service: kind == "service",
+    Some(OriginWorkload {
+        is_service,
         name: name.into(),
         id: id.into(),
     })

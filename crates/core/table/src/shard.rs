@@ -96,8 +96,8 @@ impl<'a> ShardView<'a> {
     #[inline]
     pub(crate) fn find_from(self, mut at: usize, tag: u16, owner: &[u8]) -> ShardEntrySlice<'a> {
         while let Some(record) = self.of_tag_at(at, tag) {
-            if let Some(run) = entries_if_owner(record, owner) {
-                return run;
+            if let Some(entries) = entries_if_owner(record, owner) {
+                return entries;
             }
             at += 1;
         }
@@ -212,7 +212,7 @@ impl<'a> ShardView<'a> {
     fn head(self) -> [usize; 2] {
         match self.0.first_chunk::<HEADER_LEN>() {
             Some([c0, c1, c2, c3, e0, e1, e2, e3]) => {
-                [[*c0, *c1, *c2, *c3], [*e0, *e1, *e2, *e3]].map(number)
+                [[*c0, *c1, *c2, *c3], [*e0, *e1, *e2, *e3]].map(decode_u32)
             }
             None => [0; 2],
         }
@@ -263,14 +263,15 @@ impl<'a> ShardEntrySlice<'a> {
     #[inline]
     pub(crate) fn of_layer(self, layer: TableLayerId) -> Self {
         let mut start = self.0;
-        while let Some((of, length)) = head(start)
-            && of < layer
+        while let Some((entry_layer, length)) = first_entry_header(start)
+            && entry_layer < layer
         {
             start = start.get(length..).unwrap_or_default();
         }
         let mut end = 0;
-        while let Some((of, length)) = head(start.get(end..).unwrap_or_default())
-            && of == layer
+        while let Some((entry_layer, length)) =
+            first_entry_header(start.get(end..).unwrap_or_default())
+            && entry_layer == layer
         {
             end += length;
         }
@@ -282,8 +283,9 @@ impl<'a> ShardEntrySlice<'a> {
     pub(crate) fn with_layer(self, layer: TableLayerId, run: &[u8]) -> Vec<u8> {
         let replaced = self.of_layer(layer).0.len();
         let mut before = 0;
-        while let Some((of, length)) = head(self.0.get(before..).unwrap_or_default())
-            && of < layer
+        while let Some((entry_layer, length)) =
+            first_entry_header(self.0.get(before..).unwrap_or_default())
+            && entry_layer < layer
         {
             before += length;
         }
@@ -301,7 +303,7 @@ impl<'a> ShardEntrySlice<'a> {
     pub(crate) fn entries(self) -> impl Iterator<Item = ShardEntry<'a>> {
         let mut rest = self.0;
         std::iter::from_fn(move || {
-            let (layer, length) = head(rest)?;
+            let (layer, length) = first_entry_header(rest)?;
             let (entry, next) = rest.split_at_checked(length)?;
             rest = next;
             let octet = entry.get(2).copied()?;
@@ -393,7 +395,7 @@ impl<'a> Iterator for ProvenanceChunkIter<'a> {
 
     fn next(&mut self) -> Option<&'a [u8]> {
         let (length, rest) = self.0.split_first_chunk::<U32_LEN>()?;
-        let (chunk, rest) = rest.split_at_checked(number(*length))?;
+        let (chunk, rest) = rest.split_at_checked(decode_u32(*length))?;
         self.0 = rest;
         Some(chunk)
     }
@@ -401,7 +403,7 @@ impl<'a> Iterator for ProvenanceChunkIter<'a> {
 
 /// Returns the table layer and total length in octets of the first encoded entry.
 #[inline]
-fn head(entries: &[u8]) -> Option<(TableLayerId, usize)> {
+fn first_entry_header(entries: &[u8]) -> Option<(TableLayerId, usize)> {
     let [a0, a1, _, l0, l1] = *entries.first_chunk::<ENTRY_HEADER_LEN>()?;
     let length = usize::from(u16::from_le_bytes([l0, l1]));
     Some((
@@ -412,7 +414,7 @@ fn head(entries: &[u8]) -> Option<(TableLayerId, usize)> {
 
 /// Returns the index that a hash tag would have among `count` evenly distributed tags.
 #[inline]
-fn expected(tag: u16, count: usize) -> usize {
+fn interpolated_index(tag: u16, count: usize) -> usize {
     (usize::from(tag) * count) >> u16::BITS
 }
 
@@ -422,7 +424,7 @@ fn expected(tag: u16, count: usize) -> usize {
 /// index than a binary search.
 #[inline]
 fn first_of(index: &[[u8; INDEX_SLOT_LEN]], tag: u16) -> usize {
-    let mut at = expected(tag, index.len());
+    let mut at = interpolated_index(tag, index.len());
     let is_below = |at: usize| index.get(at).is_some_and(|slot| tag_of(slot) < tag);
     while is_below(at) {
         at += 1;
@@ -444,11 +446,11 @@ fn tag_of(slot: &[u8; INDEX_SLOT_LEN]) -> u16 {
 #[inline]
 fn offset_of(slot: &[u8; INDEX_SLOT_LEN]) -> usize {
     let [_, _, offset @ ..] = *slot;
-    number(offset)
+    decode_u32(offset)
 }
 
 #[inline]
-fn number(octets: [u8; U32_LEN]) -> usize {
+fn decode_u32(octets: [u8; U32_LEN]) -> usize {
     usize::try_from(u32::from_le_bytes(octets)).unwrap_or(usize::MAX)
 }
 
