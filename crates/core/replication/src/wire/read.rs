@@ -51,39 +51,45 @@ impl ClusterMessage {
             rest: octets,
             rows_left: MAX_ROWS,
         };
-        if reader.octet()? != PROTOCOL {
+        if reader.read_octet()? != PROTOCOL {
             return Err(WireError::Protocol);
         }
-        let message = match reader.octet()? {
-            kind::DELTA => Self::Delta(reader.delta()?),
-            kind::DIGEST => Self::Digest(reader.digest(MIN_ID, WireReader::member)?),
+        let message = match reader.read_octet()? {
+            kind::DELTA => Self::Delta(reader.read_delta()?),
+            kind::DIGEST => Self::Digest(reader.read_digest(MIN_ID, WireReader::read_member)?),
             kind::SHORT_DIGEST => {
-                reader.length()?;
-                Self::ShortDigest(reader.digest(size_of::<ShortMemberId>(), WireReader::array)?)
+                reader.read_length_prefix()?;
+                Self::ShortDigest(
+                    reader.read_digest(size_of::<ShortMemberId>(), WireReader::read_array)?,
+                )
             }
             kind::PULL => Self::Pull(RecordSetRequest {
-                from: reader.member()?,
-                owner: reader.member()?,
-                have: reader.set_version()?,
+                from: reader.read_member()?,
+                owner: reader.read_member()?,
+                have: reader.read_set_version()?,
             }),
-            kind::SNAPSHOT => Self::Snapshot(reader.snapshot()?),
+            kind::SNAPSHOT => Self::Snapshot(reader.read_snapshot()?),
             kind::BYE => Self::Bye(LeaveNotice {
-                owner: reader.member()?,
-                stamp: reader.set_version()?,
-                hold_ms: reader.number()?,
+                owner: reader.read_member()?,
+                stamp: reader.read_set_version()?,
+                hold_ms: reader.read_number()?,
             }),
             kind::RESTARTED => Self::Restarted(RestartNotice {
-                owner: reader.member()?,
-                former: reader.member()?,
+                owner: reader.read_member()?,
+                former: reader.read_member()?,
             }),
-            kind::ZONES => Self::Zones(reader.zones()?),
-            kind::DESIRED_SET_REQUEST => Self::DesiredSetRequest(reader.desired_set_request()?),
+            kind::ZONES => Self::Zones(reader.read_zones()?),
+            kind::DESIRED_SET_REQUEST => {
+                Self::DesiredSetRequest(reader.read_desired_set_request()?)
+            }
             kind @ (kind::DESIRED_SET
             | kind::DESIRED_SET_WITH_PROPERTIES
-            | kind::DESIRED_SET_WITH_PRIORITIES) => Self::DesiredSet(reader.desired_set(kind)?),
-            kind::POLL => Self::Poll(reader.poll()?),
-            kind::VOTES => Self::Votes(reader.votes()?),
-            kind::HELD_SET => Self::HeldSet(reader.held_set()?),
+            | kind::DESIRED_SET_WITH_PRIORITIES) => {
+                Self::DesiredSet(reader.read_desired_set(kind)?)
+            }
+            kind::POLL => Self::Poll(reader.read_poll()?),
+            kind::VOTES => Self::Votes(reader.read_votes()?),
+            kind::HELD_SET => Self::HeldSet(reader.read_held_set()?),
             _ => return Err(WireError::Kind),
         };
         if reader.rest.is_empty() {
@@ -117,7 +123,7 @@ fn fields_of_kind(kind: u8, octets: &Bytes) -> Option<Bytes> {
         rest: octets.strip_prefix(&[PROTOCOL, kind])?,
         rows_left: 0,
     };
-    let length = reader.count(1, usize::MAX).ok()?;
+    let length = reader.read_count(1, usize::MAX).ok()?;
     (length == reader.rest.len()).then(|| octets.slice_ref(reader.rest))
 }
 
@@ -128,14 +134,19 @@ pub fn skip_unknown_kinds(octets: &[u8]) -> Option<&[u8]> {
         rest: octets,
         rows_left: 0,
     };
-    let mut left = octets;
+    let mut rest = octets;
     while reader.skip_unknown().is_ok() {
-        left = reader.rest;
-        if left.is_empty() {
+        rest = reader.rest;
+        if rest.is_empty() {
             return None;
         }
     }
-    Some(left)
+    Some(rest)
+}
+
+/// Returns whether a message of this kind is left to [`ClusterMessage::decode`].
+fn is_decoded_kind(kind: u8) -> bool {
+    matches!(kind, 0..=kind::DESIRED_SET_WITH_PROPERTIES | kind::HELD_SET..=kind::SHORT_DIGEST)
 }
 
 impl<'a> WireReader<'a> {
@@ -148,34 +159,32 @@ impl<'a> WireReader<'a> {
         Ok(taken)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
         self.take(N)?.try_into().map_err(|_| WireError::Truncated)
     }
 
-    fn octet(&mut self) -> Result<u8, WireError> {
-        let [octet] = self.array()?;
+    fn read_octet(&mut self) -> Result<u8, WireError> {
+        let [octet] = self.read_array()?;
         Ok(octet)
     }
 
     /// Skips one message part whose kind this version does not know. Fails if the kind is known.
     fn skip_unknown(&mut self) -> Result<(), WireError> {
-        if self.octet()? != PROTOCOL {
+        if self.read_octet()? != PROTOCOL {
             return Err(WireError::Protocol);
         }
-        if let ..=kind::DESIRED_SET_WITH_PROPERTIES | kind::HELD_SET..=kind::SHORT_DIGEST =
-            self.octet()?
-        {
+        if is_decoded_kind(self.read_octet()?) {
             return Err(WireError::Kind);
         }
-        let length = self.count(1, usize::MAX)?;
+        let length = self.read_count(1, usize::MAX)?;
         self.take(length).map(drop)
     }
 
     /// Reads a varint.
-    fn number(&mut self) -> Result<u64, WireError> {
+    fn read_number(&mut self) -> Result<u64, WireError> {
         let mut number = 0u64;
         for shift in (0..64).step_by(7) {
-            let octet = self.octet()?;
+            let octet = self.read_octet()?;
             let bits = u64::from(octet & 0x7f);
             if shift == 63 && bits > 1 {
                 return Err(WireError::Number);
@@ -194,8 +203,8 @@ impl<'a> WireReader<'a> {
     }
 
     /// Reads a varint that must not exceed `max`.
-    fn bounded_number(&mut self, max: u64) -> Result<u64, WireError> {
-        let number = self.number()?;
+    fn read_bounded_number(&mut self, max: u64) -> Result<u64, WireError> {
+        let number = self.read_number()?;
         if number > max {
             Err(WireError::Number)
         } else {
@@ -205,8 +214,8 @@ impl<'a> WireReader<'a> {
 
     /// Reads an item count of at most `max`, and checks that the remaining input can hold that many
     /// items of `min_item_size` octets.
-    fn count(&mut self, min_item_size: usize, max: usize) -> Result<usize, WireError> {
-        let count = usize::try_from(self.number()?).map_err(|_| WireError::LimitExceeded)?;
+    fn read_count(&mut self, min_item_size: usize, max: usize) -> Result<usize, WireError> {
+        let count = usize::try_from(self.read_number()?).map_err(|_| WireError::LimitExceeded)?;
         if count > max {
             return Err(WireError::LimitExceeded);
         }
@@ -216,8 +225,8 @@ impl<'a> WireReader<'a> {
         Ok(count)
     }
 
-    fn flag(&mut self) -> Result<bool, WireError> {
-        match self.octet()? {
+    fn read_flag(&mut self) -> Result<bool, WireError> {
+        match self.read_octet()? {
             0 => Ok(false),
             1 => Ok(true),
             _ => Err(WireError::Number),
@@ -225,23 +234,23 @@ impl<'a> WireReader<'a> {
     }
 
     /// Reads a length-prefixed UTF-8 string of at most `max` octets.
-    fn text(&mut self, max: usize) -> Result<&'a str, WireError> {
-        let length = self.count(1, max)?;
+    fn read_text(&mut self, max: usize) -> Result<&'a str, WireError> {
+        let length = self.read_count(1, max)?;
         std::str::from_utf8(self.take(length)?).map_err(|_| WireError::Text)
     }
 
-    fn member(&mut self) -> Result<MemberId, WireError> {
-        MemberId::parse(self.text(MAX_ID)?).ok_or(WireError::Text)
+    fn read_member(&mut self) -> Result<MemberId, WireError> {
+        MemberId::parse(self.read_text(MAX_ID)?).ok_or(WireError::Text)
     }
 
-    fn set_version(&mut self) -> Result<RecordSetVersion, WireError> {
+    fn read_set_version(&mut self) -> Result<RecordSetVersion, WireError> {
         Ok(RecordSetVersion {
-            epoch: self.bounded_number(MAX_EPOCH)?,
-            version: self.bounded_number(MAX_VERSION)?,
+            epoch: self.read_bounded_number(MAX_EPOCH)?,
+            version: self.read_bounded_number(MAX_VERSION)?,
         })
     }
 
-    fn name(&mut self) -> Result<Name, WireError> {
+    fn read_name(&mut self) -> Result<Name, WireError> {
         let mut length = 0;
         loop {
             let label = *self.rest.get(length).ok_or(WireError::Truncated)?;
@@ -253,58 +262,61 @@ impl<'a> WireReader<'a> {
         Name::from_wire(self.take(length)?).map_err(|_| WireError::Row)
     }
 
-    fn row(&mut self) -> Result<RecordRow, WireError> {
-        let owner = self.name()?;
-        let rtype = self.octet()?;
-        let ttl = u32::try_from(self.number()?).map_err(|_| WireError::Number)?;
-        let rdata = self.rdata(rtype)?;
+    fn read_row(&mut self) -> Result<RecordRow, WireError> {
+        let owner = self.read_name()?;
+        let rtype = self.read_octet()?;
+        let ttl = u32::try_from(self.read_number()?).map_err(|_| WireError::Number)?;
+        let rdata = self.read_rdata(rtype)?;
         Ok(RecordRow { owner, rdata, ttl })
     }
 
-    fn rdata(&mut self, rtype: u8) -> Result<Rdata, WireError> {
+    fn read_rdata(&mut self, rtype: u8) -> Result<Rdata, WireError> {
         Ok(match rtype {
-            rtype::A => Rdata::A(Ipv4Addr::from(self.array::<4>()?)),
-            rtype::AAAA => Rdata::Aaaa(Ipv6Addr::from(self.array::<16>()?)),
-            rtype::CNAME => Rdata::Cname(self.name()?),
-            rtype::PTR => Rdata::Ptr(self.name()?),
+            rtype::A => Rdata::A(Ipv4Addr::from(self.read_array::<4>()?)),
+            rtype::AAAA => Rdata::Aaaa(Ipv6Addr::from(self.read_array::<16>()?)),
+            rtype::CNAME => Rdata::Cname(self.read_name()?),
+            rtype::PTR => Rdata::Ptr(self.read_name()?),
             _ => return Err(WireError::Row),
         })
     }
 
-    fn source_records(&mut self) -> Result<SourceRecords, WireError> {
-        let origin = self.text(MAX_ORIGIN)?.into();
-        let count = self.count(MIN_ROW, self.rows_left)?;
+    fn read_source_records(&mut self) -> Result<SourceRecords, WireError> {
+        let origin = self.read_text(MAX_ORIGIN)?.into();
+        let count = self.read_count(MIN_ROW, self.rows_left)?;
         if count == 0 {
             return Err(WireError::Source);
         }
         self.rows_left -= count;
         let mut rows = Vec::with_capacity(count);
         for _ in 0..count {
-            rows.push(self.row()?);
+            rows.push(self.read_row()?);
         }
         Ok(SourceRecords { origin, rows })
     }
 
-    fn op(&mut self) -> Result<RecordSetChange, WireError> {
-        match self.octet()? {
-            op::PUT => Ok(RecordSetChange::Put(self.number()?, self.source_records()?)),
-            op::REMOVE => Ok(RecordSetChange::Remove(self.number()?)),
+    fn read_op(&mut self) -> Result<RecordSetChange, WireError> {
+        match self.read_octet()? {
+            op::PUT => Ok(RecordSetChange::Put(
+                self.read_number()?,
+                self.read_source_records()?,
+            )),
+            op::REMOVE => Ok(RecordSetChange::Remove(self.read_number()?)),
             op::COMPLETE => Ok(RecordSetChange::Complete),
             _ => Err(WireError::Kind),
         }
     }
 
-    fn delta(&mut self) -> Result<RecordSetDelta, WireError> {
-        let owner = self.member()?;
-        let epoch = self.bounded_number(MAX_EPOCH)?;
-        let first = self.bounded_number(MAX_VERSION)?;
+    fn read_delta(&mut self) -> Result<RecordSetDelta, WireError> {
+        let owner = self.read_member()?;
+        let epoch = self.read_bounded_number(MAX_EPOCH)?;
+        let first = self.read_bounded_number(MAX_VERSION)?;
         if first == 0 {
             return Err(WireError::Number);
         }
-        let count = self.count(1, MAX_ROWS)?;
+        let count = self.read_count(1, MAX_ROWS)?;
         let mut ops = Vec::new();
         for _ in 0..count {
-            ops.push(self.op()?);
+            ops.push(self.read_op()?);
         }
         Ok(RecordSetDelta {
             owner,
@@ -314,20 +326,20 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    fn digest<Owner>(
+    fn read_digest<Owner>(
         &mut self,
         min_owner_size: usize,
         owner: impl Fn(&mut Self) -> Result<Owner, WireError>,
     ) -> Result<Digest<Owner>, WireError> {
-        let from = self.member()?;
-        let reply = self.flag()?;
-        let count = self.count(min_owner_size + 3, MAX_ENTRIES)?;
+        let from = self.read_member()?;
+        let reply = self.read_flag()?;
+        let count = self.read_count(min_owner_size + 3, MAX_ENTRIES)?;
         let mut entries = Vec::with_capacity(count);
         for _ in 0..count {
             entries.push(AntiEntropyDigestEntry {
                 owner: owner(self)?,
-                stamp: self.set_version()?,
-                beat: self.bounded_number(MAX_VERSION)?,
+                stamp: self.read_set_version()?,
+                beat: self.read_bounded_number(MAX_VERSION)?,
             });
         }
         Ok(Digest {
@@ -339,8 +351,8 @@ impl<'a> WireReader<'a> {
 
     /// Reads the length prefix of the newer message kinds and checks it against the remaining
     /// input.
-    fn length(&mut self) -> Result<(), WireError> {
-        if self.count(1, usize::MAX)? == self.rest.len() {
+    fn read_length_prefix(&mut self) -> Result<(), WireError> {
+        if self.read_count(1, usize::MAX)? == self.rest.len() {
             Ok(())
         } else {
             Err(WireError::Trailing)
@@ -348,11 +360,11 @@ impl<'a> WireReader<'a> {
     }
 
     /// Reads a list whose items count toward the message's record limit.
-    fn list<T>(
+    fn read_list<T>(
         &mut self,
         item: impl Fn(&mut Self) -> Result<T, WireError>,
     ) -> Result<Vec<T>, WireError> {
-        let count = self.count(1, self.rows_left)?;
+        let count = self.read_count(1, self.rows_left)?;
         self.rows_left -= count;
         let mut items = (0..count)
             .map(|_| item(self))
@@ -361,39 +373,26 @@ impl<'a> WireReader<'a> {
         Ok(items)
     }
 
-    fn desired_set_request(&mut self) -> Result<DesiredRecordsRequest, WireError> {
-        self.length()?;
+    fn read_desired_set_request(&mut self) -> Result<DesiredRecordsRequest, WireError> {
+        self.read_length_prefix()?;
         Ok(DesiredRecordsRequest {
-            from: self.member()?,
-            have: self.bounded_number(MAX_VERSION)?,
+            from: self.read_member()?,
+            have: self.read_bounded_number(MAX_VERSION)?,
         })
     }
 
-    fn desired_set(&mut self, kind: u8) -> Result<DesiredRecordsMessage, WireError> {
-        self.length()?;
-        let from = self.member()?;
-        let version = self.bounded_number(MAX_VERSION)?;
-        let is_complete = self.flag()?;
-        let missing = self.flag()?.then(|| self.member()).transpose()?;
-        let offers = self.list(|it| Ok((it.number()?, it.flag()?)))?;
+    fn read_desired_set(&mut self, kind: u8) -> Result<DesiredRecordsMessage, WireError> {
+        self.read_length_prefix()?;
+        let from = self.read_member()?;
+        let version = self.read_bounded_number(MAX_VERSION)?;
+        let is_complete = self.read_flag()?;
+        let missing = self.read_flag()?.then(|| self.read_member()).transpose()?;
+        let offers = self.read_list(|reader| Ok((reader.read_number()?, reader.read_flag()?)))?;
         if !offers.is_sorted_by(|one, next| one.0 < next.0) {
             return Err(WireError::Number);
         }
-        let sources = self.list(|reader| {
-            let origin = reader.text(MAX_ORIGIN)?;
-            let records = reader.list(|reader| reader.desired_record(kind))?;
-            Ok((origin, records))
-        })?;
+        let wanted = self.read_wanted(&from, kind)?;
 
-        let mut wanted = DesiredRecordsBySource::new();
-        for (key, (origin, records)) in (0..).zip(sources) {
-            let source = RecordSource::Remote {
-                member: from.shared(),
-                key,
-                caption: RemoteSourceDescription(origin.into()),
-            };
-            wanted.insert(source, records.into());
-        }
         let desired_set = DesiredRecordsMessage {
             from,
             version,
@@ -409,17 +408,45 @@ impl<'a> WireReader<'a> {
         }
     }
 
-    fn desired_record(&mut self, kind: u8) -> Result<DesiredRecord, WireError> {
+    /// Reads the records to publish of each source of the member `from`.
+    fn read_wanted(
+        &mut self,
+        from: &MemberId,
+        kind: u8,
+    ) -> Result<DesiredRecordsBySource, WireError> {
+        let sources = self.read_list(|reader| {
+            let origin = reader.read_text(MAX_ORIGIN)?;
+            let records = reader.read_list(|reader| reader.read_desired_record(kind))?;
+            Ok((origin, records))
+        })?;
+
+        let mut wanted = DesiredRecordsBySource::new();
+        for (key, (origin, records)) in (0..).zip(sources) {
+            let source = RecordSource::Remote {
+                member: from.shared(),
+                key,
+                caption: RemoteSourceDescription(origin.into()),
+            };
+            wanted.insert(source, records.into());
+        }
+        Ok(wanted)
+    }
+
+    fn read_desired_record(&mut self, kind: u8) -> Result<DesiredRecord, WireError> {
         Ok(DesiredRecord {
-            name: self.name()?,
-            data: self.list(|it| it.octet().and_then(|rtype| it.rdata(rtype)))?,
+            name: self.read_name()?,
+            data: self.read_list(|reader| {
+                reader
+                    .read_octet()
+                    .and_then(|rtype| reader.read_rdata(rtype))
+            })?,
             ttl: self
-                .flag()?
-                .then(|| self.array().map(u32::from_be_bytes))
+                .read_flag()?
+                .then(|| self.read_array().map(u32::from_be_bytes))
                 .transpose()?,
-            proxied: self.flag()?.then(|| self.flag()).transpose()?,
-            publishers: self.list(|it| it.text(MAX_ORIGIN).map(Arc::from))?,
-            precedence: match self.octet()? {
+            proxied: self.read_flag()?.then(|| self.read_flag()).transpose()?,
+            publishers: self.read_list(|reader| reader.read_text(MAX_ORIGIN).map(Arc::from))?,
+            precedence: match self.read_octet()? {
                 0 => PublishPrecedence::Labelled,
                 1 => PublishPrecedence::Explicit,
                 2 => PublishPrecedence::Derived,
@@ -427,17 +454,17 @@ impl<'a> WireReader<'a> {
             },
             provider_specific: match kind {
                 kind::DESIRED_SET => None,
-                _ => self.properties()?,
+                _ => self.read_properties()?,
             },
             priority: match kind {
-                kind::DESIRED_SET_WITH_PRIORITIES => self.priority()?,
+                kind::DESIRED_SET_WITH_PRIORITIES => self.read_priority()?,
                 _ => RecordPriority::Active,
             },
         })
     }
 
-    fn priority(&mut self) -> Result<RecordPriority, WireError> {
-        let number = self.octet()?;
+    fn read_priority(&mut self) -> Result<RecordPriority, WireError> {
+        let number = self.read_octet()?;
         let priority = RecordPriority::read(number);
         (priority as u8 == number)
             .then_some(priority)
@@ -446,42 +473,46 @@ impl<'a> WireReader<'a> {
 
     /// Reads the DNS-provider-specific properties of a record to publish, which must be sorted by
     /// name. Returns `None` if there are none.
-    fn properties(&mut self) -> Result<Option<Arc<ProviderProperties>>, WireError> {
+    fn read_properties(&mut self) -> Result<Option<Arc<ProviderProperties>>, WireError> {
         let mut properties = ProviderProperties::new();
-        for _ in 0..self.count(2, MAX_PROPERTIES)? {
-            let name = self.text(MAX_PROPERTY_LENGTH)?.to_owned();
+        for _ in 0..self.read_count(2, MAX_PROPERTIES)? {
+            let name = self.read_text(MAX_PROPERTY_LENGTH)?.to_owned();
             if properties.keys().next_back() >= Some(&name) {
                 return Err(WireError::Text);
             }
-            properties.insert(name, self.text(MAX_PROPERTY_LENGTH)?.to_owned());
+            properties.insert(name, self.read_text(MAX_PROPERTY_LENGTH)?.to_owned());
         }
         Ok((!properties.is_empty()).then(|| Arc::new(properties)))
     }
 
-    fn poll(&mut self) -> Result<HealthBallotPoll, WireError> {
-        self.length()?;
+    fn read_poll(&mut self) -> Result<HealthBallotPoll, WireError> {
+        self.read_length_prefix()?;
         Ok(HealthBallotPoll {
-            from: self.member()?,
-            version: self.bounded_number(MAX_VERSION)?,
-            have: self.bounded_number(MAX_VERSION)?,
+            from: self.read_member()?,
+            version: self.read_bounded_number(MAX_VERSION)?,
+            have: self.read_bounded_number(MAX_VERSION)?,
         })
     }
 
-    fn votes(&mut self) -> Result<HealthBallotMessage, WireError> {
-        self.length()?;
-        let from = self.member()?;
-        let version = self.bounded_number(MAX_VERSION)?;
+    fn read_votes(&mut self) -> Result<HealthBallotMessage, WireError> {
+        self.read_length_prefix()?;
+        let from = self.read_member()?;
+        let version = self.read_bounded_number(MAX_VERSION)?;
         let mut ballot = HealthBallot::new();
-        for _ in 0..self.count(HealthBallotMessage::VOTE_SIZE, MAX_VOTES)? {
-            let target = u64::from_be_bytes(self.array()?);
-            let vote = self.bounded_number(2)?;
+        for _ in 0..self.read_count(HealthBallotMessage::VOTE_SIZE, MAX_VOTES)? {
+            let target = u64::from_be_bytes(self.read_array()?);
+            let vote = match self.read_bounded_number(2)? {
+                0 => Some(false),
+                1 => Some(true),
+                _ => None,
+            };
             if ballot
                 .last_key_value()
                 .is_some_and(|(last, _)| *last >= target)
             {
                 return Err(WireError::Number);
             }
-            ballot.insert(target, (vote < 2).then_some(vote == 1));
+            ballot.insert(target, vote);
         }
         Ok(HealthBallotMessage {
             from,
@@ -490,48 +521,48 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    fn zones(&mut self) -> Result<ZoneAnnouncement, WireError> {
-        self.length()?;
-        let from = self.member()?;
-        let count = self.count(MIN_VERSION, MAX_ENTRIES)?;
+    fn read_zones(&mut self) -> Result<ZoneAnnouncement, WireError> {
+        self.read_length_prefix()?;
+        let from = self.read_member()?;
+        let count = self.read_count(MIN_VERSION, MAX_ENTRIES)?;
         let mut versions = Vec::with_capacity(count);
         for _ in 0..count {
             versions.push(ZoneVersion {
-                zone: self.name()?,
-                serial: u32::from_be_bytes(self.array()?),
-                content: u64::from_be_bytes(self.array()?),
+                zone: self.read_name()?,
+                serial: u32::from_be_bytes(self.read_array()?),
+                content: u64::from_be_bytes(self.read_array()?),
             });
         }
         Ok(ZoneAnnouncement { from, versions })
     }
 
-    fn held_set(&mut self) -> Result<HeldRecordSet, WireError> {
-        self.length()?;
-        let ip = if self.flag()? {
-            IpAddr::from(self.array::<16>()?)
+    fn read_held_set(&mut self) -> Result<HeldRecordSet, WireError> {
+        self.read_length_prefix()?;
+        let ip = if self.read_flag()? {
+            IpAddr::from(self.read_array::<16>()?)
         } else {
-            IpAddr::from(self.array::<4>()?)
+            IpAddr::from(self.read_array::<4>()?)
         };
         Ok(HeldRecordSet {
-            address: SocketAddr::new(ip, u16::from_be_bytes(self.array()?)),
-            has_left: self.flag()?,
-            remaining_ms: self.number()?,
-            set: self.snapshot()?,
+            address: SocketAddr::new(ip, u16::from_be_bytes(self.read_array()?)),
+            has_left: self.read_flag()?,
+            remaining_ms: self.read_number()?,
+            set: self.read_snapshot()?,
         })
     }
 
-    fn snapshot(&mut self) -> Result<RecordSetSnapshot, WireError> {
-        let owner = self.member()?;
-        let stamp = self.set_version()?;
-        let complete = self.flag()?;
-        let count = self.count(MIN_SOURCE, MAX_ROWS)?;
+    fn read_snapshot(&mut self) -> Result<RecordSetSnapshot, WireError> {
+        let owner = self.read_member()?;
+        let stamp = self.read_set_version()?;
+        let complete = self.read_flag()?;
+        let count = self.read_count(MIN_SOURCE, MAX_ROWS)?;
         let mut entries: Vec<(u64, SourceRecords)> = Vec::new();
         for _ in 0..count {
-            let key = self.number()?;
+            let key = self.read_number()?;
             if entries.last().is_some_and(|(last, _)| *last >= key) {
                 return Err(WireError::Source);
             }
-            entries.push((key, self.source_records()?));
+            entries.push((key, self.read_source_records()?));
         }
         Ok(RecordSetSnapshot {
             owner,

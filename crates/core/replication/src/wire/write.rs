@@ -7,8 +7,9 @@ use portolan_proto::Rdata;
 use portolan_table::{DesiredRecord, ProviderProperties, PublishPrecedence, RecordRow};
 
 use super::{
-    AntiEntropyDigestEntry, ClusterMessage, DesiredRecordsMessage, HeldRecordSet, MAX_ORIGIN,
-    PROTOCOL, RecordSetChange, RecordSetVersion, SourceRecords, kind, op,
+    AntiEntropyDigestEntry, ClusterMessage, DesiredRecordsMessage, HealthBallotMessage,
+    HeldRecordSet, MAX_ORIGIN, PROTOCOL, RecordSetChange, RecordSetVersion, SourceRecords,
+    ZoneAnnouncement, kind, op,
 };
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
@@ -53,22 +54,24 @@ impl ClusterMessage {
                 write_delta(&delta.owner, delta.epoch, delta.first, &ops)
             }
             Self::Digest(digest) => {
-                let mut all = AntiEntropyDigestBuilder::new(&digest.from, digest.reply, usize::MAX);
+                let mut builder =
+                    AntiEntropyDigestBuilder::new(&digest.from, digest.reply, usize::MAX);
                 for entry in &digest.entries {
-                    all.push(entry);
+                    builder.push(entry);
                 }
-                return all.finish();
+                return builder.finish();
             }
             Self::ShortDigest(digest) => {
-                let mut all = AntiEntropyDigestBuilder::new(&digest.from, digest.reply, usize::MAX)
-                    .short(true);
+                let mut builder =
+                    AntiEntropyDigestBuilder::new(&digest.from, digest.reply, usize::MAX)
+                        .short(true);
                 for entry in &digest.entries {
-                    all.push_encoded(&entry.owner, entry.stamp, entry.beat);
+                    builder.push_encoded(&entry.owner, entry.stamp, entry.beat);
                 }
-                return all.finish();
+                return builder.finish();
             }
             Self::Pull(pull) => {
-                let mut out = start(kind::PULL);
+                let mut out = start_message(kind::PULL);
                 write_member(&mut out, &pull.from);
                 write_member(&mut out, &pull.owner);
                 write_set_version(&mut out, pull.have);
@@ -79,29 +82,19 @@ impl ClusterMessage {
                 return snapshot(&set.owner, set.stamp, set.complete, entries);
             }
             Self::Bye(bye) => {
-                let mut out = start(kind::BYE);
+                let mut out = start_message(kind::BYE);
                 write_member(&mut out, &bye.owner);
                 write_set_version(&mut out, bye.stamp);
                 write_number(&mut out, bye.hold_ms);
                 out
             }
             Self::Restarted(restarted) => {
-                let mut out = start(kind::RESTARTED);
+                let mut out = start_message(kind::RESTARTED);
                 write_member(&mut out, &restarted.owner);
                 write_member(&mut out, &restarted.former);
                 out
             }
-            Self::Zones(zones) => {
-                let mut fields = Vec::new();
-                write_member(&mut fields, &zones.from);
-                write_count(&mut fields, zones.versions.len());
-                for version in &zones.versions {
-                    fields.extend_from_slice(version.zone.as_wire());
-                    fields.extend_from_slice(&version.serial.to_be_bytes());
-                    fields.extend_from_slice(&version.content.to_be_bytes());
-                }
-                with_length(kind::ZONES, &fields)
-            }
+            Self::Zones(zones) => write_zones(zones),
             Self::DesiredSetRequest(request) => {
                 let mut fields = Vec::new();
                 write_member(&mut fields, &request.from);
@@ -118,17 +111,7 @@ impl ClusterMessage {
                 write_number(&mut fields, poll.have);
                 with_length(kind::POLL, &fields)
             }
-            Self::Votes(votes) => {
-                let mut fields = Vec::new();
-                write_member(&mut fields, &votes.from);
-                write_number(&mut fields, votes.version);
-                write_count(&mut fields, votes.ballot.len());
-                for (target, vote) in &votes.ballot {
-                    fields.extend_from_slice(&target.to_be_bytes());
-                    fields.push(vote.map_or(2, u8::from));
-                }
-                with_length(kind::VOTES, &fields)
-            }
+            Self::Votes(votes) => write_votes(votes),
             Self::HeldSet(held) => write_held_set(held),
         };
         out.into()
@@ -251,7 +234,7 @@ impl AntiEntropyDigestBuilder {
         if self.is_short {
             with_length(kind::SHORT_DIGEST, &out).into()
         } else {
-            [start(kind::DIGEST), out].concat().into()
+            [start_message(kind::DIGEST), out].concat().into()
         }
     }
 }
@@ -263,7 +246,7 @@ pub(crate) fn snapshot<'a>(
     complete: bool,
     entries: impl ExactSizeIterator<Item = (u64, &'a SourceRecords)>,
 ) -> Bytes {
-    let mut out = start(kind::SNAPSHOT);
+    let mut out = start_message(kind::SNAPSHOT);
     write_snapshot(&mut out, owner, stamp, complete, entries);
     out.into()
 }
@@ -285,6 +268,30 @@ fn write_snapshot<'a>(
     }
 }
 
+fn write_zones(zones: &ZoneAnnouncement) -> Vec<u8> {
+    let mut fields = Vec::new();
+    write_member(&mut fields, &zones.from);
+    write_count(&mut fields, zones.versions.len());
+    for version in &zones.versions {
+        fields.extend_from_slice(version.zone.as_wire());
+        fields.extend_from_slice(&version.serial.to_be_bytes());
+        fields.extend_from_slice(&version.content.to_be_bytes());
+    }
+    with_length(kind::ZONES, &fields)
+}
+
+fn write_votes(votes: &HealthBallotMessage) -> Vec<u8> {
+    let mut fields = Vec::new();
+    write_member(&mut fields, &votes.from);
+    write_number(&mut fields, votes.version);
+    write_count(&mut fields, votes.ballot.len());
+    for (target, vote) in &votes.ballot {
+        fields.extend_from_slice(&target.to_be_bytes());
+        fields.push(vote.map_or(2, u8::from));
+    }
+    with_length(kind::VOTES, &fields)
+}
+
 fn write_held_set(held: &HeldRecordSet) -> Vec<u8> {
     let mut fields = vec![u8::from(held.address.is_ipv6())];
     match held.address.ip() {
@@ -301,12 +308,12 @@ fn write_held_set(held: &HeldRecordSet) -> Vec<u8> {
 }
 
 /// Starts a message with the protocol version and `kind`.
-fn start(kind: u8) -> Vec<u8> {
+fn start_message(kind: u8) -> Vec<u8> {
     vec![PROTOCOL, kind]
 }
 
 fn write_delta(owner: &MemberId, epoch: u64, first: u64, ops: &[Vec<u8>]) -> Vec<u8> {
-    let mut out = start(kind::DELTA);
+    let mut out = start_message(kind::DELTA);
     write_member(&mut out, owner);
     write_number(&mut out, epoch);
     write_number(&mut out, first);
@@ -381,7 +388,7 @@ pub fn fragment(fields: &[u8]) -> Bytes {
 
 /// Encodes a message of a kind whose fields are prefixed with their length.
 fn with_length(kind: u8, fields: &[u8]) -> Vec<u8> {
-    let mut out = start(kind);
+    let mut out = start_message(kind);
     write_count(&mut out, fields.len());
     out.extend_from_slice(fields);
     out
@@ -396,11 +403,13 @@ fn write_desired_set(desired_set: &DesiredRecordsMessage, kind: u8) -> Vec<u8> {
     if let Some(missing) = &desired_set.missing {
         write_member(&mut out, missing);
     }
+
     write_count(&mut out, desired_set.offers.len());
     for (job, is_able) in &desired_set.offers {
         write_number(&mut out, *job);
         out.push((*is_able).into());
     }
+
     write_count(&mut out, desired_set.wanted.len());
     for (source, records) in desired_set.wanted.iter() {
         write_truncated(&mut out, &source.to_string());
