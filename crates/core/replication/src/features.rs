@@ -86,14 +86,14 @@ impl ProtocolFeatures {
     /// Returns whether `self` contains all features of `other`, apart from those that only concern
     /// how records travel.
     pub(crate) fn contains(self, other: Self) -> bool {
-        (self.standby || !other.standby)
-            && (self.derived || !other.derived)
-            && (self.zones || !other.zones)
-            && (self.desired_sets || !other.desired_sets)
-            && (self.checks || !other.checks)
-            && (self.properties || !other.properties)
-            && (self.messages || !other.messages)
-            && (self.held_rows || !other.held_rows)
+        let needed = Self {
+            fragments: false,
+            held_sets: false,
+            priorities: false,
+            short_digests: false,
+            ..other
+        };
+        self.intersection(needed) == needed
     }
 
     /// Returns these protocol features plus those that a member needs to understand the records of

@@ -17,36 +17,50 @@ pub const OUTSIDE_ZONES: &str = "a name outside `allowed_zones`";
 /// so a PTR record anywhere else would hide the real records of that name.
 pub(crate) fn check(row: &RecordRow, zones: &[Name]) -> Result<(), &'static str> {
     check_name(&row.owner)?;
-    let subject = match &row.rdata {
-        _ if row.is_placeholder() => &row.owner,
-        Rdata::A(address) => check_address(IpAddr::V4(*address)).map(|()| &row.owner)?,
-        Rdata::Aaaa(address) => check_address(IpAddr::V6(*address)).map(|()| &row.owner)?,
-        Rdata::Cname(target) => check_target(target).map(|()| &row.owner)?,
+    match &row.rdata {
+        _ if row.is_placeholder() => {}
+        Rdata::A(address) => check_address(IpAddr::V4(*address))?,
+        Rdata::Aaaa(address) => check_address(IpAddr::V6(*address))?,
+        Rdata::Cname(target) => check_target(target)?,
         Rdata::Ptr(target) => {
-            if !REVERSE_ZONES
-                .iter()
-                .any(|zone| row.owner.as_wire().ends_with(zone))
-            {
-                return Err("a PTR outside the reverse zones");
-            }
-            parse_reverse_name(&row.owner).map_or(Ok(()), check_address)?;
-            check_target(target).map(|()| target)?
+            check_reverse_name(&row.owner)?;
+            check_target(target)?;
+            // The zones restrict the name that a PTR record points to, and not its owner.
+            return check_claimable(target, zones);
         }
-    };
-    // RFC 6761 §6.3: these names refer to the client itself, never to another host.
-    let is_localhost = || {
-        matches!(
-            SensitiveNameKind::classify(subject),
-            Some(SensitiveNameKind::Localhost | SensitiveNameKind::BelowLocalhost)
-        )
-    };
-    if zones.is_empty() && is_localhost() {
-        Err("a name in the domain localhost")
-    } else if zones.is_empty() || zones.iter().any(|zone| subject.is_within(zone)) {
-        Ok(())
-    } else {
-        Err(OUTSIDE_ZONES)
     }
+    check_claimable(&row.owner, zones)
+}
+
+/// Returns whether `name` is in one of `zones`. An empty list allows any name.
+pub(crate) fn is_in_zones(name: &Name, zones: &[Name]) -> bool {
+    zones.is_empty() || zones.iter().any(|zone| name.is_within(zone))
+}
+
+/// Checks that `name` is in one of `zones`, or outside `localhost` if there are none.
+fn check_claimable(name: &Name, zones: &[Name]) -> Result<(), &'static str> {
+    if zones.is_empty() {
+        // RFC 6761 §6.3: these names refer to the client itself, never to another host.
+        if let Some(SensitiveNameKind::Localhost | SensitiveNameKind::BelowLocalhost) =
+            SensitiveNameKind::classify(name)
+        {
+            return Err("a name in the domain localhost");
+        }
+    } else if !is_in_zones(name, zones) {
+        return Err(OUTSIDE_ZONES);
+    }
+    Ok(())
+}
+
+/// Checks that the owner of a PTR record is in a reverse zone, and stands for no invalid address.
+fn check_reverse_name(owner: &Name) -> Result<(), &'static str> {
+    if !REVERSE_ZONES
+        .iter()
+        .any(|zone| owner.as_wire().ends_with(zone))
+    {
+        return Err("a PTR outside the reverse zones");
+    }
+    parse_reverse_name(owner).map_or(Ok(()), check_address)
 }
 
 /// Checks that `name` is a valid host name, or a wildcard below one.
@@ -87,15 +101,11 @@ fn is_host_label(label: &[u8]) -> bool {
 /// Rejects unspecified, loopback, multicast and broadcast addresses.
 fn check_address(address: IpAddr) -> Result<(), &'static str> {
     let address = address.to_canonical();
-    let is_bad = address.is_unspecified()
-        || address.is_loopback()
-        || address.is_multicast()
-        || address == IpAddr::V4(Ipv4Addr::BROADCAST);
-    if is_bad {
-        Err("an address that is not valid for a host")
-    } else {
-        Ok(())
+    let is_group = address.is_multicast() || address == IpAddr::V4(Ipv4Addr::BROADCAST);
+    if address.is_unspecified() || address.is_loopback() || is_group {
+        return Err("an address that is not valid for a host");
     }
+    Ok(())
 }
 
 /// Parses a reverse name (RFC 1035 §3.5, RFC 3596 §2.5). Returns `None` if the name does not encode
