@@ -72,6 +72,7 @@ mod rounds;
 mod send;
 mod serve;
 mod set;
+mod size;
 mod tombstones;
 mod votes;
 
@@ -429,7 +430,7 @@ impl ReplicationState {
 
     /// Reports the number of our records that are not shared, if it has changed.
     fn report_unshared(&mut self, actions: &mut ReplicationActions) {
-        let unshared = self.own.waiting();
+        let unshared = self.own.waiting_records();
         let limit = self.own.limit();
         let (before, limit_before) = std::mem::replace(&mut self.unshared, (unshared, limit));
         if before != unshared || (unshared > 0 && limit_before != limit) {

@@ -105,6 +105,17 @@ pub(crate) struct RecordSetDelta {
     pub(crate) ops: Vec<RecordSetChange>,
 }
 
+impl RecordSetDelta {
+    /// Returns the version of the record set after the last change.
+    pub(crate) fn last_version(&self) -> RecordSetVersion {
+        let count = u64::try_from(self.ops.len()).unwrap_or(u64::MAX);
+        RecordSetVersion {
+            epoch: self.epoch,
+            version: self.first.saturating_add(count) - 1,
+        }
+    }
+}
+
 /// One change to a member's record set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RecordSetChange {

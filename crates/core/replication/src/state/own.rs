@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::MAX_GOSSIP;
+use super::size::RecordSetSize;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::rules::ReplicationRules;
@@ -37,14 +38,9 @@ pub(super) struct LocalRecordSet {
     shared: BTreeMap<u64, SourceRecords>,
     /// The record sources that are not replicated because they exceed the size limits, by key.
     waiting: BTreeMap<u64, SourceRecords>,
-    /// The number of records that are replicated to other members.
-    records: usize,
-    /// The wire size of the shared records, in octets.
-    weight: usize,
-    /// The limit on `records`.
-    max_records: usize,
-    /// The limit on the wire size of the replicated records (`weight`), in octets.
-    max_weight: usize,
+    /// The size of the sources in `shared`.
+    size: RecordSetSize,
+    max_size: RecordSetSize,
     /// The encoded changes that are not announced yet; the last one produces the current version.
     /// `None` if other members must request the whole record set.
     pending: Option<Vec<Vec<u8>>>,
@@ -68,10 +64,8 @@ impl LocalRecordSet {
             complete: false,
             shared: BTreeMap::new(),
             waiting: BTreeMap::new(),
-            records: 0,
-            weight: 0,
-            max_records: rules.max_records.min(MAX_ROWS),
-            max_weight: rules.max_octets,
+            size: RecordSetSize::default(),
+            max_size: size_limit(rules),
             pending: Some(Vec::new()),
             needed: ProtocolFeatures::default(),
             flush_at: None,
@@ -86,7 +80,7 @@ impl LocalRecordSet {
 
     /// Returns the number of records that are replicated to other members.
     pub(super) fn records(&self) -> usize {
-        self.records
+        self.size.records
     }
 
     /// Returns the sources that are replicated to other members.
@@ -95,7 +89,7 @@ impl LocalRecordSet {
     }
 
     /// Returns the number of records that do not fit within the limits.
-    pub(super) fn waiting(&self) -> usize {
+    pub(super) fn waiting_records(&self) -> usize {
         self.waiting.values().map(|source| source.rows.len()).sum()
     }
 
@@ -109,7 +103,7 @@ impl LocalRecordSet {
 
     /// Returns the limit on shared records.
     pub(super) fn limit(&self) -> usize {
-        self.max_records
+        self.max_size.records
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -142,28 +136,26 @@ impl LocalRecordSet {
     pub(super) fn set_complete(&mut self, now: Instant) {
         if !self.complete {
             self.complete = true;
-            self.write(&RecordSetChange::Complete, now);
+            self.queue_change(&RecordSetChange::Complete, now);
         }
     }
 
     /// Applies new size limits, moving sources out of or into the replicated record set as needed.
     pub(super) fn set_rules(&mut self, rules: &ReplicationRules, now: Instant) {
-        self.max_records = rules.max_records.min(MAX_ROWS);
-        self.max_weight = rules.max_octets;
-        let mut records = 0;
-        let mut weight = 0;
-        let mut beyond = Vec::new();
+        self.max_size = size_limit(rules);
+
+        let mut kept = RecordSetSize::default();
+        let mut excess_keys = Vec::new();
         for (key, source) in &self.shared {
-            let more = source.rows.len();
-            let heavier = source.encoded_size();
-            if records + more <= self.max_records && weight + heavier <= self.max_weight {
-                records += more;
-                weight += heavier;
+            let with_source = kept + RecordSetSize::of(source);
+            if with_source.is_within(self.max_size) {
+                kept = with_source;
             } else {
-                beyond.push(*key);
+                excess_keys.push(*key);
             }
         }
-        for key in beyond {
+
+        for key in excess_keys {
             if let Some(source) = self.remove(key, now) {
                 self.waiting.insert(key, source);
             }
@@ -174,14 +166,17 @@ impl LocalRecordSet {
     /// Adds to the replicated record set all sources that were left out for lack of room and now
     /// fit. An oversized source does not block later ones.
     pub(super) fn admit(&mut self, now: Instant) {
-        if self.records >= self.max_records
-            || !self
-                .waiting
-                .iter()
-                .any(|(key, source)| self.has_room(*key, source))
+        if self.size.records >= self.max_size.records {
+            return;
+        }
+        if !self
+            .waiting
+            .iter()
+            .any(|(key, source)| self.has_room(*key, source))
         {
             return;
         }
+
         for (key, source) in std::mem::take(&mut self.waiting) {
             if self.has_room(key, &source) {
                 self.share(key, source, now);
@@ -218,26 +213,30 @@ impl LocalRecordSet {
     pub(super) fn flush(
         &mut self,
         me: &MemberId,
-        all: ProtocolFeatures,
+        common: ProtocolFeatures,
         now: Instant,
     ) -> Vec<Bytes> {
         let needed = std::mem::take(&mut self.needed);
         let pending = self.pending.replace(Vec::new());
-        let ops = if all.contains(needed) { pending } else { None };
+        let ops = if common.contains(needed) {
+            pending
+        } else {
+            None
+        };
         self.flush_at = None;
         self.flushed = Some(now);
 
         let RecordSetVersion { epoch, version } = self.stamp;
-        let deltas = RecordSetDeltaPacker {
+        let packer = RecordSetDeltaPacker {
             owner: me,
             epoch,
             max_size: MAX_GOSSIP,
         };
         let packed = ops.and_then(|ops| {
             let count = u64::try_from(ops.len()).ok()?;
-            deltas.pack(version + 1 - count, &ops)
+            packer.pack(version + 1 - count, &ops)
         });
-        packed.unwrap_or_else(|| vec![deltas.announce(version)])
+        packed.unwrap_or_else(|| vec![packer.announce(version)])
     }
 
     /// Encodes the whole record set as a snapshot message for a member with these protocol
@@ -255,39 +254,37 @@ impl LocalRecordSet {
 
     /// Returns whether a source would fit within the limits.
     fn has_room(&self, key: u64, source: &SourceRecords) -> bool {
-        let (records, weight) = match self.shared.get(&key) {
-            Some(before) => (before.rows.len(), before.encoded_size()),
-            None => (0, 0),
-        };
-        self.records - records + source.rows.len() <= self.max_records
-            && self.weight - weight + source.encoded_size() <= self.max_weight
+        let replaced = self
+            .shared
+            .get(&key)
+            .map(RecordSetSize::of)
+            .unwrap_or_default();
+        let new_size = self.size - replaced + RecordSetSize::of(source);
+        new_size.is_within(self.max_size)
     }
 
     /// Adds a source to the replicated record set, replacing any with the same key.
     fn share(&mut self, key: u64, source: SourceRecords, now: Instant) {
-        self.records += source.rows.len();
-        self.weight += source.encoded_size();
+        self.size = self.size + RecordSetSize::of(&source);
         self.needed = self.needed.with_needs_of(key, &source);
         let op = RecordSetChange::Put(key, source.clone());
         if let Some(before) = self.shared.insert(key, source) {
-            self.records -= before.rows.len();
-            self.weight -= before.encoded_size();
+            self.size = self.size - RecordSetSize::of(&before);
         }
-        self.write(&op, now);
+        self.queue_change(&op, now);
     }
 
     /// Removes a source from the replicated record set and returns it, or `None` if it was not in
     /// the set.
     fn remove(&mut self, key: u64, now: Instant) -> Option<SourceRecords> {
         let before = self.shared.remove(&key)?;
-        self.records -= before.rows.len();
-        self.weight -= before.encoded_size();
-        self.write(&RecordSetChange::Remove(key), now);
+        self.size = self.size - RecordSetSize::of(&before);
+        self.queue_change(&RecordSetChange::Remove(key), now);
         Some(before)
     }
 
     /// Increments the version and queues the change for announcement.
-    fn write(&mut self, op: &RecordSetChange, now: Instant) {
+    fn queue_change(&mut self, op: &RecordSetChange, now: Instant) {
         self.stamp.version += 1;
         self.snapshot = None;
         if let Some(pending) = &mut self.pending {
@@ -297,9 +294,18 @@ impl LocalRecordSet {
                 self.pending = None;
             }
         }
+
         let earliest = self
             .flushed
             .map_or(now, |flushed| now.max(flushed + COALESCE_INTERVAL));
         self.flush_at.get_or_insert(earliest);
+    }
+}
+
+/// Returns the limit on our own record set, which must also fit into one message.
+fn size_limit(rules: &ReplicationRules) -> RecordSetSize {
+    RecordSetSize {
+        records: rules.max_records.min(MAX_ROWS),
+        octets: rules.max_octets,
     }
 }

@@ -95,7 +95,7 @@ impl ReplicationState {
         match member.set.apply_delta(delta, &self.rules) {
             RecordSetUpdateOutcome::Old => return,
             RecordSetUpdateOutcome::Applied(changed) => self.on_applied(&id, changed, now, actions),
-            RecordSetUpdateOutcome::Held => {
+            RecordSetUpdateOutcome::Buffered => {
                 actions.notices.push(ReplicationNotice::Gap);
                 self.note_behind(&id, target, None, delay, now);
             }
@@ -134,7 +134,7 @@ impl ReplicationState {
         };
         match member.set.apply_snapshot(snapshot, &self.rules) {
             RecordSetUpdateOutcome::Old
-            | RecordSetUpdateOutcome::Held
+            | RecordSetUpdateOutcome::Buffered
             | RecordSetUpdateOutcome::Dropped => {}
             RecordSetUpdateOutcome::Applied(changed) => {
                 member.refused_until = None;

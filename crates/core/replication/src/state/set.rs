@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use super::size::RecordSetSize;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::rules::ReplicationRules;
@@ -14,7 +15,7 @@ use crate::wire::{
 };
 
 /// Maximum number of out-of-order deltas that are buffered per member.
-const MAX_HELD: usize = 64;
+const MAX_BUFFERED_DELTAS: usize = 64;
 
 /// The local copy of another member's record set.
 ///
@@ -27,11 +28,9 @@ pub(super) struct RemoteRecordSet {
     /// Whether the member that owns the record set has finished the initial sync of its sources.
     complete: bool,
     sources: BTreeMap<u64, SourceRecords>,
-    records: usize,
-    /// The wire size of the records, in octets.
-    weight: usize,
+    size: RecordSetSize,
     /// Buffered out-of-order deltas, by epoch and first version.
-    held: BTreeMap<RecordSetVersion, Vec<RecordSetChange>>,
+    buffered: BTreeMap<RecordSetVersion, Vec<RecordSetChange>>,
     /// The cached snapshot message of the current version.
     snapshot: Option<Bytes>,
 }
@@ -44,7 +43,7 @@ pub(super) enum RecordSetUpdateOutcome {
     /// The message was applied and changed these sources, possibly none.
     Applied(BTreeSet<u64>),
     /// The delta arrived out of order and was buffered.
-    Held,
+    Buffered,
     /// The delta arrived out of order, and the buffer is full.
     Dropped,
     /// The message would exceed the limits. Contains the sources changed up to that point, and the
@@ -68,7 +67,7 @@ impl RemoteRecordSet {
 
     /// Returns the number of records.
     pub(super) fn records(&self) -> usize {
-        self.records
+        self.size.records
     }
 
     pub(super) fn sources(&self) -> &BTreeMap<u64, SourceRecords> {
@@ -81,20 +80,18 @@ impl RemoteRecordSet {
         delta: RecordSetDelta,
         rules: &ReplicationRules,
     ) -> RecordSetUpdateOutcome {
-        let count = u64::try_from(delta.ops.len()).unwrap_or(u64::MAX);
-        let last = delta.first.saturating_add(count) - 1;
-        let RecordSetVersion { epoch, version } = self.stamp;
-        if (delta.epoch, last) <= (epoch, version) {
+        if delta.last_version() <= self.stamp {
             return RecordSetUpdateOutcome::Old;
         }
-        if delta.epoch > epoch || delta.first > version + 1 {
-            return self.hold(delta);
+        if self.has_gap_before(delta.epoch, delta.first) {
+            return self.buffer_delta(delta);
         }
+
         let mut changed = BTreeSet::new();
-        let refused = self
+        let result = self
             .apply_ops(delta.first, delta.ops, rules, &mut changed)
-            .and_then(|()| self.apply_held(rules, &mut changed));
-        match refused {
+            .and_then(|()| self.apply_buffered(rules, &mut changed));
+        match result {
             Ok(()) => RecordSetUpdateOutcome::Applied(changed),
             Err(records) => RecordSetUpdateOutcome::Refused(changed, records),
         }
@@ -109,27 +106,22 @@ impl RemoteRecordSet {
         if snapshot.stamp <= self.stamp {
             return RecordSetUpdateOutcome::Old;
         }
-        let sources = snapshot.entries.iter().map(|(_, source)| source);
-        let records = sources.clone().map(|source| source.rows.len()).sum();
-        let weight = sources.map(SourceRecords::encoded_size).sum();
-        if records > rules.max_records || weight > rules.max_octets {
-            return RecordSetUpdateOutcome::Refused(BTreeSet::new(), records);
+        let size = snapshot
+            .entries
+            .iter()
+            .fold(RecordSetSize::default(), |size, (_, source)| {
+                size + RecordSetSize::of(source)
+            });
+        if !size.is_within(RecordSetSize::allowed_by(rules)) {
+            return RecordSetUpdateOutcome::Refused(BTreeSet::new(), size.records);
         }
-        let mut before = std::mem::take(&mut self.sources);
-        let mut changed = BTreeSet::new();
-        for (key, source) in snapshot.entries {
-            if before.remove(&key).as_ref() != Some(&source) {
-                changed.insert(key);
-            }
-            self.sources.insert(key, source);
-        }
-        changed.extend(before.into_keys());
+
+        let mut changed = self.replace_sources(snapshot.entries);
         self.stamp = snapshot.stamp;
         self.complete = snapshot.complete;
-        self.records = records;
-        self.weight = weight;
+        self.size = size;
         self.snapshot = None;
-        match self.apply_held(rules, &mut changed) {
+        match self.apply_buffered(rules, &mut changed) {
             Ok(()) => RecordSetUpdateOutcome::Applied(changed),
             Err(records) => RecordSetUpdateOutcome::Refused(changed, records),
         }
@@ -137,7 +129,7 @@ impl RemoteRecordSet {
 
     /// Discards the buffered deltas.
     pub(super) fn drop_buffered_deltas(&mut self) {
-        self.held.clear();
+        self.buffered.clear();
     }
 
     /// Encodes the whole record set as a snapshot message for a member with these protocol
@@ -153,34 +145,52 @@ impl RemoteRecordSet {
         }
     }
 
+    /// Replaces all sources, and returns the keys of those that were added, changed or removed.
+    fn replace_sources(&mut self, sources: Vec<(u64, SourceRecords)>) -> BTreeSet<u64> {
+        let mut before = std::mem::take(&mut self.sources);
+        let mut changed = BTreeSet::new();
+        for (key, source) in sources {
+            if before.remove(&key).as_ref() != Some(&source) {
+                changed.insert(key);
+            }
+            self.sources.insert(key, source);
+        }
+        changed.extend(before.into_keys());
+        changed
+    }
+
+    /// Returns whether changes are missing between our copy and the change that produces `version`.
+    fn has_gap_before(&self, epoch: u64, version: u64) -> bool {
+        (epoch, version) > (self.stamp.epoch, self.stamp.version + 1)
+    }
+
     /// Buffers an out-of-order delta.
-    fn hold(&mut self, delta: RecordSetDelta) -> RecordSetUpdateOutcome {
+    fn buffer_delta(&mut self, delta: RecordSetDelta) -> RecordSetUpdateOutcome {
         let at = RecordSetVersion {
             epoch: delta.epoch,
             version: delta.first,
         };
-        if delta.ops.is_empty() || self.held.contains_key(&at) {
+        if delta.ops.is_empty() || self.buffered.contains_key(&at) {
             return RecordSetUpdateOutcome::Old;
         }
-        if self.held.len() >= MAX_HELD {
+        if self.buffered.len() >= MAX_BUFFERED_DELTAS {
             return RecordSetUpdateOutcome::Dropped;
         }
-        self.held.insert(at, delta.ops);
-        RecordSetUpdateOutcome::Held
+        self.buffered.insert(at, delta.ops);
+        RecordSetUpdateOutcome::Buffered
     }
 
     /// Applies buffered deltas up to the first gap.
-    fn apply_held(
+    fn apply_buffered(
         &mut self,
         rules: &ReplicationRules,
         changed: &mut BTreeSet<u64>,
     ) -> Result<(), usize> {
-        while let Some((&at, _)) = self.held.first_key_value() {
-            let next = self.stamp.version + 1;
-            if at.epoch > self.stamp.epoch || (at.epoch == self.stamp.epoch && at.version > next) {
+        while let Some((&at, _)) = self.buffered.first_key_value() {
+            if self.has_gap_before(at.epoch, at.version) {
                 break;
             }
-            let ops = self.held.remove(&at).unwrap_or_default();
+            let ops = self.buffered.remove(&at).unwrap_or_default();
             if at.epoch == self.stamp.epoch {
                 self.apply_ops(at.version, ops, rules, changed)?;
             }
@@ -201,14 +211,16 @@ impl RemoteRecordSet {
             if version <= self.stamp.version {
                 continue;
             }
-            self.apply(op, rules, changed)?;
+            self.apply_op(op, rules, changed)?;
             self.stamp.version = version;
             self.snapshot = None;
         }
         Ok(())
     }
 
-    fn apply(
+    /// Applies one change, and adds its source to `changed`. The error is the record count of a set
+    /// that would exceed the limits.
+    fn apply_op(
         &mut self,
         op: RecordSetChange,
         rules: &ReplicationRules,
@@ -222,16 +234,19 @@ impl RemoteRecordSet {
                 return Ok(());
             }
         };
-        let size = |source: &SourceRecords| (source.rows.len(), source.encoded_size());
-        let (less, lighter) = self.sources.get(&key).map_or((0, 0), size);
-        let (more, heavier) = source.as_ref().map_or((0, 0), size);
-        let records = self.records - less + more;
-        let weight = self.weight - lighter + heavier;
-        if source.is_some() && (records > rules.max_records || weight > rules.max_octets) {
-            return Err(records);
+
+        let removed = self
+            .sources
+            .get(&key)
+            .map(RecordSetSize::of)
+            .unwrap_or_default();
+        let added = source.as_ref().map(RecordSetSize::of).unwrap_or_default();
+        let size = self.size - removed + added;
+        if source.is_some() && !size.is_within(RecordSetSize::allowed_by(rules)) {
+            return Err(size.records);
         }
-        self.records = records;
-        self.weight = weight;
+
+        self.size = size;
         match source {
             Some(source) => self.sources.insert(key, source),
             None => self.sources.remove(&key),

@@ -1,0 +1,56 @@
+//! The size of a record set, which is limited in records and in octets.
+
+use std::ops::{Add, Sub};
+
+use crate::rules::ReplicationRules;
+use crate::wire::SourceRecords;
+
+/// The size of a record set or of one of its sources, or a limit on it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RecordSetSize {
+    pub(super) records: usize,
+    /// The wire size of the records.
+    pub(super) octets: usize,
+}
+
+impl RecordSetSize {
+    pub(super) fn of(source: &SourceRecords) -> Self {
+        Self {
+            records: source.rows.len(),
+            octets: source.encoded_size(),
+        }
+    }
+
+    pub(super) fn allowed_by(rules: &ReplicationRules) -> Self {
+        Self {
+            records: rules.max_records,
+            octets: rules.max_octets,
+        }
+    }
+
+    pub(super) fn is_within(self, limit: Self) -> bool {
+        self.records <= limit.records && self.octets <= limit.octets
+    }
+}
+
+impl Add for RecordSetSize {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            records: self.records + other.records,
+            octets: self.octets + other.octets,
+        }
+    }
+}
+
+impl Sub for RecordSetSize {
+    type Output = Self;
+
+    fn sub(self, other: Self) -> Self {
+        Self {
+            records: self.records - other.records,
+            octets: self.octets - other.octets,
+        }
+    }
+}
