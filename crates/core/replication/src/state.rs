@@ -272,7 +272,7 @@ impl ReplicationState {
         self.report_unshared(&mut actions);
         self.flush(now, &mut actions);
         if before.allowed_zones != self.rules.allowed_zones {
-            self.desired_sets.forget();
+            self.desired_sets.mark_received_outdated();
             for (id, member) in &self.members {
                 serve::revalidate(id, member, &before, &self.rules, &mut actions);
             }
@@ -283,7 +283,7 @@ impl ReplicationState {
             for member in self.members.values_mut() {
                 member.refused_until = None;
             }
-            self.desired_sets.forget();
+            self.desired_sets.mark_received_outdated();
         }
         actions
     }
@@ -411,6 +411,10 @@ impl ReplicationState {
             is_settled(member) || refused(member) || former(id, member)
         };
         self.awaited.is_empty() && online.all(is_ready)
+    }
+
+    fn online_member(&self, id: &MemberId) -> Option<&RemoteMember> {
+        self.members.get(id).filter(|member| member.is_online())
     }
 
     /// Starts handling an input: records the time, and extends the other members' heartbeat

@@ -19,6 +19,7 @@ use portolan_table::{
 
 use super::member::{RemoteMember, SendBudget};
 use super::{OutgoingMessage, ReplicationActions, ReplicationState};
+use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::validate;
 use crate::wire::{ClusterMessage, DesiredRecordsMessage, DesiredRecordsRequest, MAX_VERSION};
@@ -87,7 +88,7 @@ impl DesiredRecordsExchange {
 
     /// Marks the other members' sets of records to publish as outdated, so that they are fetched
     /// again.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn mark_received_outdated(&mut self) {
         for desired_set in self.received.values_mut() {
             desired_set.version = 0;
         }
@@ -98,6 +99,73 @@ impl DesiredRecordsExchange {
         self.own.version = (version + 1).min(MAX_VERSION);
         self.encoded.clear();
         self.oversized.remove(&self.own.from);
+    }
+
+    /// Drops what is kept about the other members for which `is_known` is false.
+    fn retain_members(&mut self, me: &MemberId, is_known: impl Fn(&MemberId) -> bool) {
+        self.received.retain(|id, _| is_known(id));
+        self.oversized
+            .retain(|id| id == me || self.received.contains_key(id));
+        self.requesters.retain(|id, _| is_known(id));
+    }
+
+    /// Replaces our set, and gives it a new version if it differs. Returns whether it does.
+    fn replace_own(&mut self, own: DesiredRecordsMessage, now: Instant) -> bool {
+        if own.offers.is_empty() {
+            self.offering = None;
+        } else {
+            self.offering.get_or_insert(now);
+        }
+
+        let is_new = own != self.own;
+        self.own = own;
+        if is_new {
+            self.renew(self.own.version);
+        }
+        is_new
+    }
+
+    /// Returns our set, encoded for a member with these features. A set that exceeds the limits is
+    /// sent as incomplete, without its records.
+    fn encode_own(&mut self, features: ProtocolFeatures, max_octets: usize) -> Bytes {
+        let kind = self.own.kind(features);
+        let octets = self.encoded.entry(kind).or_insert_with(|| {
+            let whole = self.own.encode(kind);
+            if whole.len() <= max_octets && ClusterMessage::decode(&whole).is_ok() {
+                return whole;
+            }
+            self.oversized.insert(self.own.from.clone());
+            ClusterMessage::DesiredSet(DesiredRecordsMessage {
+                is_complete: false,
+                wanted: Arc::default(),
+                ..self.own.clone()
+            })
+            .encode()
+        });
+        octets.clone()
+    }
+
+    /// Stores another member's set. One with more than `max_records` is stored as incomplete,
+    /// without its records.
+    fn store_received(&mut self, mut desired_set: DesiredRecordsMessage, max_records: usize) {
+        let count: usize = desired_set
+            .wanted
+            .values()
+            .map(|records| records.len().max(1))
+            .sum();
+        if count > max_records {
+            desired_set.wanted = Arc::default();
+            desired_set.is_complete = false;
+            self.oversized.insert(desired_set.from.clone());
+        } else {
+            self.oversized.remove(&desired_set.from);
+        }
+        self.received.insert(desired_set.from.clone(), desired_set);
+    }
+
+    fn is_request_due(&self, now: Instant) -> bool {
+        self.requested_at
+            .is_none_or(|requested_at| now >= requested_at + REQUEST_INTERVAL)
     }
 }
 
@@ -124,28 +192,25 @@ impl ReplicationState {
                 .find(|(_, member)| member.should_hold(now))
                 .map(|(id, _)| id.clone())
         });
-        let all = &mut self.desired_sets;
-        all.received.retain(|id, _| self.members.contains_key(id));
-        all.oversized
-            .retain(|id| *id == self.me || all.received.contains_key(id));
-        all.requesters.retain(|id, _| self.members.contains_key(id));
-        all.offering = (!offers.is_empty()).then(|| all.offering.unwrap_or(now));
+        self.desired_sets
+            .retain_members(&self.me, |id| self.members.contains_key(id));
+
         let own = DesiredRecordsMessage {
             from: self.me.clone(),
-            version: all.own.version,
+            version: self.desired_sets.own.version,
             is_complete,
             missing,
             offers,
             wanted,
         };
-        let is_new = own != all.own;
-        all.own = own;
+        let is_new = self.desired_sets.replace_own(own, now);
         if is_new {
-            all.renew(all.own.version);
-            for id in all.requesters.keys().cloned().collect::<Vec<_>>() {
+            let requesters: Vec<_> = self.desired_sets.requesters.keys().cloned().collect();
+            for id in requesters {
                 self.send_desired_set(&id, now, &mut actions);
             }
         }
+
         self.request_desired_sets(now, &mut actions);
         actions
     }
@@ -153,69 +218,108 @@ impl ReplicationState {
     /// Returns the cluster state that this member's `publish` directives need: the records that
     /// other members want published, and the leader of each publishing job.
     pub fn others(&self, now: Instant) -> PeerPublishState {
-        let DesiredRecordsExchange {
-            own,
-            received,
-            offering,
-            ..
-        } = &self.desired_sets;
-        let Some(offering) = offering else {
+        let Some(offering_since) = self.desired_sets.offering else {
             return PeerPublishState::default();
         };
-        let live = self
+
+        let mut wanted = Vec::new();
+        let mut held = Vec::new();
+        for (id, member) in self
             .members
             .iter()
-            .filter(|(_, it)| it.features.desired_sets && is_alive(it, now));
-        let live_sets = || {
-            live.clone()
-                .filter_map(|(id, _)| received.get(id))
-                .chain([own])
-        };
-
-        let is_decided = now >= *offering + ELECTION_TIMEOUT
-            || live.clone().all(|(id, _)| received.contains_key(id));
-        let leader = |job: &u64| {
-            let (_, id) = live_sets()
-                .filter_map(|it| Some((!it.offers.get(job)?, &it.from)))
-                .min()?;
-            Some((
-                *job,
-                if *id == self.me {
-                    PublishJobLeader::ThisMember
-                } else {
-                    PublishJobLeader::OtherMember(id.name().to_owned())
-                },
-            ))
-        };
-
-        let missing = live_sets()
-            .find_map(|it| it.missing.as_ref())
-            .map(|id| format!("the member {} is missing (for up to an hour)", id.name()));
-        let incomplete = live
-            .clone()
-            .find(|(id, _)| received.get(id).is_none_or(|it| !it.is_complete))
-            .map(|(id, _)| format!("the member {} has not sent all its names", id.name()));
-
-        let served = |is_held: bool| {
-            self.members
-                .iter()
-                .filter(|(_, it)| it.should_serve(now) && it.should_hold(now) == is_held)
-                .filter_map(|(id, _)| Some(Arc::clone(&received.get(id)?.wanted)))
-                .collect()
-        };
-        let leaders = if is_decided {
-            own.offers.keys().filter_map(leader).collect()
-        } else {
-            BTreeMap::new()
-        };
+            .filter(|(_, member)| member.should_serve(now))
+        {
+            let Some(desired_set) = self.desired_sets.received.get(id) else {
+                continue;
+            };
+            if member.should_hold(now) {
+                held.push(Arc::clone(&desired_set.wanted));
+            } else {
+                wanted.push(Arc::clone(&desired_set.wanted));
+            }
+        }
 
         PeerPublishState {
-            wanted: served(false),
-            held: served(true),
-            leaders,
+            wanted,
+            held,
+            leaders: self.elect_leaders(offering_since, now),
             zones: self.rules.allowed_zones.clone(),
-            incomplete_reason: missing.or(incomplete),
+            incomplete_reason: self.incomplete_reason(now),
         }
+    }
+
+    /// Returns the leader of each job that we offer. There are none until all live members have sent
+    /// their offers, or the time for that is over.
+    fn elect_leaders(
+        &self,
+        offering_since: Instant,
+        now: Instant,
+    ) -> BTreeMap<u64, PublishJobLeader> {
+        let has_all_offers = self
+            .live_participants(now)
+            .all(|id| self.desired_sets.received.contains_key(id));
+        if !has_all_offers && now < offering_since + ELECTION_TIMEOUT {
+            return BTreeMap::new();
+        }
+
+        self.desired_sets
+            .own
+            .offers
+            .keys()
+            .filter_map(|&job| Some((job, self.leader_of(job, now)?)))
+            .collect()
+    }
+
+    /// Returns the live member with the lowest ID that offers `job`, preferring those that are able
+    /// to run it.
+    fn leader_of(&self, job: u64, now: Instant) -> Option<PublishJobLeader> {
+        let (_, id) = self
+            .live_desired_sets(now)
+            .filter_map(|desired_set| {
+                let is_able = *desired_set.offers.get(&job)?;
+                Some((!is_able, &desired_set.from))
+            })
+            .min()?;
+        if *id == self.me {
+            Some(PublishJobLeader::ThisMember)
+        } else {
+            Some(PublishJobLeader::OtherMember(id.name().to_owned()))
+        }
+    }
+
+    /// Returns why names that a member wants published may be unknown here, if they may.
+    fn incomplete_reason(&self, now: Instant) -> Option<String> {
+        let missing = self
+            .live_desired_sets(now)
+            .find_map(|desired_set| desired_set.missing.as_ref());
+        if let Some(id) = missing {
+            let name = id.name();
+            return Some(format!("the member {name} is missing (for up to an hour)"));
+        }
+
+        let received = &self.desired_sets.received;
+        let incomplete = self.live_participants(now).find(|id| {
+            received
+                .get(*id)
+                .is_none_or(|desired_set| !desired_set.is_complete)
+        })?;
+        let name = incomplete.name();
+        Some(format!("the member {name} has not sent all its names"))
+    }
+
+    /// Returns the other members that are alive and exchange their records to publish.
+    fn live_participants(&self, now: Instant) -> impl Iterator<Item = &MemberId> {
+        self.members
+            .iter()
+            .filter(move |(_, member)| member.features.desired_sets && is_alive(member, now))
+            .map(|(id, _)| id)
+    }
+
+    /// Returns the sets that the live members have sent, and then our own.
+    fn live_desired_sets(&self, now: Instant) -> impl Iterator<Item = &DesiredRecordsMessage> {
+        self.live_participants(now)
+            .filter_map(|id| self.desired_sets.received.get(id))
+            .chain([&self.desired_sets.own])
     }
 
     /// Returns the members that have more names to publish to external DNS servers than one
@@ -243,36 +347,23 @@ impl ReplicationState {
     /// Stores the records that a member wants published to external DNS servers, without the names
     /// that it may not claim.
     pub(super) fn on_desired_set(&mut self, mut desired_set: DesiredRecordsMessage) {
-        let known = self.desired_sets.received.get(&desired_set.from);
-        let is_online = self
-            .members
-            .get(&desired_set.from)
-            .is_some_and(RemoteMember::is_online);
-        if !is_online
-            || self.desired_sets.offering.is_none()
-            || known.is_some_and(|it| it.version >= desired_set.version)
-        {
+        if self.online_member(&desired_set.from).is_none() || self.desired_sets.offering.is_none() {
             return;
         }
-        let zones = &self.rules.allowed_zones;
+        let known = self.desired_sets.received.get(&desired_set.from);
+        if known.is_some_and(|known| known.version >= desired_set.version) {
+            return;
+        }
+
         let is_allowed = |record: &&DesiredRecord| {
             validate::check_name(&record.name).is_ok()
-                && (zones.is_empty() || zones.iter().any(|zone| record.name.is_within(zone)))
+                && validate::is_in_zones(&record.name, &self.rules.allowed_zones)
         };
-        let wanted = Arc::make_mut(&mut desired_set.wanted);
-        for records in wanted.values_mut() {
+        for records in Arc::make_mut(&mut desired_set.wanted).values_mut() {
             *records = records.iter().filter(is_allowed).cloned().collect();
         }
-        if wanted.values().map(|it| it.len().max(1)).sum::<usize>() > self.rules.max_records {
-            wanted.clear();
-            desired_set.is_complete = false;
-            self.desired_sets.oversized.insert(desired_set.from.clone());
-        } else {
-            self.desired_sets.oversized.remove(&desired_set.from);
-        }
         self.desired_sets
-            .received
-            .insert(desired_set.from.clone(), desired_set);
+            .store_received(desired_set, self.rules.max_records);
     }
 
     /// Sends our set of records to publish to a member, if the rate limit for that member allows.
@@ -281,32 +372,17 @@ impl ReplicationState {
         let Some(member) = self
             .members
             .get(to)
-            .filter(|it| it.is_online() && it.features.desired_sets)
+            .filter(|member| member.is_online() && member.features.desired_sets)
         else {
             return;
         };
-        let DesiredRecordsExchange {
-            own,
-            encoded,
-            requesters,
-            oversized,
-            ..
-        } = &mut self.desired_sets;
-        let kind = own.kind(member.features);
-        let octets = encoded.entry(kind).or_insert_with(|| {
-            let whole = own.encode(kind);
-            if whole.len() <= self.rules.max_octets && ClusterMessage::decode(&whole).is_ok() {
-                return whole;
-            }
-            oversized.insert(own.from.clone());
-            ClusterMessage::DesiredSet(DesiredRecordsMessage {
-                is_complete: false,
-                wanted: Arc::default(),
-                ..own.clone()
-            })
-            .encode()
-        });
-        let budget = requesters
+
+        let octets = self
+            .desired_sets
+            .encode_own(member.features, self.rules.max_octets);
+        let budget = self
+            .desired_sets
+            .requesters
             .entry(to.clone())
             .or_insert_with(|| SendBudget::full(now));
         if budget.try_spend(octets.len(), now) {
@@ -314,7 +390,7 @@ impl ReplicationState {
                 to: to.clone(),
                 address: member.address,
                 reliable: true,
-                octets: octets.clone(),
+                octets,
             });
         }
     }
@@ -322,30 +398,27 @@ impl ReplicationState {
     /// Requests the sets of records to publish from the members whose set we lack, and from a few
     /// others to repair lost updates.
     fn request_desired_sets(&mut self, now: Instant, actions: &mut ReplicationActions) {
-        let all = &mut self.desired_sets;
-        if all.offering.is_none() {
-            all.received.clear();
+        if self.desired_sets.offering.is_none() {
+            self.desired_sets.received.clear();
             return;
         }
-        if all
-            .requested_at
-            .is_some_and(|requested_at| now < requested_at + REQUEST_INTERVAL)
-        {
+        if !self.desired_sets.is_request_due(now) {
             return;
         }
-        all.requested_at = Some(now);
+        self.desired_sets.requested_at = Some(now);
+
         let mut members = self.random_members(usize::MAX);
         members.retain(|(id, _)| {
             self.members
                 .get(id)
-                .is_some_and(|it| it.features.desired_sets)
+                .is_some_and(|member| member.features.desired_sets)
         });
         for (index, (to, address)) in members.into_iter().enumerate() {
             let have = self
                 .desired_sets
                 .received
                 .get(&to)
-                .map_or(0, |it| it.version);
+                .map_or(0, |desired_set| desired_set.version);
             if have == 0 || index < REPAIR_FANOUT {
                 let octets = ClusterMessage::DesiredSetRequest(DesiredRecordsRequest {
                     from: self.me.clone(),

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use portolan_targets::{HealthBallot, PeerHealthVotes};
 
-use super::member::SendBudget;
+use super::member::{RemoteMember, SendBudget};
 use super::{OutgoingMessage, ReplicationActions, ReplicationState};
 use crate::member::MemberId;
 use crate::wire::{ClusterMessage, HealthBallotMessage, HealthBallotPoll, MAX_VERSION};
@@ -41,34 +41,53 @@ const POLL_INTERVAL: Duration = Duration::from_millis(900);
 /// The time after which a member's health check results expire unless it confirms them.
 const BALLOT_TTL: Duration = Duration::from_secs(15);
 
+impl HealthBallotExchange {
+    fn replace_own(&mut self, ballot: HealthBallot) {
+        self.own = ballot;
+        self.version = (self.version + 1).min(MAX_VERSION);
+        self.has_changed = true;
+    }
+
+    /// Drops the ballots that are unconfirmed or whose member is not online, and all of them if we
+    /// have no targets.
+    fn expire(&mut self, is_online: impl Fn(&MemberId) -> bool, now: Instant) {
+        let count_before = self.received.len();
+        if self.own.is_empty() {
+            self.received.clear();
+        }
+        self.received
+            .retain(|id, (_, confirmed)| is_online(id) && now < *confirmed + BALLOT_TTL);
+        self.has_changed |= self.received.len() < count_before;
+
+        self.send_budgets.retain(|id, _| is_online(id));
+    }
+
+    fn is_poll_due(&self, now: Instant) -> bool {
+        !self.own.is_empty()
+            && self
+                .polled
+                .is_none_or(|polled| polled + POLL_INTERVAL <= now)
+    }
+}
+
 impl ReplicationState {
     /// Updates this member's health check results if new ones are given, and polls the other
     /// members for theirs. Must be called at least once per second.
     pub fn vote(&mut self, ballot: Option<HealthBallot>, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
-        if let Some(ballot) = ballot.filter(|it| *it != self.ballots.own) {
-            self.ballots.own = ballot;
-            self.ballots.version = (self.ballots.version + 1).min(MAX_VERSION);
-            self.ballots.has_changed = true;
+        if let Some(ballot) = ballot.filter(|ballot| *ballot != self.ballots.own) {
+            self.ballots.replace_own(ballot);
             for id in self.ballots.received.keys().cloned().collect::<Vec<_>>() {
                 self.send_ballot(&id, now, &mut actions);
             }
         }
-        let all = &mut self.ballots;
-        let is_online = |id: &MemberId| self.members.get(id).is_some_and(|it| it.is_online());
-        let before = all.received.len();
-        all.received.retain(|id, (_, confirmed)| {
-            is_online(id) && now < *confirmed + BALLOT_TTL && !all.own.is_empty()
-        });
-        all.has_changed |= all.received.len() < before;
-        all.send_budgets.retain(|id, _| is_online(id));
-        if !all.own.is_empty()
-            && all
-                .polled
-                .is_none_or(|polled| polled + POLL_INTERVAL <= now)
-        {
-            all.polled = Some(now);
-            self.poll(&mut actions);
+
+        let is_online = |id: &MemberId| self.members.get(id).is_some_and(RemoteMember::is_online);
+        self.ballots.expire(is_online, now);
+
+        if self.ballots.is_poll_due(now) {
+            self.ballots.polled = Some(now);
+            self.send_polls(&mut actions);
         }
         actions
     }
@@ -106,27 +125,24 @@ impl ReplicationState {
 
     /// Stores a member's health check results if they are newer than our copy.
     pub(super) fn on_votes(&mut self, votes: HealthBallotMessage, now: Instant) {
-        let all = &mut self.ballots;
-        let is_online = self
-            .members
-            .get(&votes.from)
-            .is_some_and(|it| it.is_online());
-        let is_new = all
+        let is_online = self.online_member(&votes.from).is_some();
+        let ballots = &mut self.ballots;
+        let is_new = ballots
             .received
             .get(&votes.from)
             .is_none_or(|(known, _)| known.version < votes.version);
-        if is_online && is_new && !all.own.is_empty() {
-            all.received.insert(votes.from.clone(), (votes, now));
-            all.has_changed = true;
+        if is_online && is_new && !ballots.own.is_empty() {
+            ballots.received.insert(votes.from.clone(), (votes, now));
+            ballots.has_changed = true;
         }
     }
 
     /// Polls each online member that supports the feature for its health check results.
-    fn poll(&self, actions: &mut ReplicationActions) {
+    fn send_polls(&self, actions: &mut ReplicationActions) {
         for (id, member) in self
             .members
             .iter()
-            .filter(|(_, it)| it.is_online() && it.features.checks)
+            .filter(|(_, member)| member.is_online() && member.features.checks)
         {
             let poll = HealthBallotPoll {
                 from: self.me.clone(),
@@ -152,20 +168,20 @@ impl ReplicationState {
         let Some(member) = self
             .members
             .get(to)
-            .filter(|it| it.is_online() && it.features.checks)
+            .filter(|member| member.is_online() && member.features.checks)
         else {
             return;
         };
-        let all = &mut self.ballots;
-        let budget = all
+        let ballots = &mut self.ballots;
+        let budget = ballots
             .send_budgets
             .entry(to.clone())
             .or_insert_with(|| SendBudget::full(now));
-        if budget.try_spend(all.own.len() * HealthBallotMessage::VOTE_SIZE, now) {
+        if budget.try_spend(ballots.own.len() * HealthBallotMessage::VOTE_SIZE, now) {
             let votes = HealthBallotMessage {
                 from: self.me.clone(),
-                version: all.version,
-                ballot: all.own.clone(),
+                version: ballots.version,
+                ballot: ballots.own.clone(),
             };
             actions.sends.push(OutgoingMessage {
                 to: to.clone(),
