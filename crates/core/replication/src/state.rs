@@ -417,6 +417,16 @@ impl ReplicationState {
         self.members.get(id).filter(|member| member.is_online())
     }
 
+    fn online_members(&self) -> impl Iterator<Item = (&MemberId, &RemoteMember)> {
+        self.members.iter().filter(|(_, member)| member.is_online())
+    }
+
+    /// Returns whether another member is an earlier process of this one, because it has our name
+    /// and our address.
+    fn is_own_former(&self, id: &MemberId, address: SocketAddr) -> bool {
+        id.name() == self.me.name() && self.address == Some(address)
+    }
+
     /// Starts handling an input: records the time, and extends the other members' heartbeat
     /// timeouts by any time that this process was suspended.
     fn begin(&mut self, now: Instant) -> ReplicationActions {

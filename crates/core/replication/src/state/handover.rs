@@ -12,7 +12,7 @@ use super::set::RecordSetUpdateOutcome;
 use super::{MAX_MEMBERS, OutgoingMessage, ReplicationActions, ReplicationState, serve};
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
-use crate::rules::HOLD_LIMIT;
+use crate::rules::{HOLD_LIMIT, ReplicationRules};
 use crate::wire::{ClusterMessage, HeldRecordSet, RecordSetSnapshot};
 
 /// A member that was online for this long before another's last heartbeat has that member's records.
@@ -21,37 +21,46 @@ const SYNC_TIME: Duration = Duration::from_secs(5);
 impl ReplicationState {
     /// Sends each held record set, once, to each member that may lack it.
     pub(super) fn hand_over(&mut self, now: Instant, actions: &mut ReplicationActions) {
+        if self.has_left {
+            return;
+        }
+
         let held: Vec<_> = self
             .members
             .iter()
-            .filter(|(_, member)| member.is_held && !self.has_left)
+            .filter(|(_, member)| member.is_held)
             .map(|(id, _)| id.clone())
             .collect();
         for id in held {
-            let recipients = self.take_recipients(&id);
-            if recipients.is_empty() {
-                continue;
-            }
-            let owner = self.members.get(&id);
-            let Some(message) = owner.and_then(|owner| held_set(&id, owner, now)) else {
-                continue;
-            };
-            let octets = ClusterMessage::HeldSet(message).encode();
-            for to in recipients {
-                if let Some(recipient) = self.members.get_mut(&to)
-                    && recipient.send_budget.try_spend(octets.len(), now)
-                {
-                    actions.sends.push(OutgoingMessage {
-                        to,
-                        address: recipient.address,
-                        reliable: true,
-                        octets: octets.clone(),
-                    });
-                } else if let Some(hold) = self.members.get_mut(&id).and_then(|it| it.hold.as_mut())
-                {
-                    // The set is sent once the budget allows it.
-                    hold.recipients.remove(&to);
-                }
+            self.send_held_set(&id, now, actions);
+        }
+    }
+
+    /// Sends the held record set of `id` to the members that may lack it and have not been sent it.
+    fn send_held_set(&mut self, id: &MemberId, now: Instant, actions: &mut ReplicationActions) {
+        let recipients = self.take_recipients(id);
+        if recipients.is_empty() {
+            return;
+        }
+        let owner = self.members.get(id);
+        let Some(message) = owner.and_then(|owner| held_set_message(id, owner, now)) else {
+            return;
+        };
+
+        let octets = ClusterMessage::HeldSet(message).encode();
+        for to in recipients {
+            if let Some(recipient) = self.members.get_mut(&to)
+                && recipient.send_budget.try_spend(octets.len(), now)
+            {
+                actions.sends.push(OutgoingMessage {
+                    to,
+                    address: recipient.address,
+                    reliable: true,
+                    octets: octets.clone(),
+                });
+            } else if let Some(hold) = self.hold_of(id) {
+                // The set is sent once the budget allows it.
+                hold.recipients.remove(&to);
             }
         }
     }
@@ -68,43 +77,43 @@ impl ReplicationState {
         if id == self.me || self.departed.contains(&id) {
             return;
         }
-        if self.members.get(&id).is_some_and(RemoteMember::is_online) {
+        if self.online_member(&id).is_some() {
             // The hold starts when we too learn that the member is gone.
             return self.on_snapshot(held.set, now, actions);
         }
-        let remaining = Duration::from_millis(held.remaining_ms).min(HOLD_LIMIT);
-        let may_hold = held.has_left || self.rules.dead_hold.is_none();
-        let has_room = self.members.len() < MAX_MEMBERS || self.members.contains_key(&id);
-        let is_wanted = may_hold
-            && !remaining.is_zero()
-            && !held.address.ip().is_unspecified()
-            && has_room
-            && !self.has_successor(&id, held.address, now);
-        if !is_wanted {
+        if !self.accepts_held_set(&held, now) {
             return;
         }
-        let mut member = RemoteMember::new(held.address, ProtocolFeatures::default(), now);
-        let outcome = member.set.apply_snapshot(held.set, &self.rules);
-        if !matches!(outcome, RecordSetUpdateOutcome::Applied(_)) || !member.set.is_known() {
+        let has_left = held.has_left;
+        let Some(mut member) = member_from_held_set(held, &self.rules, now) else {
             return;
-        }
-        let mut hold = RecordHold::new(now);
-        hold.until = now + remaining;
-        hold.note_ended();
-        member.hold = Some(hold);
-        member.presence = if held.has_left {
-            self.tombstones.insert(&id, now);
-            MemberPresence::Leaving(now)
-        } else {
-            MemberPresence::Failed {
-                since: now,
-                until: now,
-            }
         };
+
+        if has_left {
+            self.tombstones.insert(&id, now);
+        }
         self.departed.insert(&id, now);
         self.awaited.remove(&id);
         serve::reconcile(&id, &mut member, &self.rules, now, actions);
         self.members.insert(id, member);
+    }
+
+    /// Returns whether we may start to hold a record set whose owner is not online.
+    fn accepts_held_set(&self, held: &HeldRecordSet, now: Instant) -> bool {
+        let id = &held.set.owner;
+        // With `dead_hold`, the records of a failed member are never held.
+        if !held.has_left && self.rules.dead_hold.is_some() {
+            return false;
+        }
+        if held.remaining_ms == 0 || held.address.ip().is_unspecified() {
+            return false;
+        }
+        let has_room = self.members.len() < MAX_MEMBERS || self.members.contains_key(id);
+        has_room && !self.has_successor(id, held.address, now)
+    }
+
+    fn hold_of(&mut self, id: &MemberId) -> Option<&mut RecordHold> {
+        self.members.get_mut(id)?.hold.as_mut()
     }
 
     /// Returns the members that may lack the held records of `id` and have not been sent them, and
@@ -123,8 +132,8 @@ impl ReplicationState {
             .filter(|(_, member)| member.features.held_sets && is_late(member))
             .map(|(id, _)| id.clone())
             .collect();
-        let hold = self.members.get_mut(id).and_then(|it| it.hold.as_mut());
-        let Some(hold) = hold.filter(|hold| hold.is_confirmed()) else {
+
+        let Some(hold) = self.hold_of(id).filter(|hold| hold.is_confirmed()) else {
             return Vec::new();
         };
         let before = std::mem::replace(&mut hold.recipients, late.iter().cloned().collect());
@@ -133,7 +142,35 @@ impl ReplicationState {
     }
 }
 
-fn held_set(id: &MemberId, owner: &RemoteMember, now: Instant) -> Option<HeldRecordSet> {
+/// Builds the state of the member that owns a held record set, or returns `None` if the set has no
+/// version or exceeds the limits.
+fn member_from_held_set(
+    held: HeldRecordSet,
+    rules: &ReplicationRules,
+    now: Instant,
+) -> Option<RemoteMember> {
+    let mut member = RemoteMember::new(held.address, ProtocolFeatures::default(), now);
+    let outcome = member.set.apply_snapshot(held.set, rules);
+    if !matches!(outcome, RecordSetUpdateOutcome::Applied(_)) || !member.set.is_known() {
+        return None;
+    }
+
+    let mut hold = RecordHold::new(now);
+    hold.until = now + Duration::from_millis(held.remaining_ms).min(HOLD_LIMIT);
+    hold.note_ended();
+    member.hold = Some(hold);
+    member.presence = if held.has_left {
+        MemberPresence::Leaving(now)
+    } else {
+        MemberPresence::Failed {
+            since: now,
+            until: now,
+        }
+    };
+    Some(member)
+}
+
+fn held_set_message(id: &MemberId, owner: &RemoteMember, now: Instant) -> Option<HeldRecordSet> {
     let remaining = owner.hold.as_ref()?.until.saturating_duration_since(now);
     // The recipient holds the whole set, so it needs no marks, and may not know them.
     let features = ProtocolFeatures {

@@ -78,15 +78,22 @@ impl ReplicationState {
                 due.push((id.clone(), member.address));
             }
         }
+
         for (id, address) in due {
             // Another member at this address proves that the host is up and the old process has ended.
-            let mut online = self.members.values().filter(|member| member.is_online());
-            if self.address == Some(address) || online.any(|member| member.address == address) {
+            if self.is_address_in_use(address) {
                 self.on_host_response(&id, HostResponse::Refused, now, actions);
             } else {
                 actions.probes.push((id, address));
             }
         }
+    }
+
+    fn is_address_in_use(&self, address: SocketAddr) -> bool {
+        self.address == Some(address)
+            || self
+                .online_members()
+                .any(|(_, member)| member.address == address)
     }
 
     /// Ends the holds of the members whose successor has sent all its records.
@@ -119,14 +126,19 @@ impl ReplicationState {
         address: SocketAddr,
         last_seen: Instant,
     ) -> bool {
-        let is_successor = |(other, member): (&MemberId, &RemoteMember)| match member.presence {
-            MemberPresence::Online(since) if member.served && member.set.is_complete() => {
-                member.address == address || other.name() == id.name() && since > last_seen
-            }
-            _ => false,
-        };
-        self.address == Some(address) && self.own.is_complete()
-            || self.members.iter().any(is_successor)
+        if self.address == Some(address) && self.own.is_complete() {
+            return true;
+        }
+        self.members
+            .iter()
+            .filter(|(_, member)| member.served && member.set.is_complete())
+            .any(|(other, member)| {
+                let MemberPresence::Online(joined_at) = member.presence else {
+                    return false;
+                };
+                let is_later_namesake = other.name() == id.name() && joined_at > last_seen;
+                member.address == address || is_later_namesake
+            })
     }
 
     fn on_host_response(
@@ -142,7 +154,7 @@ impl ReplicationState {
         let Some(hold) = &mut member.hold else {
             return;
         };
-        hold.record(response);
+        hold.note_response(response);
         if hold.is_over() {
             member.hold = None;
             serve::reconcile(id, member, &self.rules, now, actions);
@@ -186,7 +198,7 @@ impl RecordHold {
         self.probe_at.min(self.until)
     }
 
-    fn record(&mut self, response: HostResponse) {
+    fn note_response(&mut self, response: HostResponse) {
         self.has_responded |= response != HostResponse::Silent;
         self.has_ended |= response == HostResponse::Refused;
         self.misses = if self.has_ended && response != HostResponse::Silent {

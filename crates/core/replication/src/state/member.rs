@@ -208,6 +208,12 @@ impl RemoteMember {
         change.into_iter().chain(pull).chain(hold).min()
     }
 
+    /// Gives up on the changes that are missing from our copy of the member's record set.
+    pub(super) fn cancel_pull(&mut self) {
+        self.pending_pull = None;
+        self.set.drop_buffered_deltas();
+    }
+
     /// Records a heartbeat if it is higher than the last one.
     pub(super) fn on_heartbeat(&mut self, beat: u64, now: Instant) {
         if beat > self.beat {

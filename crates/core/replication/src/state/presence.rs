@@ -62,6 +62,23 @@ impl ReplicationState {
     ) -> ReplicationActions {
         let mut actions = self.begin(now);
         let present: BTreeSet<&MemberId> = online.iter().map(|(id, ..)| id).collect();
+        for id in self.track_missing_members(&present, now) {
+            self.on_left(&id, now, &mut actions);
+        }
+        for (id, address, features) in online {
+            self.on_joined(id.clone(), *address, *features, now, &mut actions);
+        }
+        self.replace_formers(now, &mut actions);
+        actions
+    }
+
+    /// Notes since when each online member has not been `present`, and returns those that have been
+    /// missing for too long.
+    fn track_missing_members(
+        &mut self,
+        present: &BTreeSet<&MemberId>,
+        now: Instant,
+    ) -> Vec<MemberId> {
         let mut lost = Vec::new();
         for (id, member) in &mut self.members {
             if !member.is_online() || present.contains(id) {
@@ -73,14 +90,7 @@ impl ReplicationState {
                 }
             }
         }
-        for id in lost {
-            self.on_left(&id, now, &mut actions);
-        }
-        for (id, address, features) in online {
-            self.on_joined(id.clone(), *address, *features, now, &mut actions);
-        }
-        self.replace_formers(now, &mut actions);
-        actions
+        lost
     }
 
     /// Drops the members called `name` that have left or failed, with their held records. Publishers stop
@@ -124,25 +134,13 @@ impl ReplicationState {
         if self.tombstones.contains(&id) {
             return;
         }
+
         if let Some(member) = self.members.get_mut(&id) {
             member.address = address;
             if member.is_online() {
                 return;
             }
-            member.presence = MemberPresence::Online(now);
-            // The features are unknown if another member has handed over the records.
-            member.features = features;
-            member.hold = None;
-            member.missing_since = None;
-            member.last_seen = now;
-            actions
-                .notices
-                .push(ReplicationNotice::Joined(id.clone(), address));
-            serve::reconcile(&id, member, &self.rules, now, actions);
-            if member.set.is_known() {
-                // The pull is answered only if there is a newer version.
-                self.send_pull(&id, id.clone(), address, actions);
-            }
+            self.on_returned(&id, features, now, actions);
         } else if self.make_room(actions) {
             let mut member = RemoteMember::new(address, features, now);
             serve::reconcile(&id, &mut member, &self.rules, now, actions);
@@ -156,11 +154,40 @@ impl ReplicationState {
             ));
             return;
         }
-        // Do not pull from a previous instance of this member.
-        if id.name() != self.me.name() || self.address != Some(address) {
+
+        if !self.is_own_former(&id, address) {
             self.schedule_first_pull(&id, now);
         }
         self.answer_early_pulls(&id, address, now, actions);
+    }
+
+    /// Marks a known member as online again, and asks for the changes that were missed meanwhile.
+    fn on_returned(
+        &mut self,
+        id: &MemberId,
+        features: ProtocolFeatures,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        let Some(member) = self.members.get_mut(id) else {
+            return;
+        };
+        member.presence = MemberPresence::Online(now);
+        // The features are unknown if another member has handed over the records.
+        member.features = features;
+        member.hold = None;
+        member.missing_since = None;
+        member.last_seen = now;
+
+        let address = member.address;
+        actions
+            .notices
+            .push(ReplicationNotice::Joined(id.clone(), address));
+        serve::reconcile(id, member, &self.rules, now, actions);
+        if member.set.is_known() {
+            // The pull is answered only if there is a newer version.
+            self.send_pull(id, id.clone(), address, actions);
+        }
     }
 
     /// Marks a member as failed, because it disappeared without a `Bye`.
@@ -172,25 +199,11 @@ impl ReplicationState {
         let Some(member) = self.members.get_mut(id).filter(|member| member.is_online()) else {
             return;
         };
-        let hold = if member.served {
-            let grace = (member.last_seen + FALSE_FAILURE_WINDOW).saturating_duration_since(now);
-            let configured = self.rules.dead_hold.unwrap_or_default();
-            configured.max(grace.min(REFUTATION_TIME))
-        } else {
-            Duration::ZERO
-        };
-        let until = now.checked_add(hold).unwrap_or(now);
-        member.presence = MemberPresence::Failed { since: now, until };
-        if self.rules.dead_hold.is_none() && member.has_records_to_hold() {
-            member.hold = Some(RecordHold::new(now));
-        }
+
+        member.mark_failed(self.rules.dead_hold, now);
         if member.set.is_known() {
             self.departed.insert(id, now);
         }
-        member.missing_since = None;
-        member.behind_since = None;
-        member.pending_pull = None;
-        member.set.drop_buffered_deltas();
         actions.notices.push(ReplicationNotice::Failed(id.clone()));
         self.end_replaced_holds(actions);
         self.settle_all(now, actions);
@@ -213,6 +226,7 @@ impl ReplicationState {
         let Some(member) = self.members.get_mut(id) else {
             return;
         };
+
         let asks_for_hold = bye.hold_ms == DEFAULT_HOLD_MS;
         actions.notices.push(ReplicationNotice::Left {
             member: id.clone(),
@@ -225,21 +239,9 @@ impl ReplicationState {
             self.members.remove(id);
             return;
         }
-        if asks_for_hold && member.has_records_to_hold() {
-            let hold = member.hold.get_or_insert_with(|| RecordHold::new(now));
-            hold.note_ended();
-        }
-        let is_hold_cancelled = member.hold.take_if(|_| !asks_for_hold).is_some();
+
         let until = now + Duration::from_millis(bye.hold_ms).min(MAX_HOLD);
-        let until = match member.presence {
-            // The failure was reported first, and the records were to stay for longer than this.
-            _ if is_hold_cancelled => until,
-            MemberPresence::Failed { until: before, .. } => until.min(before),
-            MemberPresence::Online(_) | MemberPresence::Leaving(_) => until,
-        };
-        member.presence = MemberPresence::Leaving(until);
-        member.pending_pull = None;
-        member.set.drop_buffered_deltas();
+        member.mark_leaving(until, asks_for_hold, now);
         self.end_replaced_holds(actions);
         self.settle_all(now, actions);
     }
@@ -253,19 +255,29 @@ impl ReplicationState {
         actions: &mut ReplicationActions,
     ) {
         let RestartNotice { owner, former } = restarted;
-        let address = self.members.get(&former).map(|member| member.address);
+        if !self.is_restart_of(&owner, &former) {
+            return;
+        }
         let Some(member) = self.members.get_mut(&owner) else {
             return;
         };
-        let is_successor = member.is_online()
-            && owner != former
-            && owner.name() == former.name()
-            && address == Some(member.address);
-        let is_new = !member.formers.contains(&former) && member.formers.len() < MAX_FORMERS;
-        if is_successor && is_new {
-            member.formers.push(former);
-            self.relay(octets, actions);
-            self.replace_by(&owner, now, actions);
+        if member.formers.contains(&former) || member.formers.len() >= MAX_FORMERS {
+            return;
+        }
+
+        member.formers.push(former);
+        self.relay(octets, actions);
+        self.replace_by(&owner, now, actions);
+    }
+
+    /// Returns whether `id` is an online member with the name and the address of the member `former`.
+    fn is_restart_of(&self, id: &MemberId, former: &MemberId) -> bool {
+        if id == former || id.name() != former.name() {
+            return false;
+        }
+        match (self.online_member(id), self.members.get(former)) {
+            (Some(new), Some(old)) => new.address == old.address,
+            _ => false,
         }
     }
 
@@ -282,7 +294,7 @@ impl ReplicationState {
         };
         if member.set.is_complete() {
             for former in std::mem::take(&mut member.formers) {
-                self.replace(&former, now, actions);
+                self.withdraw_replaced(&former, now, actions);
             }
         }
     }
@@ -290,22 +302,18 @@ impl ReplicationState {
     /// Withdraws the records of this member's earlier processes and announces their replacement,
     /// once our initial sync has finished.
     pub(super) fn replace_formers(&mut self, now: Instant, actions: &mut ReplicationActions) {
-        let Some(address) = self.address else {
-            return;
-        };
         if !self.own.is_complete() {
             return;
         }
-        let is_former = |(id, member): &(&MemberId, &RemoteMember)| {
-            member.address == address && id.name() == self.me.name()
-        };
-        let formers = self
+
+        let formers: Vec<_> = self
             .members
             .iter()
-            .filter(is_former)
-            .map(|(id, _)| id.clone());
-        for former in formers.collect::<Vec<_>>() {
-            self.replace(&former, now, actions);
+            .filter(|(id, member)| self.is_own_former(id, member.address))
+            .map(|(id, _)| id.clone())
+            .collect();
+        for former in formers {
+            self.withdraw_replaced(&former, now, actions);
             self.announce_restart(&former, actions);
             if self.formers.len() < MAX_FORMERS {
                 self.formers.insert(former, now + RESTART_ANNOUNCE_PERIOD);
@@ -324,26 +332,15 @@ impl ReplicationState {
     /// Reports members that have had the same name for some time. A restart at another address is
     /// over by then. Members at the same address are a restart, not a collision.
     pub(super) fn report_name_clashes(&mut self, now: Instant, actions: &mut ReplicationActions) {
-        let settled = |(id, member): (&MemberId, &RemoteMember)| match member.presence {
-            MemberPresence::Online(since)
-                if now.saturating_duration_since(since) >= CLASH_REPORT_DELAY =>
-            {
-                Some((id.clone(), Some(member.address)))
+        let members = self.established_members_by_name(now);
+        for ((one, one_address), (other, other_address)) in
+            members.iter().zip(members.iter().skip(1))
+        {
+            let is_clash = one.name() == other.name() && one_address != other_address;
+            if !is_clash || self.clashes.len() >= MAX_CLASHES {
+                continue;
             }
-            _ => None,
-        };
-        let mut ids: Vec<_> = self.members.iter().filter_map(settled).collect();
-        ids.push((self.me.clone(), self.address));
-        // Sort by name explicitly: IDs begin with the name, but other IDs may sort between two with
-        // the same name.
-        ids.sort_by(|(a, _), (b, _)| (a.name(), a).cmp(&(b.name(), b)));
-        for ((one, here), (other, there)) in ids.iter().zip(ids.iter().skip(1)) {
-            let pair = (one.clone(), other.clone());
-            let is_new = one.name() == other.name()
-                && here != there
-                && self.clashes.len() < MAX_CLASHES
-                && self.clashes.insert(pair);
-            if is_new {
+            if self.clashes.insert((one.clone(), other.clone())) {
                 actions
                     .notices
                     .push(ReplicationNotice::NameClash(one.clone(), other.clone()));
@@ -351,8 +348,32 @@ impl ReplicationState {
         }
     }
 
+    /// Returns this member and those that have been online for [`CLASH_REPORT_DELAY`], with their
+    /// addresses, sorted by name.
+    fn established_members_by_name(&self, now: Instant) -> Vec<(MemberId, Option<SocketAddr>)> {
+        let mut members = Vec::new();
+        for (id, member) in &self.members {
+            if let MemberPresence::Online(since) = member.presence
+                && now.saturating_duration_since(since) >= CLASH_REPORT_DELAY
+            {
+                members.push((id.clone(), Some(member.address)));
+            }
+        }
+        members.push((self.me.clone(), self.address));
+
+        // Sort by name explicitly: IDs begin with the name, but other IDs may sort between two with
+        // the same name.
+        members.sort_by(|(a, _), (b, _)| (a.name(), a).cmp(&(b.name(), b)));
+        members
+    }
+
     /// Withdraws a member that a new process has replaced.
-    fn replace(&mut self, former: &MemberId, now: Instant, actions: &mut ReplicationActions) {
+    fn withdraw_replaced(
+        &mut self,
+        former: &MemberId,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
         if let Some(mut member) = self.members.remove(former) {
             serve::withdraw(
                 former,
@@ -382,19 +403,66 @@ impl ReplicationState {
         if self.members.len() < MAX_MEMBERS {
             return true;
         }
-        let past = self
+
+        let evicted = self
             .members
             .iter()
             .find(|(_, member)| !member.is_online() && !member.served)
+            .or_else(|| self.members.iter().find(|(_, member)| member.is_held))
             .map(|(id, _)| id.clone());
-        let held = self.members.iter().find(|(_, member)| member.is_held);
-        let evicted = past.or_else(|| held.map(|(id, _)| id.clone()));
         let Some((id, mut member)) = evicted.and_then(|id| self.members.remove_entry(&id)) else {
             return false;
         };
         let why = serve::withdrawal_reason(&member, self.called);
         serve::withdraw(&id, &mut member, why, actions);
         true
+    }
+}
+
+impl RemoteMember {
+    /// Marks the member as failed. Its records stay for `dead_hold`, or are held if none is
+    /// configured, and in any case stay until a live member could have refuted the report.
+    fn mark_failed(&mut self, dead_hold: Option<Duration>, now: Instant) {
+        let serve_for = if self.served {
+            let doubt_ends = self.last_seen + FALSE_FAILURE_WINDOW;
+            let grace = doubt_ends
+                .saturating_duration_since(now)
+                .min(REFUTATION_TIME);
+            dead_hold.unwrap_or_default().max(grace)
+        } else {
+            Duration::ZERO
+        };
+        let until = now.checked_add(serve_for).unwrap_or(now);
+        self.presence = MemberPresence::Failed { since: now, until };
+        if dead_hold.is_none() && self.has_records_to_hold() {
+            self.hold = Some(RecordHold::new(now));
+        }
+
+        self.missing_since = None;
+        self.behind_since = None;
+        self.cancel_pull();
+    }
+
+    /// Marks the member as leaving. Its records are served no longer than `until`, and are then held
+    /// if it asks for that.
+    fn mark_leaving(&mut self, until: Instant, asks_for_hold: bool, now: Instant) {
+        if asks_for_hold && self.has_records_to_hold() {
+            let hold = self.hold.get_or_insert_with(|| RecordHold::new(now));
+            hold.note_ended();
+        }
+        let is_hold_cancelled = !asks_for_hold && self.hold.is_some();
+        if is_hold_cancelled {
+            self.hold = None;
+        }
+
+        let until = match self.presence {
+            // The failure was reported first, and the records were to stay for longer than this.
+            _ if is_hold_cancelled => until,
+            MemberPresence::Failed { until: before, .. } => until.min(before),
+            MemberPresence::Online(_) | MemberPresence::Leaving(_) => until,
+        };
+        self.presence = MemberPresence::Leaving(until);
+        self.cancel_pull();
     }
 }
 
