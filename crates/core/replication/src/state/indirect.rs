@@ -8,6 +8,7 @@
 use std::time::{Duration, Instant};
 
 use super::member::RemoteMember;
+use super::send::DigestRole;
 use super::{ReplicationActions, ReplicationState};
 use crate::member::MemberId;
 use crate::wire::{AntiEntropyDigestEntry, RecordSetVersion};
@@ -22,12 +23,11 @@ impl ReplicationState {
     /// Returns the members that are running, but are heard only through others.
     pub fn indirect_members(&self, now: Instant) -> impl Iterator<Item = &MemberId> {
         let limit = self.max_unheard_beats() + MAX_UNANSWERED_REQUESTS;
-        let indirect = self.members.iter().filter(move |(_, member)| {
-            member.is_online()
-                && member.unheard_beats > limit
-                && now < member.last_seen + MAX_HEARTBEAT_AGE
-        });
-        indirect.map(|(id, _)| id)
+        self.online_members()
+            .filter(move |(_, member)| {
+                member.unheard_beats > limit && now < member.last_seen + MAX_HEARTBEAT_AGE
+            })
+            .map(|(id, _)| id)
     }
 
     /// Requests the heartbeats of the members that have sent nothing for too long, from themselves and
@@ -42,29 +42,43 @@ impl ReplicationState {
         }
 
         let (unheard, heard): (Vec<_>, Vec<_>) = self
-            .members
-            .iter()
-            .filter(|(_, member)| member.is_online())
+            .online_members()
             .partition(|(_, member)| member.unheard_beats > self.max_unheard_beats());
-        let mut request = |(to, member): (&MemberId, &RemoteMember), owners: &[(&MemberId, _)]| {
-            // Every release replies with its own entry to one whose version is outdated.
-            let outdated = owners.iter().map(|&(owner, _)| AntiEntropyDigestEntry {
-                owner: owner.clone(),
-                stamp: RecordSetVersion::default(),
-                beat: 0,
-            });
-            let entries: Vec<_> = [self.own_entry()].into_iter().chain(outdated).collect();
-            self.send_entries(to.clone(), member.address, false, &entries, actions);
-        };
+        if unheard.is_empty() {
+            return;
+        }
 
-        for &owner in &unheard {
-            request(owner, &[owner]);
+        for &(id, member) in &unheard {
+            self.request_heartbeats_from(id, member, [id], actions);
         }
-        if !unheard.is_empty()
-            && let Some(hub) = heard.into_iter().max_by_key(|(_, member)| member.heard_at)
-        {
-            request(hub, &unheard);
+        if let Some((id, hub)) = heard.into_iter().max_by_key(|(_, member)| member.heard_at) {
+            let owners = unheard.iter().map(|&(owner, _)| owner);
+            self.request_heartbeats_from(id, hub, owners, actions);
         }
+    }
+
+    /// Asks the member `to` for the heartbeats of `owners`.
+    fn request_heartbeats_from<'a>(
+        &self,
+        to: &MemberId,
+        recipient: &RemoteMember,
+        owners: impl IntoIterator<Item = &'a MemberId>,
+        actions: &mut ReplicationActions,
+    ) {
+        // Every release replies with its own entry to one whose version is outdated.
+        let outdated = owners.into_iter().map(|owner| AntiEntropyDigestEntry {
+            owner: owner.clone(),
+            stamp: RecordSetVersion::default(),
+            beat: 0,
+        });
+        let entries: Vec<_> = [self.own_entry()].into_iter().chain(outdated).collect();
+        self.send_entries(
+            to.clone(),
+            recipient.address,
+            DigestRole::Request,
+            &entries,
+            actions,
+        );
     }
 
     /// Returns the number of heartbeats within which a reachable member almost always sends us a

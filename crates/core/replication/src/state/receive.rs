@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::member::RemoteMember;
 use super::rounds::RecordPullDelay;
+use super::send::DigestRole;
 use super::set::RecordSetUpdateOutcome;
 use super::{MAX_GOSSIP, ReplicationActions, ReplicationNotice, ReplicationState, serve};
 use crate::member::{MemberId, ShortMemberId};
-use crate::wire;
 use crate::wire::{
-    ClusterMessage, Digest, RecordSetDelta, RecordSetSnapshot, RecordSetVersion, ZoneAnnouncement,
+    AntiEntropyDigestEntry, ClusterMessage, Digest, RecordSetDelta, RecordSetSnapshot,
+    RecordSetVersion, ZoneAnnouncement,
 };
+use crate::{validate, wire};
 
 impl ReplicationState {
     /// Handles a message from any transport.
@@ -25,7 +26,7 @@ impl ReplicationState {
             Ok(ClusterMessage::Delta(delta)) => self.on_delta(delta, octets, now, &mut actions),
             Ok(ClusterMessage::Digest(digest)) => self.on_digest(digest, now, &mut actions),
             Ok(ClusterMessage::ShortDigest(digest)) => {
-                self.on_digest(self.expand(digest), now, &mut actions);
+                self.on_digest(self.expand_digest(digest), now, &mut actions);
             }
             Ok(ClusterMessage::Pull(pull)) => self.on_pull(pull, now, &mut actions),
             Ok(ClusterMessage::Snapshot(snapshot)) => self.on_snapshot(snapshot, now, &mut actions),
@@ -64,36 +65,46 @@ impl ReplicationState {
             actions.notices.push(ReplicationNotice::BadMessage(problem));
             return;
         }
-        let id = delta.owner.clone();
-        let count = u64::try_from(delta.ops.len()).unwrap_or(u64::MAX);
-        let target = RecordSetVersion {
-            epoch: delta.epoch,
-            version: delta.first.saturating_add(count) - 1,
-        };
-        if id == self.me {
-            self.check_own_version(target, now, actions);
+        if delta.owner == self.me {
+            self.check_own_version(delta.last_version(), now, actions);
             return;
         }
+
+        let is_new = self.apply_delta(delta, now, actions);
+        if is_new {
+            self.relay(octets, actions);
+        }
+    }
+
+    /// Applies or buffers a delta of an online member, and schedules a request for the changes that
+    /// are missing. Returns whether the delta has told us anything new.
+    fn apply_delta(
+        &mut self,
+        delta: RecordSetDelta,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) -> bool {
+        let id = delta.owner.clone();
+        let target = delta.last_version();
         let Some(member) = self
             .members
             .get_mut(&id)
             .filter(|member| member.is_online())
         else {
-            return;
+            return false;
         };
+        // An empty delta only announces a version.
         if delta.ops.is_empty() {
-            if self.note_behind(&id, target, None, RecordPullDelay::Short, now) {
-                self.relay(octets, actions);
-            }
-            return;
+            return self.note_behind(&id, target, None, RecordPullDelay::Short, now);
         }
+
         let delay = if delta.epoch > member.set.stamp().epoch {
             RecordPullDelay::Short
         } else {
             RecordPullDelay::Long
         };
         match member.set.apply_delta(delta, &self.rules) {
-            RecordSetUpdateOutcome::Old => return,
+            RecordSetUpdateOutcome::Old => return false,
             RecordSetUpdateOutcome::Applied(changed) => self.on_applied(&id, changed, now, actions),
             RecordSetUpdateOutcome::Buffered => {
                 actions.notices.push(ReplicationNotice::Gap);
@@ -101,7 +112,7 @@ impl ReplicationState {
             }
             RecordSetUpdateOutcome::Dropped => {
                 if !self.note_behind(&id, target, None, delay, now) {
-                    return;
+                    return false;
                 }
                 actions.notices.push(ReplicationNotice::Gap);
             }
@@ -110,7 +121,7 @@ impl ReplicationState {
                 self.on_refused(id, records, now, actions);
             }
         }
-        self.relay(octets, actions);
+        true
     }
 
     /// Applies a snapshot of a member's whole record set.
@@ -150,26 +161,21 @@ impl ReplicationState {
 
     /// Handles the zone versions that a member announces.
     fn on_zones(&self, zones: ZoneAnnouncement, actions: &mut ReplicationActions) {
-        let allowed = &self.rules.allowed_zones;
-        if self
-            .members
-            .get(&zones.from)
-            .is_some_and(RemoteMember::is_online)
-        {
-            let name: Arc<str> = zones.from.name().into();
-            let versions = zones
-                .versions
-                .into_iter()
-                .filter(|version| {
-                    allowed.is_empty() || allowed.iter().any(|zone| version.zone.is_within(zone))
-                })
-                .map(|version| (Arc::clone(&name), version));
-            actions.versions.extend(versions);
+        if self.online_member(&zones.from).is_none() {
+            return;
         }
+
+        let name: Arc<str> = zones.from.name().into();
+        let versions = zones
+            .versions
+            .into_iter()
+            .filter(|version| validate::is_in_zones(&version.zone, &self.rules.allowed_zones))
+            .map(|version| (Arc::clone(&name), version));
+        actions.versions.extend(versions);
     }
 
     /// Replaces the hashes in a short digest with IDs, and leaves out the entries of unknown members.
-    fn expand(&self, digest: Digest<ShortMemberId>) -> Digest {
+    fn expand_digest(&self, digest: Digest<ShortMemberId>) -> Digest {
         let ids: BTreeMap<_, _> = self
             .members
             .keys()
@@ -177,7 +183,7 @@ impl ReplicationState {
             .map(|id| (id.short(), id))
             .collect();
         let entries = digest.entries.into_iter().filter_map(|entry| {
-            Some(wire::AntiEntropyDigestEntry {
+            Some(AntiEntropyDigestEntry {
                 owner: (*ids.get(&entry.owner)?).clone(),
                 stamp: entry.stamp,
                 beat: entry.beat,
@@ -202,62 +208,91 @@ impl ReplicationState {
             return;
         }
         self.await_member(&from, now);
-        let mut newer = Vec::new();
+
+        let mut newer_here = Vec::new();
         for entry in entries {
-            if entry.owner == self.me {
-                self.check_own_version(entry.stamp, now, actions);
-                if entry.beat > self.beat {
-                    self.catch_up_beat(entry.beat);
-                }
-                if entry.stamp < self.own.stamp() {
-                    newer.push(self.own_entry());
-                }
-                continue;
-            }
-            let Some(member) = self.members.get_mut(&entry.owner) else {
-                self.await_member(&entry.owner, now);
-                continue;
+            let our_entry = if entry.owner == self.me {
+                self.compare_own_entry(&entry, now, actions)
+            } else {
+                self.compare_member_entry(entry, &from, now, actions)
             };
-            if !member.is_online() {
-                continue;
-            }
-            member.on_heartbeat(entry.beat, now);
-            if entry.owner == from {
-                member.heard_at = Some(now);
-                member.unheard_beats = 0;
-                // The owner's own version overrides one that a third member has reported.
-                member
-                    .behind_since
-                    .take_if(|_| entry.stamp <= member.set.stamp());
-            }
-            serve::reconcile(&entry.owner, member, &self.rules, now, actions);
-            let at = member.set.stamp();
-            if entry.stamp < at {
-                newer.push(wire::AntiEntropyDigestEntry {
-                    owner: entry.owner,
-                    stamp: at,
-                    beat: member.beat,
-                });
-            } else if entry.stamp > at {
-                self.note_behind(
-                    &entry.owner,
-                    entry.stamp,
-                    Some(&from),
-                    RecordPullDelay::Long,
-                    now,
-                );
-            }
+            newer_here.extend(our_entry);
         }
 
         if reply || self.has_left {
             return;
         }
-        if let Some(requester) = self.members.get(&from)
-            && requester.is_online()
-        {
-            let address = requester.address;
-            self.send_entries(from, address, true, &newer, actions);
+        if let Some(requester) = self.online_member(&from) {
+            self.send_entries(
+                from,
+                requester.address,
+                DigestRole::Reply,
+                &newer_here,
+                actions,
+            );
         }
+    }
+
+    /// Handles a digest's entry about this member. Returns our entry if the peer's is outdated.
+    fn compare_own_entry(
+        &mut self,
+        entry: &AntiEntropyDigestEntry,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) -> Option<AntiEntropyDigestEntry> {
+        self.check_own_version(entry.stamp, now, actions);
+        if entry.beat > self.beat {
+            self.catch_up_beat(entry.beat);
+        }
+        (entry.stamp < self.own.stamp()).then(|| self.own_entry())
+    }
+
+    /// Handles the entry about another member in a digest of the peer `from`: records its heartbeat,
+    /// and schedules a request if our copy is outdated. Returns our entry if the peer's is outdated.
+    fn compare_member_entry(
+        &mut self,
+        entry: AntiEntropyDigestEntry,
+        from: &MemberId,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) -> Option<AntiEntropyDigestEntry> {
+        let Some(member) = self.members.get_mut(&entry.owner) else {
+            self.await_member(&entry.owner, now);
+            return None;
+        };
+        if !member.is_online() {
+            return None;
+        }
+        let our_stamp = member.set.stamp();
+
+        member.on_heartbeat(entry.beat, now);
+        if entry.owner == *from {
+            member.heard_at = Some(now);
+            member.unheard_beats = 0;
+            // The owner's own version overrides one that a third member has reported.
+            if entry.stamp <= our_stamp {
+                member.behind_since = None;
+            }
+        }
+        serve::reconcile(&entry.owner, member, &self.rules, now, actions);
+
+        if entry.stamp < our_stamp {
+            return Some(AntiEntropyDigestEntry {
+                owner: entry.owner,
+                stamp: our_stamp,
+                beat: member.beat,
+            });
+        }
+        if entry.stamp > our_stamp {
+            self.note_behind(
+                &entry.owner,
+                entry.stamp,
+                Some(from),
+                RecordPullDelay::Long,
+                now,
+            );
+        }
+        None
     }
 
     /// Checks a version of our own record set that a peer reports. One that we never wrote means
@@ -296,13 +331,15 @@ impl ReplicationState {
         member.behind_since = None;
         serve::emit_changed(id, member, changed, &self.rules, actions);
         serve::reconcile(id, member, &self.rules, now, actions);
+
         let stamp = member.set.stamp();
-        if let Some(want) = member.pending_pull.take_if(|want| want.target <= stamp) {
+        if let Some(pull) = member.pending_pull.take_if(|pull| pull.target <= stamp) {
             actions.notices.push(ReplicationNotice::Converged {
                 member: id.clone(),
-                lag: now.saturating_duration_since(want.since),
+                lag: now.saturating_duration_since(pull.since),
             });
         }
+
         self.replace_by(id, now, actions);
         self.end_replaced_holds(actions);
     }

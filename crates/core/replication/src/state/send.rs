@@ -23,6 +23,15 @@ const MAX_LONG_ENTRIES: usize = 8;
 /// The number of zone versions that always fit into one datagram.
 const VERSIONS_PER_MESSAGE: usize = 4;
 
+/// The part that a digest plays in an exchange of versions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DigestRole {
+    /// The recipient replies with the versions that it has newer.
+    Request,
+    /// The digest is not answered.
+    Reply,
+}
+
 impl ReplicationState {
     /// Announces the pending changes of our record set to the other members, if that is due.
     pub(super) fn flush(&mut self, now: Instant, actions: &mut ReplicationActions) {
@@ -66,8 +75,13 @@ impl ReplicationState {
             return actions;
         }
         let mut members = self.random_members(usize::MAX);
-        members.retain(|(id, _)| self.members.get(id).is_some_and(|it| it.features.zones));
+        members.retain(|(id, _)| {
+            self.members
+                .get(id)
+                .is_some_and(|member| member.features.zones)
+        });
         members.truncate(EAGER_FANOUT);
+
         for versions in versions.chunks(VERSIONS_PER_MESSAGE) {
             let message = ClusterMessage::Zones(ZoneAnnouncement {
                 from: self.me.clone(),
@@ -112,36 +126,42 @@ impl ReplicationState {
     /// datagrams as it takes to cover all record sets. Heartbeats thus spread as fast in a large
     /// cluster as in a small one.
     pub(super) fn send_digests(&mut self, count: usize, actions: &mut ReplicationActions) {
-        let entries = self.entries();
+        let entries = self.member_entries_after_cursor();
         let is_short = entries.len() > MAX_LONG_ENTRIES && self.common_features().short_digests;
-        // Start where the previous digest ended.
-        let split = match &self.cursor {
-            Some(cursor) => entries.partition_point(|entry| entry.owner <= *cursor),
-            None => 0,
-        };
-        let (first, second) = entries.split_at(split);
-        let mut rest = second.iter().chain(first).peekable();
+        let mut unsent = entries.iter().peekable();
         loop {
             let targets = self.random_members(count);
             if targets.is_empty() {
                 return;
             }
+
             let mut digest =
                 AntiEntropyDigestBuilder::new(&self.me, false, MAX_GOSSIP).short(is_short);
             digest.push(&self.own_entry());
-            let mut is_stuck = true;
-            while let Some(entry) = rest.next_if(|entry| digest.push(entry)) {
+            let mut has_progressed = false;
+            while let Some(entry) = unsent.next_if(|entry| digest.push(entry)) {
                 self.cursor = Some(entry.owner.clone());
-                is_stuck = false;
+                has_progressed = true;
             }
+
             let octets = digest.finish();
             for (to, address) in targets {
                 send_digest(to, address, octets.clone(), actions);
             }
-            if is_stuck || rest.peek().is_none() {
+            if !has_progressed || unsent.peek().is_none() {
                 return;
             }
         }
+    }
+
+    /// Returns the other members' digest entries, rotated to start where the previous digest ended.
+    fn member_entries_after_cursor(&self) -> Vec<AntiEntropyDigestEntry> {
+        let mut entries = self.member_entries();
+        if let Some(cursor) = &self.cursor {
+            let already_sent = entries.partition_point(|entry| entry.owner <= *cursor);
+            entries.rotate_left(already_sent);
+        }
+        entries
     }
 
     /// Sends a digest with as many of `entries` as fit, unless there are none.
@@ -149,10 +169,11 @@ impl ReplicationState {
         &self,
         to: MemberId,
         address: SocketAddr,
-        is_reply: bool,
+        role: DigestRole,
         entries: &[AntiEntropyDigestEntry],
         actions: &mut ReplicationActions,
     ) {
+        let is_reply = role == DigestRole::Reply;
         let mut digest = AntiEntropyDigestBuilder::new(&self.me, is_reply, MAX_GOSSIP);
         for entry in entries {
             if !digest.push(entry) {
@@ -168,7 +189,7 @@ impl ReplicationState {
     pub(super) fn full_digest(&self) -> Bytes {
         let mut digest = AntiEntropyDigestBuilder::new(&self.me, true, usize::MAX);
         digest.push(&self.own_entry());
-        for entry in self.entries() {
+        for entry in self.member_entries() {
             digest.push(&entry);
         }
         digest.finish()
@@ -204,7 +225,7 @@ impl ReplicationState {
 
     /// Returns the digest entries (version and heartbeat) of all online members whose record set we
     /// have.
-    fn entries(&self) -> Vec<AntiEntropyDigestEntry> {
+    fn member_entries(&self) -> Vec<AntiEntropyDigestEntry> {
         self.members
             .iter()
             .filter(|(_, member)| member.is_online() && member.set.is_known())
