@@ -50,6 +50,7 @@ use self::desired_sets::DesiredRecordsExchange;
 use self::member::{MemberPresence, RemoteMember};
 use self::own::LocalRecordSet;
 use self::tombstones::MemberTombstones;
+use self::unshared::UnsharedRecords;
 use self::votes::HealthBallotExchange;
 use crate::features::ProtocolFeatures;
 use crate::member::{MemberId, MemberState};
@@ -74,6 +75,7 @@ mod serve;
 mod set;
 mod size;
 mod tombstones;
+mod unshared;
 mod votes;
 
 pub use desired_sets::OwnDesiredRecords;
@@ -106,10 +108,7 @@ pub struct ReplicationState {
     /// Picks random members and delays.
     rng: SmallRng,
     own: LocalRecordSet,
-    /// The last reported number of our records that exceed the limit, and that limit.
-    unshared: (usize, usize),
-    /// Our records that fail validation and are not shared, by source.
-    own_refusals: BTreeMap<u64, RecordRejectionCounts>,
+    unshared: UnsharedRecords,
     /// The records that each member wants published to external DNS servers, and the state of their
     /// exchange.
     desired_sets: DesiredRecordsExchange,
@@ -154,8 +153,7 @@ impl ReplicationState {
             address: None,
             own: LocalRecordSet::new(&rules),
             rules,
-            unshared: (0, 0),
-            own_refusals: BTreeMap::new(),
+            unshared: UnsharedRecords::default(),
             beat: 0,
             has_left: false,
             formers: BTreeMap::new(),
@@ -182,11 +180,7 @@ impl ReplicationState {
         for LocalRecordChange { key, origin, rows } in changes {
             let mut refused = BTreeMap::new();
             let rows = serve::retain_valid(rows, &[], &mut refused);
-            if refused.is_empty() {
-                self.own_refusals.remove(&key)
-            } else {
-                self.own_refusals.insert(key, refused.clone())
-            };
+            self.unshared.set_invalid(key, &refused);
             serve::report_refused(&self.me, refused, &mut actions);
             let text = origin.as_str();
             let origin = match text.floor_char_boundary(MAX_ORIGIN) {
@@ -196,7 +190,7 @@ impl ReplicationState {
             self.own.put(key, SourceRecords { origin, rows }, now);
         }
         self.own.admit(now);
-        self.report_unshared(&mut actions);
+        self.unshared.report_excess(&self.own, &mut actions);
         self.flush(now, &mut actions);
         actions
     }
@@ -269,7 +263,7 @@ impl ReplicationState {
         let mut actions = self.begin(now);
         let before = std::mem::replace(&mut self.rules, rules);
         self.own.set_rules(&self.rules, now);
-        self.report_unshared(&mut actions);
+        self.unshared.report_excess(&self.own, &mut actions);
         self.flush(now, &mut actions);
         if before.allowed_zones != self.rules.allowed_zones {
             self.desired_sets.mark_received_outdated();
@@ -440,21 +434,6 @@ impl ReplicationState {
             }
         }
         ReplicationActions::default()
-    }
-
-    /// Reports the number of our records that are not shared, if it has changed.
-    fn report_unshared(&mut self, actions: &mut ReplicationActions) {
-        let unshared = self.own.waiting_records();
-        let limit = self.own.limit();
-        let (before, limit_before) = std::mem::replace(&mut self.unshared, (unshared, limit));
-        if before != unshared || (unshared > 0 && limit_before != limit) {
-            actions.notices.push(ReplicationNotice::TooMany {
-                unshared,
-                shared: self.own.records(),
-                limit,
-                source: self.own.first_waiting(),
-            });
-        }
     }
 }
 

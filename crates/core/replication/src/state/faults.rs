@@ -3,7 +3,6 @@
 use portolan_namespace::SensitiveNameKind;
 use portolan_proto::Name;
 
-use super::member::RemoteMember;
 use super::serve::RecordRejectionCounts;
 use super::{ActiveRecord, ReplicationState};
 use crate::member::MemberId;
@@ -12,7 +11,7 @@ use crate::validate;
 impl ReplicationState {
     /// Returns the pairs of online members that have the same name.
     pub fn clashes(&self) -> impl Iterator<Item = &(MemberId, MemberId)> {
-        let is_online = move |id: &MemberId| *id == self.me || self.online(id).is_some();
+        let is_online = move |id: &MemberId| *id == self.me || self.online_member(id).is_some();
         self.clashes
             .iter()
             .filter(move |(one, other)| is_online(one) && is_online(other))
@@ -20,45 +19,50 @@ impl ReplicationState {
 
     /// Returns whether the last record set that an online member sent exceeded the limits.
     pub fn is_oversized(&self, id: &MemberId) -> bool {
-        self.online(id)
+        self.online_member(id)
             .is_some_and(|member| member.refused_until.is_some())
     }
 
     /// Returns the epoch and version of another member's record set, or `None` if that member is
     /// not online.
     pub fn version_of(&self, id: &MemberId) -> Option<(u64, u64)> {
-        let stamp = self.online(id)?.set.stamp();
+        let stamp = self.online_member(id)?.set.stamp();
         Some((stamp.epoch, stamp.version))
     }
 
     /// Counts the records of an online member, or of this one, that fail validation.
     pub fn refusals(&self, id: &MemberId) -> RecordRejectionCounts {
-        let mut all = RecordRejectionCounts::new();
         if *id == self.me {
-            for (reason, records) in self.own_refusals.values().flatten() {
-                *all.entry(reason).or_default() += records;
-            }
-        } else if let Some(member) = self.online(id) {
-            for row in member.set.sources().values().flat_map(|it| &it.rows) {
+            return self.unshared.count_invalid();
+        }
+
+        let mut counts = RecordRejectionCounts::new();
+        if let Some(member) = self.online_member(id) {
+            for row in member
+                .set
+                .sources()
+                .values()
+                .flat_map(|source| &source.rows)
+            {
                 if let Err(reason) = validate::check(row, &self.rules.allowed_zones) {
-                    *all.entry(reason).or_default() += 1;
+                    *counts.entry(reason).or_default() += 1;
                 }
             }
         }
-        all
+        counts
     }
 
     /// Returns the online members that may claim any name, because no allowed zones are set.
     pub fn unrestricted(&self) -> impl Iterator<Item = &MemberId> {
         self.members
             .keys()
-            .filter(|id| self.rules.allowed_zones.is_empty() && self.online(id).is_some())
+            .filter(|id| self.rules.allowed_zones.is_empty() && self.online_member(id).is_some())
     }
 
     /// Returns the first sensitive name, such as a public suffix, that an online member claims with
     /// a valid record.
     pub fn sensitive_name(&self, id: &MemberId) -> Option<Name> {
-        let sources = self.online(id)?.set.sources();
+        let sources = self.online_member(id)?.set.sources();
         sources
             .values()
             .flat_map(|source| &source.rows)
@@ -92,9 +96,5 @@ impl ReplicationState {
             *record.member == self.me
                 || validate::check(record.row, &self.rules.allowed_zones).is_ok()
         })
-    }
-
-    fn online(&self, id: &MemberId) -> Option<&RemoteMember> {
-        self.members.get(id).filter(|member| member.is_online())
     }
 }
