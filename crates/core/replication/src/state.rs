@@ -38,32 +38,35 @@
 //! records once they have the new ones. The order in which members appear cannot be used for this,
 //! because a member that has just joined learns of both at once.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use portolan_table::SourceOrigin;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
 use self::desired_sets::DesiredRecordsExchange;
+use self::heartbeat::OwnHeartbeat;
+use self::joins::PendingJoins;
 use self::member::{MemberPresence, RemoteMember};
 use self::own::LocalRecordSet;
-use self::tombstones::MemberTombstones;
+use self::tombstones::PastMembers;
 use self::unshared::UnsharedRecords;
 use self::votes::HealthBallotExchange;
 use crate::features::ProtocolFeatures;
 use crate::member::{MemberId, MemberState};
 use crate::rules::ReplicationRules;
-use crate::wire::{
-    ClusterMessage, DEFAULT_HOLD_MS, LeaveNotice, MAX_ORIGIN, RecordSetRequest, SourceRecords,
-};
+use crate::wire::{ClusterMessage, DEFAULT_HOLD_MS, LeaveNotice, MAX_ORIGIN, SourceRecords};
 
 mod desired_sets;
 mod faults;
 mod handover;
+mod heartbeat;
 mod hold;
 mod indirect;
+mod joins;
 mod member;
 mod model;
 mod own;
@@ -114,31 +117,16 @@ pub struct ReplicationState {
     desired_sets: DesiredRecordsExchange,
     /// Each member's health check results for `pool` targets, and the state of their exchange.
     ballots: HealthBallotExchange,
-    beat: u64,
+    heartbeat: OwnHeartbeat,
     /// Whether we have announced that we are leaving.
     has_left: bool,
-    /// Previous instances of this member, with the time until which their replacement is announced.
-    formers: BTreeMap<MemberId, Instant>,
     members: BTreeMap<MemberId, RemoteMember>,
-    /// Members that have left or were replaced.
-    tombstones: MemberTombstones,
-    /// Members whose records we had when they went away, and so do not accept as a held set.
-    departed: MemberTombstones,
+    past: PastMembers,
     /// Pairs of members with the same name that were already reported.
     clashes: BTreeSet<(MemberId, MemberId)>,
-    /// Members that others have mentioned but whose join event has not arrived yet, with the time
-    /// of the first mention.
-    awaited: BTreeMap<MemberId, Instant>,
-    /// Requests for a record set that arrived before their sender's join event, with their arrival
-    /// time.
-    early_pulls: VecDeque<(Instant, RecordSetRequest)>,
-    /// The last member listed in the previous anti-entropy digest; the next digest continues after
-    /// it.
-    cursor: Option<MemberId>,
-    /// The time of the next heartbeat.
-    beat_at: Instant,
+    pending_joins: PendingJoins,
     /// The time of the last call into this state machine.
-    called: Instant,
+    last_call: Instant,
 }
 
 impl ReplicationState {
@@ -154,19 +142,14 @@ impl ReplicationState {
             own: LocalRecordSet::new(&rules),
             rules,
             unshared: UnsharedRecords::default(),
-            beat: 0,
+            heartbeat: OwnHeartbeat::new(&mut rng, now),
             has_left: false,
-            formers: BTreeMap::new(),
             members: BTreeMap::new(),
-            tombstones: MemberTombstones::default(),
-            departed: MemberTombstones::default(),
+            past: PastMembers::default(),
             clashes: BTreeSet::new(),
-            awaited: BTreeMap::new(),
-            early_pulls: VecDeque::new(),
-            cursor: None,
-            beat_at: now + rounds::first_beat(&mut rng),
+            pending_joins: PendingJoins::default(),
             rng,
-            called: now,
+            last_call: now,
         }
     }
 
@@ -182,13 +165,11 @@ impl ReplicationState {
             let rows = serve::retain_valid(rows, &[], &mut refused);
             self.unshared.set_invalid(key, &refused);
             serve::report_refused(&self.me, refused, &mut actions);
-            let text = origin.as_str();
-            let origin = match text.floor_char_boundary(MAX_ORIGIN) {
-                end if end < text.len() => text.get(..end).unwrap_or_default().into(),
-                _ => origin,
-            };
+
+            let origin = truncate_origin(origin);
             self.own.put(key, SourceRecords { origin, rows }, now);
         }
+
         self.own.admit(now);
         self.unshared.report_excess(&self.own, &mut actions);
         self.flush(now, &mut actions);
@@ -200,7 +181,7 @@ impl ReplicationState {
         let mut actions = self.begin(now);
         self.own.set_complete(now);
         self.flush(now, &mut actions);
-        self.replace_formers(now, &mut actions);
+        self.replace_own_formers(now, &mut actions);
         self.end_replaced_holds(&mut actions);
         actions
     }
@@ -247,11 +228,10 @@ impl ReplicationState {
     pub fn return_as(&mut self, me: MemberId, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         let former = std::mem::replace(&mut self.me, me);
-        self.tombstones.insert(&former, now);
-        self.departed.insert(&former, now);
+        self.past.note_replaced(&former, now);
         self.address = None;
-        self.beat = 0;
-        self.formers.clear();
+        self.heartbeat.beat = 0;
+        self.past.own_formers.clear();
         self.has_left = false;
         self.own.reannounce(now);
         self.flush(now, &mut actions);
@@ -265,17 +245,19 @@ impl ReplicationState {
         self.own.set_rules(&self.rules, now);
         self.unshared.report_excess(&self.own, &mut actions);
         self.flush(now, &mut actions);
+
         if before.allowed_zones != self.rules.allowed_zones {
             self.desired_sets.mark_received_outdated();
             for (id, member) in &self.members {
                 serve::revalidate(id, member, &before, &self.rules, &mut actions);
             }
         }
+
         let bounds = |rules: &ReplicationRules| (rules.max_records, rules.max_octets);
         if bounds(&before) != bounds(&self.rules) {
             // An oversized set may fit now. The next digest triggers a pull.
             for member in self.members.values_mut() {
-                member.refused_until = None;
+                member.sync.refused_until = None;
             }
             self.desired_sets.mark_received_outdated();
         }
@@ -296,7 +278,7 @@ impl ReplicationState {
         } else {
             self.own.flush_at()
         };
-        members.chain(flush).chain([self.beat_at]).min()
+        members.chain(flush).chain([self.heartbeat.due_at]).min()
     }
 
     /// Handles all expired timers.
@@ -304,20 +286,28 @@ impl ReplicationState {
         let mut actions = self.begin(now);
         self.flush(now, &mut actions);
         self.end_replaced_holds(&mut actions);
-        self.settle_all(now, &mut actions);
+        self.reconcile_all(now, &mut actions);
         self.probe_hosts(now, &mut actions);
         self.hand_over(now, &mut actions);
-        self.pull_due(now, &mut actions);
-        if self.beat_at <= now {
-            self.beat_now(now, &mut actions);
+        self.send_due_pulls(now, &mut actions);
+        if self.heartbeat.due_at <= now {
+            self.run_heartbeat(now, &mut actions);
         }
         actions
     }
 
     /// Returns the status of all members, this one first.
     pub fn views(&self, now: Instant) -> Vec<MemberReplicationStatus> {
+        let others = self
+            .members
+            .iter()
+            .map(|(id, member)| self.member_status(id, member, now));
+        [self.own_status()].into_iter().chain(others).collect()
+    }
+
+    fn own_status(&self) -> MemberReplicationStatus {
         let stamp = self.own.stamp();
-        let me = MemberReplicationStatus {
+        MemberReplicationStatus {
             id: self.me.clone(),
             address: self.address,
             state: MemberState::Local,
@@ -331,36 +321,40 @@ impl ReplicationState {
             in_sync: true,
             joined_at: None,
             heard_at: None,
-        };
-        let others = self
-            .members
-            .iter()
-            .map(|(id, member)| MemberReplicationStatus {
-                id: id.clone(),
-                address: Some(member.address),
-                state: member.state(now),
-                epoch: member.set.stamp().epoch,
-                version: member.set.stamp().version,
-                records: member.set.records(),
-                served: member.served,
-                is_held: member.is_held,
-                is_ignored: serve::is_ignored(member, &self.rules),
-                complete: member.set.is_complete(),
-                in_sync: member.is_in_sync(now),
-                joined_at: match member.presence {
-                    MemberPresence::Online(since) => Some(since),
-                    _ => None,
-                },
-                heard_at: member.heard_at,
-            });
-        [me].into_iter().chain(others).collect()
+        }
+    }
+
+    fn member_status(
+        &self,
+        id: &MemberId,
+        member: &RemoteMember,
+        now: Instant,
+    ) -> MemberReplicationStatus {
+        MemberReplicationStatus {
+            id: id.clone(),
+            address: Some(member.address),
+            state: member.state(now),
+            epoch: member.set.stamp().epoch,
+            version: member.set.stamp().version,
+            records: member.set.records(),
+            served: member.served,
+            is_held: member.is_held,
+            is_ignored: serve::is_ignored(member, &self.rules),
+            complete: member.set.is_complete(),
+            in_sync: member.is_in_sync(now),
+            joined_at: match member.presence {
+                MemberPresence::Online(since) => Some(since),
+                _ => None,
+            },
+            heard_at: member.heartbeat.heard_at,
+        }
     }
 
     /// Returns the features that another member announces, or none if it is unknown.
     pub fn features_of(&self, id: &MemberId) -> ProtocolFeatures {
         self.members
             .get(id)
-            .map(|it| it.features)
+            .map(|member| member.features)
             .unwrap_or_default()
     }
 
@@ -394,17 +388,14 @@ impl ReplicationState {
     /// Returns whether we have the record sets of all members that are online or expected to join,
     /// and know of no newer version of any.
     pub fn is_settled(&self) -> bool {
-        let is_settled =
-            |member: &RemoteMember| member.set.is_known() && member.pending_pull.is_none();
-        let refused = |member: &RemoteMember| member.refused_until.is_some();
-        let former = |id: &MemberId, member: &RemoteMember| {
-            id.name() == self.me.name() && self.address == Some(member.address)
-        };
-        let mut online = self.members.iter().filter(|(_, member)| member.is_online());
-        let is_ready = |(id, member): (&MemberId, &RemoteMember)| {
-            is_settled(member) || refused(member) || former(id, member)
-        };
-        self.awaited.is_empty() && online.all(is_ready)
+        if self.pending_joins.is_waiting() {
+            return false;
+        }
+        self.online_members().all(|(id, member)| {
+            member.has_newest_set()
+                || member.sync.is_refused()
+                || self.is_own_former(id, member.address)
+        })
     }
 
     fn online_member(&self, id: &MemberId) -> Option<&RemoteMember> {
@@ -424,16 +415,25 @@ impl ReplicationState {
     /// Starts handling an input: records the time, and extends the other members' heartbeat
     /// timeouts by any time that this process was suspended.
     fn begin(&mut self, now: Instant) -> ReplicationActions {
-        let gap = now.saturating_duration_since(self.called);
-        self.called = self.called.max(now);
+        let gap = now.saturating_duration_since(self.last_call);
+        self.last_call = self.last_call.max(now);
         if gap > SUSPEND_THRESHOLD {
             for member in self.members.values_mut() {
-                member.last_seen += gap;
-                member.behind_since = member.behind_since.map(|since| since + gap);
+                member.heartbeat.last_seen += gap;
+                member.sync.behind_since = member.sync.behind_since.map(|since| since + gap);
                 member.missing_since = None;
             }
         }
         ReplicationActions::default()
+    }
+}
+
+/// Shortens the description of a source to the length that other members accept.
+fn truncate_origin(origin: SourceOrigin) -> SourceOrigin {
+    let text = origin.as_str();
+    match text.floor_char_boundary(MAX_ORIGIN) {
+        end if end < text.len() => text.get(..end).unwrap_or_default().into(),
+        _ => origin,
     }
 }
 

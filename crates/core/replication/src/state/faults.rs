@@ -20,7 +20,7 @@ impl ReplicationState {
     /// Returns whether the last record set that an online member sent exceeded the limits.
     pub fn is_oversized(&self, id: &MemberId) -> bool {
         self.online_member(id)
-            .is_some_and(|member| member.refused_until.is_some())
+            .is_some_and(|member| member.sync.is_refused())
     }
 
     /// Returns the epoch and version of another member's record set, or `None` if that member is

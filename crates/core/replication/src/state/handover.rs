@@ -74,7 +74,7 @@ impl ReplicationState {
         actions: &mut ReplicationActions,
     ) {
         let id = held.set.owner.clone();
-        if id == self.me || self.departed.contains(&id) {
+        if id == self.me || self.past.departed.contains(&id) {
             return;
         }
         if self.online_member(&id).is_some() {
@@ -90,10 +90,10 @@ impl ReplicationState {
         };
 
         if has_left {
-            self.tombstones.insert(&id, now);
+            self.past.tombstones.insert(&id, now);
         }
-        self.departed.insert(&id, now);
-        self.awaited.remove(&id);
+        self.past.departed.insert(&id, now);
+        self.pending_joins.stop_waiting_for(&id);
         serve::reconcile(&id, &mut member, &self.rules, now, actions);
         self.members.insert(id, member);
     }
@@ -119,7 +119,7 @@ impl ReplicationState {
     /// Returns the members that may lack the held records of `id` and have not been sent them, and
     /// notes that they have.
     fn take_recipients(&mut self, id: &MemberId) -> Vec<MemberId> {
-        let Some(last_seen) = self.members.get(id).map(|owner| owner.last_seen) else {
+        let Some(last_seen) = self.members.get(id).map(|owner| owner.heartbeat.last_seen) else {
             return Vec::new();
         };
         let is_late = |member: &RemoteMember| match member.presence {

@@ -102,7 +102,8 @@ impl ReplicationState {
             .members
             .iter()
             .filter(|(id, member)| {
-                member.hold.is_some() && self.has_successor(id, member.address, member.last_seen)
+                member.hold.is_some()
+                    && self.has_successor(id, member.address, member.heartbeat.last_seen)
             })
             .map(|(id, _)| id.clone())
             .collect();

@@ -25,7 +25,8 @@ impl ReplicationState {
         let limit = self.max_unheard_beats() + MAX_UNANSWERED_REQUESTS;
         self.online_members()
             .filter(move |(_, member)| {
-                member.unheard_beats > limit && now < member.last_seen + MAX_HEARTBEAT_AGE
+                member.heartbeat.unheard_beats > limit
+                    && now < member.heartbeat.last_seen + MAX_HEARTBEAT_AGE
             })
             .map(|(id, _)| id)
     }
@@ -38,12 +39,12 @@ impl ReplicationState {
             .values_mut()
             .filter(|member| member.is_online())
         {
-            member.unheard_beats += 1;
+            member.heartbeat.unheard_beats += 1;
         }
 
         let (unheard, heard): (Vec<_>, Vec<_>) = self
             .online_members()
-            .partition(|(_, member)| member.unheard_beats > self.max_unheard_beats());
+            .partition(|(_, member)| member.heartbeat.unheard_beats > self.max_unheard_beats());
         if unheard.is_empty() {
             return;
         }
@@ -51,7 +52,10 @@ impl ReplicationState {
         for &(id, member) in &unheard {
             self.request_heartbeats_from(id, member, [id], actions);
         }
-        if let Some((id, hub)) = heard.into_iter().max_by_key(|(_, member)| member.heard_at) {
+        if let Some((id, hub)) = heard
+            .into_iter()
+            .max_by_key(|(_, member)| member.heartbeat.heard_at)
+        {
             let owners = unheard.iter().map(|&(owner, _)| owner);
             self.request_heartbeats_from(id, hub, owners, actions);
         }

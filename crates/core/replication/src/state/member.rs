@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use super::heartbeat::RemoteHeartbeat;
 use super::hold::RecordHold;
 use super::set::RemoteRecordSet;
 use crate::features::ProtocolFeatures;
@@ -35,16 +36,7 @@ pub(super) struct RemoteMember {
     /// The time since which the member has been missing from the gossip layer's member list, or
     /// `None` if it is listed.
     pub(super) missing_since: Option<Instant>,
-    /// The highest heartbeat seen.
-    pub(super) beat: u64,
-    /// The time at which `beat` last advanced.
-    pub(super) last_seen: Instant,
-    /// The time of the last digest or request that the member itself has sent.
-    pub(super) heard_at: Option<Instant>,
-    /// The number of our own heartbeats since the last digest that the member itself has sent.
-    pub(super) unheard_beats: usize,
-    /// The time since which a newer version of the set is known, and no change has arrived.
-    pub(super) behind_since: Option<Instant>,
+    pub(super) heartbeat: RemoteHeartbeat,
     pub(super) set: RemoteRecordSet,
     /// Whether the member's records are in the table.
     pub(super) served: bool,
@@ -52,16 +44,24 @@ pub(super) struct RemoteMember {
     pub(super) is_held: bool,
     /// The hold that follows the time in `presence`, if the member's host may still be up.
     pub(super) hold: Option<RecordHold>,
+    pub(super) sync: SyncProgress,
+    /// The member's earlier processes, which it replaces once its record set is complete.
+    pub(super) formers: Vec<MemberId>,
+    /// The rate limit on record sets sent to this member.
+    pub(super) send_budget: SendBudget,
+}
+
+/// The progress of bringing our copy of a member's record set up to date.
+#[derive(Debug, Default)]
+pub(super) struct SyncProgress {
+    /// The time since which a newer version of the set is known, and no change has arrived.
+    pub(super) behind_since: Option<Instant>,
     /// The request for the member's record set that is scheduled because a newer version exists, if
     /// any.
     pub(super) pending_pull: Option<PendingRecordPull>,
     /// The time before which the member's record set is not requested again because it exceeded the
     /// limits, or `None` if it did not.
     pub(super) refused_until: Option<Instant>,
-    /// The member's earlier processes, which it replaces once its record set is complete.
-    pub(super) formers: Vec<MemberId>,
-    /// The rate limit on record sets sent to this member.
-    pub(super) send_budget: SendBudget,
 }
 
 /// A token bucket that limits the octets of record sets sent to a member on request. Without a
@@ -125,17 +125,12 @@ impl RemoteMember {
             features,
             presence: MemberPresence::Online(now),
             missing_since: None,
-            beat: 0,
-            last_seen: now,
-            heard_at: None,
-            unheard_beats: 0,
-            behind_since: None,
+            heartbeat: RemoteHeartbeat::new(now),
             set: RemoteRecordSet::default(),
             served: false,
             is_held: false,
             hold: None,
-            pending_pull: None,
-            refused_until: None,
+            sync: SyncProgress::default(),
             formers: Vec::new(),
             send_budget: SendBudget::full(now),
         }
@@ -147,24 +142,24 @@ impl RemoteMember {
 
     /// Returns whether the member is online but its heartbeat has not advanced within the lease.
     pub(super) fn is_silent(&self, now: Instant) -> bool {
-        self.is_online() && now.saturating_duration_since(self.last_seen) > LEASE
+        self.is_online() && now.saturating_duration_since(self.heartbeat.last_seen) > LEASE
     }
 
     /// Returns whether the member's changes arrive, or it has none.
     pub(super) fn is_in_sync(&self, now: Instant) -> bool {
-        !self.is_behind_for(SYNC_TIMEOUT, now)
+        !self.sync.is_behind_for(SYNC_TIMEOUT, now)
     }
 
-    fn is_behind_for(&self, time: Duration, now: Instant) -> bool {
-        self.behind_since
-            .is_some_and(|since| now.saturating_duration_since(since) > time)
+    /// Returns whether we have the member's record set and wait for no newer version.
+    pub(super) fn has_newest_set(&self) -> bool {
+        self.set.is_known() && self.sync.pending_pull.is_none()
     }
 
     /// Returns whether the member's records should be served.
     pub(super) fn should_serve(&self, now: Instant) -> bool {
         match self.presence {
             MemberPresence::Online(_) => {
-                !self.is_silent(now) && !self.is_behind_for(OUTDATED_LEASE, now)
+                !self.is_silent(now) && !self.sync.is_behind_for(OUTDATED_LEASE, now)
             }
             MemberPresence::Failed { until, .. } | MemberPresence::Leaving(until) => {
                 now < until || self.should_hold(now)
@@ -203,23 +198,15 @@ impl RemoteMember {
             }
             _ => None,
         };
-        let pull = self.pending_pull.as_ref().map(|want| want.at);
+        let pull = self.sync.pending_pull.as_ref().map(|pull| pull.at);
         let hold = self.hold.as_ref().map(RecordHold::due);
         change.into_iter().chain(pull).chain(hold).min()
     }
 
     /// Gives up on the changes that are missing from our copy of the member's record set.
     pub(super) fn cancel_pull(&mut self) {
-        self.pending_pull = None;
+        self.sync.pending_pull = None;
         self.set.drop_buffered_deltas();
-    }
-
-    /// Records a heartbeat if it is higher than the last one.
-    pub(super) fn on_heartbeat(&mut self, beat: u64, now: Instant) {
-        if beat > self.beat {
-            self.beat = beat;
-            self.last_seen = now;
-        }
     }
 
     pub(super) fn state(&self, now: Instant) -> MemberState {
@@ -229,6 +216,55 @@ impl RemoteMember {
             MemberPresence::Failed { .. } => MemberState::Failed,
             MemberPresence::Leaving(_) => MemberState::Leaving,
         }
+    }
+}
+
+impl SyncProgress {
+    /// Returns whether the last record set that the member sent exceeded the limits.
+    pub(super) fn is_refused(&self) -> bool {
+        self.refused_until.is_some()
+    }
+
+    fn is_behind_for(&self, time: Duration, now: Instant) -> bool {
+        self.behind_since
+            .is_some_and(|since| now.saturating_duration_since(since) > time)
+    }
+
+    /// Schedules a request for the version `target` no later than `at`, unless one is under way.
+    /// Returns `false` if the version was already known, or the set is still refused.
+    pub(super) fn schedule_pull(
+        &mut self,
+        target: RecordSetVersion,
+        reported_by: Option<&MemberId>,
+        at: Instant,
+        now: Instant,
+    ) -> bool {
+        if self.refused_until.is_some_and(|until| now < until) {
+            return false;
+        }
+        self.behind_since.get_or_insert(now);
+
+        let Some(pending) = &mut self.pending_pull else {
+            self.pending_pull = Some(PendingRecordPull {
+                target,
+                since: now,
+                at,
+                reported_by: reported_by.cloned(),
+                tries: 0,
+                is_in_flight: false,
+            });
+            return true;
+        };
+
+        if reported_by.is_some() && target >= pending.target {
+            pending.reported_by = reported_by.cloned();
+        }
+        if !pending.is_in_flight {
+            pending.at = pending.at.min(at);
+        }
+        let is_newer = target > pending.target;
+        pending.target = pending.target.max(target);
+        is_newer
     }
 }
 
@@ -250,9 +286,10 @@ impl SendBudget {
             / 1_000;
         self.octets = self.octets.saturating_add(earned).min(MAX_BUDGET);
         self.at = self.at.max(now);
+
         let cost = SET_COST + octets as u64;
-        let left = self.octets.checked_sub(cost);
-        self.octets = left.unwrap_or(self.octets);
-        left.is_some()
+        let remaining = self.octets.checked_sub(cost);
+        self.octets = remaining.unwrap_or(self.octets);
+        remaining.is_some()
     }
 }

@@ -42,7 +42,7 @@ impl ReplicationState {
     ) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.on_joined(id, address, features, now, &mut actions);
-        self.replace_formers(now, &mut actions);
+        self.replace_own_formers(now, &mut actions);
         self.hand_over(now, &mut actions);
         actions
     }
@@ -68,7 +68,7 @@ impl ReplicationState {
         for (id, address, features) in online {
             self.on_joined(id.clone(), *address, *features, now, &mut actions);
         }
-        self.replace_formers(now, &mut actions);
+        self.replace_own_formers(now, &mut actions);
         actions
     }
 
@@ -110,10 +110,10 @@ impl ReplicationState {
     pub(super) fn await_member(&mut self, id: &MemberId, now: Instant) {
         // A member with our name is most likely a previous instance of this one.
         let is_new = !self.members.contains_key(id)
-            && !self.tombstones.contains(id)
+            && !self.past.tombstones.contains(id)
             && id.name() != self.me.name();
-        if is_new && self.awaited.len() < MAX_MEMBERS {
-            self.awaited.entry(id.clone()).or_insert(now);
+        if is_new {
+            self.pending_joins.wait_for(id, now);
         }
     }
 
@@ -130,8 +130,8 @@ impl ReplicationState {
             self.address = Some(address);
             return;
         }
-        self.awaited.remove(&id);
-        if self.tombstones.contains(&id) {
+        self.pending_joins.stop_waiting_for(&id);
+        if self.past.tombstones.contains(&id) {
             return;
         }
 
@@ -177,7 +177,7 @@ impl ReplicationState {
         member.features = features;
         member.hold = None;
         member.missing_since = None;
-        member.last_seen = now;
+        member.heartbeat.last_seen = now;
 
         let address = member.address;
         actions
@@ -202,11 +202,11 @@ impl ReplicationState {
 
         member.mark_failed(self.rules.dead_hold, now);
         if member.set.is_known() {
-            self.departed.insert(id, now);
+            self.past.departed.insert(id, now);
         }
         actions.notices.push(ReplicationNotice::Failed(id.clone()));
         self.end_replaced_holds(actions);
-        self.settle_all(now, actions);
+        self.reconcile_all(now, actions);
     }
 
     /// Handles a member's announcement that it is leaving.
@@ -219,7 +219,7 @@ impl ReplicationState {
     ) {
         let id = &bye.owner;
         // A `Bye` with our ID cannot be current, so it is ignored.
-        if *id == self.me || !self.tombstones.insert(id, now) {
+        if *id == self.me || !self.past.tombstones.insert(id, now) {
             return;
         }
         self.relay(octets, actions);
@@ -233,7 +233,7 @@ impl ReplicationState {
             asks_for_hold,
         });
         if member.set.is_known() {
-            self.departed.insert(id, now);
+            self.past.departed.insert(id, now);
         }
         if !member.served {
             self.members.remove(id);
@@ -243,7 +243,7 @@ impl ReplicationState {
         let until = now + Duration::from_millis(bye.hold_ms).min(MAX_HOLD);
         member.mark_leaving(until, asks_for_hold, now);
         self.end_replaced_holds(actions);
-        self.settle_all(now, actions);
+        self.reconcile_all(now, actions);
     }
 
     /// Handles a member's announcement that it replaces a previous instance.
@@ -267,7 +267,7 @@ impl ReplicationState {
 
         member.formers.push(former);
         self.relay(octets, actions);
-        self.replace_by(&owner, now, actions);
+        self.replace_formers_of(&owner, now, actions);
     }
 
     /// Returns whether `id` is an online member with the name and the address of the member `former`.
@@ -283,7 +283,7 @@ impl ReplicationState {
 
     /// Withdraws the records of a restarted member's earlier processes, once the new process has
     /// finished its initial sync.
-    pub(super) fn replace_by(
+    pub(super) fn replace_formers_of(
         &mut self,
         id: &MemberId,
         now: Instant,
@@ -301,7 +301,7 @@ impl ReplicationState {
 
     /// Withdraws the records of this member's earlier processes and announces their replacement,
     /// once our initial sync has finished.
-    pub(super) fn replace_formers(&mut self, now: Instant, actions: &mut ReplicationActions) {
+    pub(super) fn replace_own_formers(&mut self, now: Instant, actions: &mut ReplicationActions) {
         if !self.own.is_complete() {
             return;
         }
@@ -315,16 +315,18 @@ impl ReplicationState {
         for former in formers {
             self.withdraw_replaced(&former, now, actions);
             self.announce_restart(&former, actions);
-            if self.formers.len() < MAX_FORMERS {
-                self.formers.insert(former, now + RESTART_ANNOUNCE_PERIOD);
+            if self.past.own_formers.len() < MAX_FORMERS {
+                self.past
+                    .own_formers
+                    .insert(former, now + RESTART_ANNOUNCE_PERIOD);
             }
         }
     }
 
     /// Repeats the announcements that this process replaces earlier processes of this member.
     pub(super) fn announce_restarts(&mut self, now: Instant, actions: &mut ReplicationActions) {
-        self.formers.retain(|_, until| now < *until);
-        for former in self.formers.keys() {
+        self.past.own_formers.retain(|_, until| now < *until);
+        for former in self.past.own_formers.keys() {
             self.announce_restart(former, actions);
         }
     }
@@ -381,8 +383,7 @@ impl ReplicationState {
                 RecordWithdrawalReason::Replaced,
                 actions,
             );
-            self.tombstones.insert(former, now);
-            self.departed.insert(former, now);
+            self.past.note_replaced(former, now);
         }
     }
 
@@ -413,7 +414,7 @@ impl ReplicationState {
         let Some((id, mut member)) = evicted.and_then(|id| self.members.remove_entry(&id)) else {
             return false;
         };
-        let why = serve::withdrawal_reason(&member, self.called);
+        let why = serve::withdrawal_reason(&member, self.last_call);
         serve::withdraw(&id, &mut member, why, actions);
         true
     }
@@ -424,7 +425,7 @@ impl RemoteMember {
     /// configured, and in any case stay until a live member could have refuted the report.
     fn mark_failed(&mut self, dead_hold: Option<Duration>, now: Instant) {
         let serve_for = if self.served {
-            let doubt_ends = self.last_seen + FALSE_FAILURE_WINDOW;
+            let doubt_ends = self.heartbeat.last_seen + FALSE_FAILURE_WINDOW;
             let grace = doubt_ends
                 .saturating_duration_since(now)
                 .min(REFUTATION_TIME);
@@ -439,7 +440,7 @@ impl RemoteMember {
         }
 
         self.missing_since = None;
-        self.behind_since = None;
+        self.sync.behind_since = None;
         self.cancel_pull();
     }
 

@@ -148,7 +148,7 @@ impl ReplicationState {
             | RecordSetUpdateOutcome::Buffered
             | RecordSetUpdateOutcome::Dropped => {}
             RecordSetUpdateOutcome::Applied(changed) => {
-                member.refused_until = None;
+                member.sync.refused_until = None;
                 self.on_applied(&id, changed, now, actions);
                 self.on_answered(&id, now);
             }
@@ -241,9 +241,7 @@ impl ReplicationState {
         actions: &mut ReplicationActions,
     ) -> Option<AntiEntropyDigestEntry> {
         self.check_own_version(entry.stamp, now, actions);
-        if entry.beat > self.beat {
-            self.catch_up_beat(entry.beat);
-        }
+        self.heartbeat.catch_up(entry.beat);
         (entry.stamp < self.own.stamp()).then(|| self.own_entry())
     }
 
@@ -265,13 +263,12 @@ impl ReplicationState {
         }
         let our_stamp = member.set.stamp();
 
-        member.on_heartbeat(entry.beat, now);
+        member.heartbeat.note_beat(entry.beat, now);
         if entry.owner == *from {
-            member.heard_at = Some(now);
-            member.unheard_beats = 0;
+            member.heartbeat.note_direct_digest(now);
             // The owner's own version overrides one that a third member has reported.
             if entry.stamp <= our_stamp {
-                member.behind_since = None;
+                member.sync.behind_since = None;
             }
         }
         serve::reconcile(&entry.owner, member, &self.rules, now, actions);
@@ -280,7 +277,7 @@ impl ReplicationState {
             return Some(AntiEntropyDigestEntry {
                 owner: entry.owner,
                 stamp: our_stamp,
-                beat: member.beat,
+                beat: member.heartbeat.beat,
             });
         }
         if entry.stamp > our_stamp {
@@ -328,19 +325,23 @@ impl ReplicationState {
         let Some(member) = self.members.get_mut(id) else {
             return;
         };
-        member.behind_since = None;
+        member.sync.behind_since = None;
         serve::emit_changed(id, member, changed, &self.rules, actions);
         serve::reconcile(id, member, &self.rules, now, actions);
 
         let stamp = member.set.stamp();
-        if let Some(pull) = member.pending_pull.take_if(|pull| pull.target <= stamp) {
+        if let Some(pull) = member
+            .sync
+            .pending_pull
+            .take_if(|pull| pull.target <= stamp)
+        {
             actions.notices.push(ReplicationNotice::Converged {
                 member: id.clone(),
                 lag: now.saturating_duration_since(pull.since),
             });
         }
 
-        self.replace_by(id, now, actions);
+        self.replace_formers_of(id, now, actions);
         self.end_replaced_holds(actions);
     }
 }

@@ -1,20 +1,19 @@
 //! The periodic work of replication: heartbeats, digests and pulls.
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
-use super::member::{PendingRecordPull, RemoteMember};
 use super::{OutgoingMessage, ReplicationActions, ReplicationNotice, ReplicationState, serve};
+use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
-use crate::wire::{ClusterMessage, MAX_VERSION, RecordSetRequest, RecordSetVersion};
+use crate::wire::{ClusterMessage, RecordSetRequest, RecordSetVersion};
 
 /// The reason given for refusing a member's record set that exceeds the limits.
 pub const TOO_MANY_RECORDS: &str = "more records than a member may have";
-
-/// The interval between heartbeats, each of which is sent with a digest of record set versions.
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of members that get a digest of record set versions with each heartbeat.
 const DIGEST_TARGETS: usize = 2;
@@ -40,15 +39,6 @@ const MAX_TRIES: u32 = 8;
 /// The time for which a member's record set that exceeds the limits is not requested again.
 const OVERSIZED_BACKOFF: Duration = Duration::from_secs(30);
 
-/// The time to wait for the join event of a member that a peer has mentioned.
-const AWAIT_JOIN_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Maximum number of buffered record set requests from members that are not known yet.
-const MAX_EARLY_PULLS: usize = 64;
-
-/// The time for which a record set request from an unknown member is buffered.
-const EARLY_PULL_TTL: Duration = Duration::from_secs(3);
-
 /// The delay before a member's record set is requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RecordPullDelay {
@@ -58,34 +48,34 @@ pub(super) enum RecordPullDelay {
     Long,
 }
 
+/// A request for a record set that is to be sent now.
+struct DuePull {
+    owner: MemberId,
+    /// The member to ask in place of the owner, if it is that member's turn.
+    reporter: Option<MemberId>,
+}
+
 impl ReplicationState {
     /// Advances the heartbeat, sends digests and expires old state.
-    pub(super) fn beat_now(&mut self, now: Instant, actions: &mut ReplicationActions) {
-        self.beat_at = (self.beat_at + HEARTBEAT_INTERVAL).max(now + HEARTBEAT_INTERVAL / 2);
-        self.tombstones.expire(now);
-        self.departed.expire(now);
-        self.awaited
-            .retain(|_, since| now < *since + AWAIT_JOIN_TIMEOUT);
+    pub(super) fn run_heartbeat(&mut self, now: Instant, actions: &mut ReplicationActions) {
+        self.heartbeat.schedule_next(now);
+
+        self.past.expire_tombstones(now);
+        self.pending_joins.expire(now);
         self.members.retain(|_, member| !member.is_forgettable(now));
-        let is_late = |(since, _): &mut (Instant, RecordSetRequest)| *since + EARLY_PULL_TTL < now;
-        while self.early_pulls.pop_front_if(is_late).is_some() {}
         self.report_name_clashes(now, actions);
+
         if !self.has_left {
-            self.beat = (self.beat + 1).min(MAX_VERSION);
+            self.heartbeat.advance();
             self.announce_restarts(now, actions);
             self.send_digests(DIGEST_TARGETS, actions);
             self.request_heartbeats(actions);
         }
     }
 
-    /// Advances our heartbeat counter beyond `seen`, a value of it that a peer has reported.
-    pub(super) fn catch_up_beat(&mut self, seen: u64) {
-        self.beat = (seen + 1).min(MAX_VERSION);
-    }
-
     /// Serves or withdraws each member's records according to whether it is online, leaving or
     /// failed.
-    pub(super) fn settle_all(&mut self, now: Instant, actions: &mut ReplicationActions) {
+    pub(super) fn reconcile_all(&mut self, now: Instant, actions: &mut ReplicationActions) {
         for (id, member) in &mut self.members {
             serve::reconcile(id, member, &self.rules, now, actions);
         }
@@ -101,7 +91,7 @@ impl ReplicationState {
         delay: RecordPullDelay,
         now: Instant,
     ) -> bool {
-        let jitter = jitter(&mut self.rng);
+        let jitter = random_jitter(&mut self.rng);
         let at = match delay {
             RecordPullDelay::Short => now + jitter,
             RecordPullDelay::Long => now + DELTA_TIMEOUT + jitter,
@@ -111,30 +101,10 @@ impl ReplicationState {
         let Some(member) = self.members.get_mut(id) else {
             return false;
         };
-        if target <= member.set.stamp() || member.refused_until.is_some_and(|until| now < until) {
+        if target <= member.set.stamp() {
             return false;
         }
-        member.behind_since.get_or_insert(now);
-        let Some(pending) = &mut member.pending_pull else {
-            member.pending_pull = Some(PendingRecordPull {
-                target,
-                since: now,
-                at,
-                reported_by: reported_by.cloned(),
-                tries: 0,
-                is_in_flight: false,
-            });
-            return true;
-        };
-        if reported_by.is_some() && target >= pending.target {
-            pending.reported_by = reported_by.cloned();
-        }
-        if !pending.is_in_flight {
-            pending.at = pending.at.min(at);
-        }
-        let is_newer = target > pending.target;
-        pending.target = pending.target.max(target);
-        is_newer
+        member.sync.schedule_pull(target, reported_by, at, now)
     }
 
     /// Schedules the first request for a member's record set, unless we already have it.
@@ -153,39 +123,58 @@ impl ReplicationState {
     }
 
     /// Sends all requests for record sets that are due.
-    pub(super) fn pull_due(&mut self, now: Instant, actions: &mut ReplicationActions) {
-        let is_due = |pending: &&mut PendingRecordPull| pending.at <= now;
+    pub(super) fn send_due_pulls(&mut self, now: Instant, actions: &mut ReplicationActions) {
+        for DuePull { owner, reporter } in self.start_due_pulls(now) {
+            let to = reporter
+                .filter(|reporter| self.can_supply_set_of(reporter, &owner))
+                .unwrap_or_else(|| owner.clone());
+            if let Some(address) = self.members.get(&to).map(|member| member.address) {
+                self.send_pull(&owner, to, address, actions);
+            }
+        }
+    }
+
+    /// Returns the requests that are due and schedules their repetition. Drops those that have gone
+    /// unanswered too often.
+    fn start_due_pulls(&mut self, now: Instant) -> Vec<DuePull> {
         let mut pulls = Vec::new();
         for (id, member) in &mut self.members {
-            let Some(pending) = member.pending_pull.as_mut().filter(is_due) else {
+            let Some(pending) = member
+                .sync
+                .pending_pull
+                .as_mut()
+                .filter(|pull| pull.at <= now)
+            else {
                 continue;
             };
             if pending.tries >= MAX_TRIES {
-                member.pending_pull = None;
+                member.sync.pending_pull = None;
                 continue;
             }
-            let reported_by = if pending.tries % 2 == 1 {
+
+            // Requests alternate between the owner and the member that reported the version.
+            let reporter = if pending.tries % 2 == 1 {
                 pending.reported_by.clone()
             } else {
                 None
             };
             pending.tries += 1;
             pending.is_in_flight = true;
-            pending.at = now + PULL_TIMEOUT + jitter(&mut self.rng);
-            pulls.push((id.clone(), reported_by));
+            pending.at = now + PULL_TIMEOUT + random_jitter(&mut self.rng);
+            pulls.push(DuePull {
+                owner: id.clone(),
+                reporter,
+            });
         }
-        for (owner, reported_by) in pulls {
-            let features = self.members.get(&owner).map(|member| member.features);
-            // A member with fewer features than the owner has an incomplete copy of the set.
-            let has_all = |member: &RemoteMember| {
-                member.is_online() && features.is_some_and(|all| member.features.contains(all))
-            };
-            let to = reported_by
-                .filter(|id| self.members.get(id).is_some_and(has_all))
-                .unwrap_or_else(|| owner.clone());
-            if let Some(address) = self.members.get(&to).map(|member| member.address) {
-                self.send_pull(&owner, to, address, actions);
-            }
+        pulls
+    }
+
+    /// Returns whether the member `id` is online and can have the whole record set of `owner`. A
+    /// member with fewer features than the owner has an incomplete copy.
+    fn can_supply_set_of(&self, id: &MemberId, owner: &MemberId) -> bool {
+        match (self.online_member(id), self.members.get(owner)) {
+            (Some(member), Some(owner)) => member.features.contains(owner.features),
+            _ => false,
         }
     }
 
@@ -195,7 +184,7 @@ impl ReplicationState {
         let Some(member) = self.members.get_mut(id) else {
             return;
         };
-        if let Some(pending) = &mut member.pending_pull {
+        if let Some(pending) = &mut member.sync.pending_pull {
             pending.tries = 0;
             pending.is_in_flight = false;
             pending.at = now + REPULL_DELAY;
@@ -211,10 +200,9 @@ impl ReplicationState {
         actions: &mut ReplicationActions,
     ) {
         if let Some(member) = self.members.get_mut(&id) {
-            member.pending_pull = None;
-            member.behind_since = None;
-            member.set.drop_buffered_deltas();
-            member.refused_until = Some(now + OVERSIZED_BACKOFF);
+            member.cancel_pull();
+            member.sync.behind_since = None;
+            member.sync.refused_until = Some(now + OVERSIZED_BACKOFF);
         }
         actions.notices.push(ReplicationNotice::Refused {
             member: id,
@@ -228,7 +216,7 @@ impl ReplicationState {
         &self,
         owner: &MemberId,
         to: MemberId,
-        address: std::net::SocketAddr,
+        address: SocketAddr,
         actions: &mut ReplicationActions,
     ) {
         if self.has_left {
@@ -259,24 +247,18 @@ impl ReplicationState {
         actions: &mut ReplicationActions,
     ) {
         if let Some(sender) = self.members.get_mut(&pull.from) {
-            sender.heard_at = Some(now);
+            sender.heartbeat.heard_at = Some(now);
         }
         if pull.owner == self.me {
             self.check_own_version(pull.have, now, actions);
         }
-        match self.members.get(&pull.from) {
-            Some(member) if member.is_online() => {
-                let address = member.address;
-                self.answer(&pull, address, now, actions);
-            }
+
+        if let Some(sender) = self.online_member(&pull.from) {
+            let address = sender.address;
+            self.answer_pull(&pull, address, now, actions);
+        } else if !self.past.tombstones.contains(&pull.from) {
             // The sender has learned of us before we have learned of it.
-            _ if !self.tombstones.contains(&pull.from) => {
-                if self.early_pulls.len() >= MAX_EARLY_PULLS {
-                    self.early_pulls.pop_front();
-                }
-                self.early_pulls.push_back((now, pull));
-            }
-            _ => {}
+            self.pending_joins.buffer_pull(pull, now);
         }
     }
 
@@ -284,48 +266,35 @@ impl ReplicationState {
     pub(super) fn answer_early_pulls(
         &mut self,
         from: &MemberId,
-        address: std::net::SocketAddr,
+        address: SocketAddr,
         now: Instant,
         actions: &mut ReplicationActions,
     ) {
-        let early = std::mem::take(&mut self.early_pulls);
-        for (since, pull) in early {
-            if pull.from != *from {
-                self.early_pulls.push_back((since, pull));
-            } else if now.saturating_duration_since(since) <= EARLY_PULL_TTL {
-                self.answer(&pull, address, now, actions);
-            }
+        for pull in self.pending_joins.take_pulls(from, now) {
+            self.answer_pull(&pull, address, now, actions);
         }
     }
 
     /// Sends the requested record set if our version is newer and the rate limit for the requester
     /// allows it.
-    fn answer(
+    fn answer_pull(
         &mut self,
         pull: &RecordSetRequest,
-        address: std::net::SocketAddr,
+        address: SocketAddr,
         now: Instant,
         actions: &mut ReplicationActions,
     ) {
         if self.has_left {
             return;
         }
-        let Some(features) = self
-            .members
-            .get(&pull.from)
-            .map(|requester| requester.features)
-        else {
+        let Some(features) = self.members.get(&pull.from).map(|member| member.features) else {
             return;
         };
-        let octets = if pull.owner == self.me {
-            (self.own.stamp() > pull.have).then(|| self.own.snapshot(&self.me, features))
-        } else {
-            self.members
-                .get_mut(&pull.owner)
-                .filter(|member| member.is_online() && member.set.stamp() > pull.have)
-                .map(|member| member.set.snapshot(&pull.owner, features))
+        let Some(octets) = self.snapshot_if_newer(pull, features) else {
+            return;
         };
-        let (Some(octets), Some(requester)) = (octets, self.members.get_mut(&pull.from)) else {
+
+        let Some(requester) = self.members.get_mut(&pull.from) else {
             return;
         };
         if !requester.send_budget.try_spend(octets.len(), now) {
@@ -340,13 +309,24 @@ impl ReplicationState {
             octets,
         });
     }
+
+    /// Encodes the requested record set for a member with these features, unless our version is no
+    /// newer than the requester's or its owner is not online.
+    fn snapshot_if_newer(
+        &mut self,
+        pull: &RecordSetRequest,
+        features: ProtocolFeatures,
+    ) -> Option<Bytes> {
+        if pull.owner == self.me {
+            return (self.own.stamp() > pull.have).then(|| self.own.snapshot(&self.me, features));
+        }
+        self.members
+            .get_mut(&pull.owner)
+            .filter(|owner| owner.is_online() && owner.set.stamp() > pull.have)
+            .map(|owner| owner.set.snapshot(&pull.owner, features))
+    }
 }
 
-/// Returns a random delay before the first heartbeat.
-pub(super) fn first_beat(rng: &mut SmallRng) -> Duration {
-    HEARTBEAT_INTERVAL.mul_f64(rng.random())
-}
-
-fn jitter(rng: &mut SmallRng) -> Duration {
+fn random_jitter(rng: &mut SmallRng) -> Duration {
     Duration::from_millis(rng.random_range(0..=MAX_JITTER_MS))
 }

@@ -140,7 +140,7 @@ impl ReplicationState {
             digest.push(&self.own_entry());
             let mut has_progressed = false;
             while let Some(entry) = unsent.next_if(|entry| digest.push(entry)) {
-                self.cursor = Some(entry.owner.clone());
+                self.heartbeat.digest_cursor = Some(entry.owner.clone());
                 has_progressed = true;
             }
 
@@ -157,7 +157,7 @@ impl ReplicationState {
     /// Returns the other members' digest entries, rotated to start where the previous digest ended.
     fn member_entries_after_cursor(&self) -> Vec<AntiEntropyDigestEntry> {
         let mut entries = self.member_entries();
-        if let Some(cursor) = &self.cursor {
+        if let Some(cursor) = &self.heartbeat.digest_cursor {
             let already_sent = entries.partition_point(|entry| entry.owner <= *cursor);
             entries.rotate_left(already_sent);
         }
@@ -200,7 +200,7 @@ impl ReplicationState {
         AntiEntropyDigestEntry {
             owner: self.me.clone(),
             stamp: self.own.stamp(),
-            beat: self.beat,
+            beat: self.heartbeat.beat,
         }
     }
 
@@ -232,7 +232,7 @@ impl ReplicationState {
             .map(|(id, member)| AntiEntropyDigestEntry {
                 owner: id.clone(),
                 stamp: member.set.stamp(),
-                beat: member.beat,
+                beat: member.heartbeat.beat,
             })
             .collect()
     }

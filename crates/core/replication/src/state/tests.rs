@@ -1,3 +1,4 @@
+use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -6,8 +7,8 @@ use portolan_table::{HoldReason, RecordRow};
 use super::*;
 use crate::features::ProtocolFeatures;
 use crate::wire::{
-    AntiEntropyDigestEntry, Digest, RecordSetChange, RecordSetDelta, RecordSetSnapshot,
-    RecordSetVersion, RestartNotice,
+    AntiEntropyDigestEntry, Digest, RecordSetChange, RecordSetDelta, RecordSetRequest,
+    RecordSetSnapshot, RecordSetVersion, RestartNotice,
 };
 
 mod desired_sets;

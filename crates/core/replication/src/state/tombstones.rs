@@ -1,6 +1,6 @@
 //! Tombstones for members that have left or were replaced.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use crate::member::MemberId;
@@ -10,12 +10,37 @@ const MAX_TOMBSTONES: usize = 4_096;
 /// The time for which a tombstone is kept.
 const TOMBSTONE_TTL: Duration = Duration::from_mins(10);
 
+/// What is remembered about members after they have gone.
+#[derive(Debug, Default)]
+pub(super) struct PastMembers {
+    /// Members that have left or were replaced.
+    pub(super) tombstones: MemberTombstones,
+    /// Members whose records we had when they went away, and so do not accept as a held set.
+    pub(super) departed: MemberTombstones,
+    /// Previous instances of this member, with the time until which their replacement is announced.
+    pub(super) own_formers: BTreeMap<MemberId, Instant>,
+}
+
 /// The IDs of members that will not return. Later messages about them are stale.
 #[derive(Debug, Default)]
 pub(super) struct MemberTombstones {
     ids: BTreeSet<MemberId>,
     /// The tombstones with their creation time, oldest first.
     order: VecDeque<(Instant, MemberId)>,
+}
+
+impl PastMembers {
+    /// Records that a new process has taken a member's place, so that neither it nor its records
+    /// return.
+    pub(super) fn note_replaced(&mut self, id: &MemberId, now: Instant) {
+        self.tombstones.insert(id, now);
+        self.departed.insert(id, now);
+    }
+
+    pub(super) fn expire_tombstones(&mut self, now: Instant) {
+        self.tombstones.expire(now);
+        self.departed.expire(now);
+    }
 }
 
 impl MemberTombstones {

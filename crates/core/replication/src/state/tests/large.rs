@@ -72,7 +72,10 @@ impl LargeCluster {
         self.replicas
             .iter()
             .flat_map(|replication| replication.members.values())
-            .map(|member| self.now.saturating_duration_since(member.last_seen))
+            .map(|member| {
+                self.now
+                    .saturating_duration_since(member.heartbeat.last_seen)
+            })
             .max()
             .unwrap()
     }
